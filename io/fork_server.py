@@ -32,9 +32,9 @@ def preload() -> None:
     # The imports come after the choice of the build. A fork still imports any other module when it needs it.
     import odradek.core.config.kafka
     import odradek.core.features.groups.classic.rules
-    import odradek.core.features.groups.handlers
-    import odradek.core.features.groups.offset_handlers
-    import odradek.core.features.groups.shard
+    import odradek.core.features.groups.handlers.group_handlers
+    import odradek.core.features.groups.handlers.offset_handlers
+    import odradek.core.features.groups.shard.shard
     import odradek.core.maintenance.compaction.cleaner
     import odradek.core.node
     import odradek.core.requests.fetch.sessionless

@@ -1,7 +1,7 @@
 """This module has the texts of the notes that programs react to: the driver, the metrics, and the simulator's checkers.
 
 The machine that writes such a note and the program that waits for it use the same constant.  A note that only people
-read has its text where it is written.  The events of groups are in `features/groups/events.py`.
+read has its text where it is written.  The events of groups are in `features/groups/history/events.py`.
 
 Invariant: a text never changes, because operators search logs for it, and stored plans of the simulator name it.
 """

@@ -72,7 +72,10 @@ def _refusal(call: Call, code: ErrorCode) -> Any:
     with a real coordinator."""
     body, version = call.body, call.version
     if call.api_key == OFFSET_FETCH:
-        from odradek.core.features.groups.commits import fetch_response, requested_groups  # noqa: PLC0415 - start-up
+        from odradek.core.features.groups.shard.commits import (  # noqa: PLC0415 - start-up
+            fetch_response,
+            requested_groups,
+        )
 
         return fetch_response(
             body, version, tuple(_group_refused(group, code) for group in requested_groups(body, version))

@@ -6,9 +6,9 @@ from typing import Any, Final
 import attrs
 
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups import epochs
-from odradek.core.features.groups.consumer.group import ConsumerGroup, ConsumerMember
-from odradek.core.features.groups.drafts import Draft
+from odradek.core.features.groups.modern import epochs
+from odradek.core.features.groups.modern.consumer.group import ConsumerGroup, ConsumerMember
+from odradek.core.features.groups.modern.drafts import Draft
 from odradek.sim.canaries.planted import Canary, Patch
 from odradek.sim.plans.plan import Plan
 from odradek.sim.workloads.mixed import KIND

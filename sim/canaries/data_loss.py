@@ -62,7 +62,7 @@ DATA_LOSS_CANARIES: Final = (
     scripted("DL8", "a promotion accepts a copy that lacks its first records", "PromotionCompares",
              Edit(MIRROR + "comparison", "if start > log.start:", "if False:")),
     scripted("DL9", "a share group skips the records of an added partition", "GroupBeginsAsConfigured",
-             Edit(CORE + "features.groups.share.targets", "if new and topic.id in", "if False and topic.id in")),
+             Edit(CORE + "features.groups.modern.share.targets", "if new and topic.id in", "if False and topic.id in")),
     scripted("DL10", "records leave the disks although their upload is damaged", "DamagedUploadIsReplaced",
              Edit(CORE + "features.tiering.evidence.inspections", "check_chunk(chunk, data)", "pass")),
     scripted("DL11", "a load takes records that are not written yet for damage", "CoordinatorLoadsDuringAWrite",

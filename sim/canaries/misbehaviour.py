@@ -52,7 +52,7 @@ _subscriber = _bugs("access subscribers", partial(_only, "subscriber matcher", 1
 RIGHTS, FORGED, UNSERVED, TOKENS = "RightsAsGranted", "ForgedLoginIsRefused", "NoServiceWithoutLogin", "TokensAsIssued"
 GUARD, SCRAM, LOGIN = "requests.guard", "security.sasl.scram", "connections.login"
 WEB, THROTTLING, THROTTLED = "security.sasl.web_tokens", "connections.throttling", "ThrottledByQuota"
-COMMITS, LEDGER = "features.groups.commits", "features.groups.ledger"
+COMMITS, LEDGER = "features.groups.shard.commits", "features.groups.ledger.ledger"
 NONCE: Final = "final[3] not in (client_nonce + self._nonce, client_nonce + client_nonce + self._nonce)"
 SAME_USER: Final = "(identity.principal, identity.by_token) != (session.principal, session.by_token)"
 OWN_GENERATION: Final = "    if generation != group.generation:\n        raise Refused(ErrorCode.ILLEGAL_GENERATION)\n"
@@ -98,18 +98,18 @@ MISBEHAVIOUR_CANARIES: Final = (
             BEAT, "False:\n        pass\n\n"),
     _zombie("T10-known", "a transaction commits for an earlier generation", "FencedByGeneration", COMMITS,
             f"{OWN_GENERATION}\n\ndef commit(", "\n\ndef commit("),
-    _zombie("G1-epoch", "a heartbeat with any earlier epoch counts", "MemberEpochFence", "features.groups.epochs",
+    _zombie("G1-epoch", "a heartbeat with any earlier epoch counts", "MemberEpochFence", "features.groups.modern.epochs",
             "sent == member.previous_epoch < member.epoch", "sent < member.epoch"),
     _zombie("T7-known", "a coordinator takes an earlier epoch", "EpochFence", "features.transactions.rules",
             "request.epoch != entry.epoch or request.epoch >", "request.epoch > entry.epoch or request.epoch >"),
     _zombie("T10-none", "a transaction commits for a member without a generation", "FencedByGeneration", COMMITS,
             "named = request.member_id or ", "named = "),
     _subscriber("G1-owned", "the previous epoch counts, whatever the member owns", "MemberEpochFence",
-                "features.groups.epochs", " and owns_only_assigned:", ":"),
-    _subscriber("G-topics", "a group overlooks a new topic", "GroupAnswers", "features.groups.consumer.members",
+                "features.groups.modern.epochs", " and owns_only_assigned:", ":"),
+    _subscriber("G-topics", "a group overlooks a new topic", "GroupAnswers", "features.groups.modern.consumer.members",
                 'return "topics changed"', "pass"),
     _subscriber("G-pattern", "an expression matches topics without a right", "EveryoneFinishes",
-                "features.groups.consumer.regexes", "if cluster.may_describe(viewer, name):", "if True:"),
+                "features.groups.modern.consumer.regexes", "if cluster.may_describe(viewer, name):", "if True:"),
     _interleaver("T21", "a transaction overwrites a later plain commit", "LastCommitCounts", LEDGER,
                  "if name.group in self.pending:", "if False:"),
     _interleaver("T22", "a commit drops the later offset of another transaction",

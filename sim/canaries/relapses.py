@@ -202,13 +202,13 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.requests.deletion", "deleting.time_out(out)", "deleting.expire(now, out)", "AssertionError"
     ),
     "empty-during-its-upgrade": _without(
-        "core.features.groups.describe",
+        "core.features.groups.shard.describe",
         "group.restore(stored, 0)",
         "group.protocol_type = stored.protocol_type",
         "ReadsShowCommittedGroups",
     ),
     "group-id-beyond-a-batch": _without(
-        "core.features.groups.shard_context", "len(changes) == 1 or ", "", "AssertionError"
+        "core.features.groups.context.shard_context", "len(changes) == 1 or ", "", "AssertionError"
     ),
     "negative-limit-read-ahead": _without(
         "core.requests.fetch.general",
@@ -251,13 +251,16 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.features.tiering.reading.lookup", "self._bisect(candidate, found)", "None", "RemoteReadsFollowModel"
     ),
     "offsets-outlive-their-topic": _without(
-        "core.features.groups.shard",
+        "core.features.groups.shard.shard",
         "self.misplaced.groups.update(groups)",
         "self.misplaced = MisplacedOffsets(self.ledger, self.cluster.image)",
         "RefusedRecordsChangeNoGroup",
     ),
     "offsets-of-a-namesake": _without(
-        "core.features.groups.commits", "ctx.cluster.id_to_store(topic.name)", "bytes(16)", "OffsetsBelongToTheirTopic"
+        "core.features.groups.shard.commits",
+        "ctx.cluster.id_to_store(topic.name)",
+        "bytes(16)",
+        "OffsetsBelongToTheirTopic",
     ),
     "offsets-from-old-metadata": _without(
         "core.replica.leadership", "= body.names_changed_at", "= 0", "OffsetsBelongToTheirTopic"
@@ -404,10 +407,13 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "CandidateCompleteness",
     )._replace(later_fixes=(ELECTS_AT_ONCE,)),
     "pause-taken-for-the-cause": _without(
-        "core.features.groups.events", "if text != PAUSED:", "if True:", "HistoriesFollowOwners"
+        "core.features.groups.history.events", "if text != PAUSED:", "if True:", "HistoriesFollowOwners"
     ),
     "reader-without-its-tasks": _without(
-        "core.features.groups.membership", "not inheritance.keeps_assignment", "False", "StreamsGroupFollowsModel"
+        "core.features.groups.modern.membership",
+        "not inheritance.keeps_assignment",
+        "False",
+        "StreamsGroupFollowsModel",
     ),
     "began-behind-a-lost-append": _without(
         "core.log.recovery.scanner", " and not is_tail:", ":", "JournalDamageIsToldFromTears"
@@ -448,7 +454,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.log.recovery.scanner", "if self.directory.damaged:", "if False:", "CommitFencedByGen", "EvictedForAReason"
     ),
     "delayed-heartbeat": _without(
-        "core.features.groups.consumer.handlers",
+        "core.features.groups.handlers.consumer_handlers",
         "if drops_delayed(broker, call, out):",
         "if False:",
         "NoDoubleOwnership",
@@ -515,7 +521,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.log.partition.reader", " <= max(offset, log.start)", "", "NeverWrongData"
     ),
     "gone-before-committed": _without(
-        "core.features.groups.output", "code is ErrorCode.GROUP_ID_NOT_FOUND", "False", "CommittedOffsetKept"
+        "core.features.groups.context.output", "code is ErrorCode.GROUP_ID_NOT_FOUND", "False", "CommittedOffsetKept"
     ),
     "guessed-instead-of-known": _without(
         "core.log.recovery.recovery",
@@ -609,7 +615,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.wire.structs", "None, whole=False", "None, whole=True", "MigrationKeepsOwners"
     ),
     "regex-never-resolved": _without(
-        "core.features.groups.consumer.regexes", "max(budget.left, 1)", "budget.left", "EveryoneFinishes"
+        "core.features.groups.modern.consumer.regexes", "max(budget.left, 1)", "budget.left", "EveryoneFinishes"
     ),
     "registered-after-its-end": _without(
         "core.requests.brokers", "if restarts and ", "if False and ", "StepAllowed"

@@ -13,8 +13,8 @@ import attrs
 from odradek.core.connections.newest import NewestConnections
 from odradek.core.coordinator.host import ShardHost
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups import commits
-from odradek.core.features.groups.shard import Shard
+from odradek.core.features.groups.shard import commits
+from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.features.transactions import marker_sender, markers, rules
 from odradek.core.features.transactions.admission import Admissions
 from odradek.core.features.transactions.schema import PREPARED, TxnState

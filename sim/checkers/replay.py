@@ -16,7 +16,7 @@ from odradek.core.coordinator.checkpoint import HEADER_NAME, checkpoint_in
 from odradek.core.coordinator.host import ShardHost
 from odradek.core.coordinator.memory import CoordinatorMemory
 from odradek.core.coordinator.out import Budget, ShardOut
-from odradek.core.features.groups.ledger import GroupLedger
+from odradek.core.features.groups.ledger.ledger import GroupLedger
 from odradek.core.features.share_partitions.coordinator_shard import ShareShard
 from odradek.core.features.transactions.schema import entry_record
 from odradek.core.log.config import Durability

@@ -10,7 +10,7 @@ from collections.abc import Callable, Generator, Sequence
 from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups import events
+from odradek.core.features.groups.history import events
 from odradek.core.types import HISTORY_QUERY, MS
 from odradek.core.wire import membership
 from odradek.core.wire.consumer_groups import ConsumerGroupHeartbeatRequestTopicPartitions

@@ -13,7 +13,7 @@ from collections.abc import Callable, Generator
 from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.epochs import LEAVING, PAUSED
+from odradek.core.features.groups.modern.epochs import LEAVING, PAUSED
 from odradek.core.types import MS, Instant
 from odradek.core.wire.consumer_groups import (
     ConsumerGroupHeartbeatRequest,

@@ -6,7 +6,7 @@ import pytest
 
 from odradek.core.base import notes
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups import resets
+from odradek.core.features.groups.handlers import resets
 from odradek.core.features.transactions.admission import Admission
 from odradek.core.wire import share_offsets
 from odradek.core.wire.groups import DeleteGroupsRequest

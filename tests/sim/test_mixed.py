@@ -5,7 +5,7 @@ from collections import Counter
 import attrs
 import pytest
 
-from odradek.core.features.groups import events
+from odradek.core.features.groups.history import events
 from odradek.sim.canaries import planted
 from odradek.sim.canaries.consumer_groups import CONSUMER_GROUP_CANARIES
 from odradek.sim.checkers.holders import CONVERGED, HANDED_OVER

@@ -5,7 +5,7 @@ from collections import Counter
 import attrs
 import pytest
 
-from odradek.core.features.groups.streams import reconciling
+from odradek.core.features.groups.modern.streams import reconciling
 from odradek.sim.checkers.holders import CONVERGED, HANDED_OVER
 from odradek.sim.clients.mixed_members import LOST_RESPONSES, REFUSED_COMMITS, SLOW_REVOCATIONS
 from odradek.sim.clients.stream_threads import PROMOTED

@@ -2,9 +2,9 @@
 
 from odradek.core.coordinator.memory import CoordinatorMemory
 from odradek.core.coordinator.out import Budget, Record
-from odradek.core.features.groups.ledger import GroupLedger
-from odradek.core.features.groups.live_records import LedgerRestatement
-from odradek.core.features.groups.schema import OffsetCommitValue, OffsetKey
+from odradek.core.features.groups.ledger.ledger import GroupLedger
+from odradek.core.features.groups.ledger.live_records import LedgerRestatement
+from odradek.core.features.groups.ledger.schema import OffsetCommitValue, OffsetKey
 
 
 def restated(ledger: GroupLedger) -> list[Record]:

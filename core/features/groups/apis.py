@@ -58,103 +58,103 @@ _SHARE_LEVEL: Final = Level(level.CONSUMER_GROUPS, "A share group")
 
 
 def _offset_commit() -> Handler:
-    from odradek.core.features.groups.offset_handlers import commit
+    from odradek.core.features.groups.handlers.offset_handlers import commit
 
     return commit
 
 
 def _offset_fetch() -> Handler:
-    from odradek.core.features.groups.offset_handlers import fetch
+    from odradek.core.features.groups.handlers.offset_handlers import fetch
 
     return fetch
 
 
 def _offset_delete() -> Handler:
-    from odradek.core.features.groups.offset_handlers import delete
+    from odradek.core.features.groups.handlers.offset_handlers import delete
 
     return delete
 
 
 def _list_groups() -> Handler:
-    from odradek.core.features.groups.handlers import list_groups
+    from odradek.core.features.groups.handlers.group_handlers import list_groups
 
     return list_groups
 
 
 def _delete_groups() -> Handler:
-    from odradek.core.features.groups.handlers import delete
+    from odradek.core.features.groups.handlers.group_handlers import delete
 
     return delete
 
 
 def _join_group() -> Handler:
-    from odradek.core.features.groups.handlers import join
+    from odradek.core.features.groups.handlers.group_handlers import join
 
     return join
 
 
 def _sync_group() -> Handler:
-    from odradek.core.features.groups.handlers import sync
+    from odradek.core.features.groups.handlers.group_handlers import sync
 
     return sync
 
 
 def _heartbeat() -> Handler:
-    from odradek.core.features.groups.handlers import heartbeat
+    from odradek.core.features.groups.handlers.group_handlers import heartbeat
 
     return heartbeat
 
 
 def _leave_group() -> Handler:
-    from odradek.core.features.groups.handlers import leave
+    from odradek.core.features.groups.handlers.group_handlers import leave
 
     return leave
 
 
 def _describe_group_history() -> Handler:
-    from odradek.core.features.groups.handlers import describe_history
+    from odradek.core.features.groups.handlers.group_handlers import describe_history
 
     return describe_history
 
 
 def _describe_groups() -> Handler:
-    from odradek.core.features.groups.handlers import describe
+    from odradek.core.features.groups.handlers.group_handlers import describe
 
     return describe
 
 
 def _consumer_group_heartbeat() -> Handler:
-    from odradek.core.features.groups.consumer.handlers import heartbeat
+    from odradek.core.features.groups.handlers.consumer_handlers import heartbeat
 
     return heartbeat
 
 
 def _consumer_group_describe() -> Handler:
-    from odradek.core.features.groups.consumer.handlers import describe
+    from odradek.core.features.groups.handlers.consumer_handlers import describe
 
     return describe
 
 
 def _share_group_heartbeat() -> Handler:
-    from odradek.core.features.groups.share.handlers import heartbeat
+    from odradek.core.features.groups.handlers.share_handlers import heartbeat
 
     return heartbeat
 
 
 def _share_group_describe() -> Handler:
-    from odradek.core.features.groups.share.handlers import describe
+    from odradek.core.features.groups.handlers.share_handlers import describe
 
     return describe
 
 
 def _streams_group_heartbeat() -> Handler:
-    from odradek.core.features.groups.streams.handlers import heartbeat
+    from odradek.core.features.groups.handlers.streams_handlers import heartbeat
 
     return heartbeat
 
 
 def _streams_group_describe() -> Handler:
-    from odradek.core.features.groups.streams.handlers import describe
+    from odradek.core.features.groups.handlers.streams_handlers import describe
 
     return describe
 

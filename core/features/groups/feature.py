@@ -11,7 +11,7 @@ from odradek.core.base.machine import Out
 from odradek.core.cluster.totals import Total, total_of
 from odradek.core.features.feature import Feature
 from odradek.core.features.groups.apis import APIS
-from odradek.core.features.groups.config import group_config
+from odradek.core.features.groups.context.config import group_config
 from odradek.core.features.groups.service import GroupCoordinator
 from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.quorum.names import OFFSETS_TOPIC
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 def _describe_readers() -> Handler:
-    from odradek.core.features.groups.trash_handlers import describe_readers
+    from odradek.core.features.groups.handlers.trash_handlers import describe_readers
 
     return describe_readers
 

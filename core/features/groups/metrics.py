@@ -4,8 +4,8 @@ from collections.abc import Callable, Iterator, Sized
 
 from odradek.core.config.node import BROKER_ROLE
 from odradek.core.features.groups.classic.states import GroupState
+from odradek.core.features.groups.context.kinds import CLASSIC, AnyGroup
 from odradek.core.features.groups.key import GROUPS
-from odradek.core.features.groups.kinds import CLASSIC, AnyGroup
 from odradek.core.metrics.metric import Kind, Labels, Metric, Source, Table
 
 

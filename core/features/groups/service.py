@@ -11,16 +11,16 @@ from odradek.core.connections.newest import NewestConnections
 from odradek.core.coordinator.host import ShardKind
 from odradek.core.coordinator.hosts import ShardHosts
 from odradek.core.coordinator.routing import shard_of
-from odradek.core.features.groups.config import GroupConfig
-from odradek.core.features.groups.memory_budget import GroupMemory
+from odradek.core.features.groups.context.config import GroupConfig
+from odradek.core.features.groups.ledger.memory_budget import GroupMemory
 from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.replica.leader import Leader
 from odradek.core.types import Now, TopicId
 
 if TYPE_CHECKING:
-    from odradek.core.features.groups.cluster_view import ClusterView
+    from odradek.core.features.groups.context.cluster_view import ClusterView
     from odradek.core.features.groups.ports import GroupServices
-    from odradek.core.features.groups.shard import Shard
+    from odradek.core.features.groups.shard.shard import Shard
 
 
 CHECKPOINT_KEY: Final = b"\0\1" + b"\0\0" + b"\0\0" + b"\0\0\0\0"
@@ -45,8 +45,8 @@ class GroupCoordinator(ShardHosts["Shard"]):
         """The memory budget that all shards share."""
 
     def _new_shard(self, leader: Leader, rng: Random) -> Shard:
-        from odradek.core.features.groups.cluster_view import ClusterView  # noqa: PLC0415 - start-up time
-        from odradek.core.features.groups.shard import Shard  # noqa: PLC0415 - start-up time
+        from odradek.core.features.groups.context.cluster_view import ClusterView  # noqa: PLC0415 - start-up time
+        from odradek.core.features.groups.shard.shard import Shard  # noqa: PLC0415 - start-up time
 
         broker = self._services
         if self._cluster is None:

@@ -27,9 +27,9 @@ from odradek.core.base.work import Sliced, Task
 from odradek.core.connections.bound_log import log_refusal
 from odradek.core.connections.session import Call
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
-from odradek.core.features.groups.epochs import STRING_BYTES_MAX
-from odradek.core.features.groups.share.handlers import check_shares
-from odradek.core.features.groups.share.heartbeats import MEMBER_ID_CHARS_MAX
+from odradek.core.features.groups.handlers.share_handlers import check_shares
+from odradek.core.features.groups.modern.epochs import STRING_BYTES_MAX
+from odradek.core.features.groups.modern.share.heartbeats import MEMBER_ID_CHARS_MAX
 from odradek.core.features.share_partitions.in_flight import GAP, REJECT, RENEW
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.partition import ShareFetchBudget, SharePartition

@@ -1,6 +1,6 @@
 """This module serves DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets.
 
-The changes themselves are made by `features/groups/share/provision.py`.
+The changes themselves are made by `features/groups/handlers/provision.py`.
 Invariant: only the coordinator of a group serves these requests. A client sees no topic that it may not describe.
 """
 
@@ -11,13 +11,13 @@ from odradek.core.base.machine import Out
 from odradek.core.connections.bound_log import log_refusal
 from odradek.core.connections.session import Call
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
-from odradek.core.features.groups import resets
-from odradek.core.features.groups.consumer.schema import by_topic
+from odradek.core.features.groups.handlers import resets
+from odradek.core.features.groups.handlers.provision import Provision
+from odradek.core.features.groups.handlers.shard_calls import ShardRequests
+from odradek.core.features.groups.handlers.share_handlers import check_shares
 from odradek.core.features.groups.key import GROUPS
-from odradek.core.features.groups.shard_calls import ShardRequests
-from odradek.core.features.groups.share.group import ShareGroup
-from odradek.core.features.groups.share.handlers import check_shares
-from odradek.core.features.groups.share.provision import Provision
+from odradek.core.features.groups.ledger.consumer_schema import by_topic
+from odradek.core.features.groups.modern.share.group import ShareGroup
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.start_offsets import LATEST
 from odradek.core.kernel.broker import Broker

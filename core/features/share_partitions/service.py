@@ -16,7 +16,7 @@ from odradek.core.coordinator.hosts import ShardHosts
 from odradek.core.coordinator.memory import CoordinatorMemory
 from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import BoundExceeded, ErrorCode
-from odradek.core.features.groups.cluster_view import ClusterView
+from odradek.core.features.groups.context.cluster_view import ClusterView
 from odradek.core.features.share_partitions.coordinator_shard import CHECKPOINT_KEY, ShareShard
 from odradek.core.features.share_partitions.dead_letters import DeadLetters
 from odradek.core.features.share_partitions.partition import SharePartition

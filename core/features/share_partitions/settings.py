@@ -4,8 +4,8 @@ from typing import NamedTuple
 
 from odradek.core.config import shares as names
 from odradek.core.config.setting import INT_MAX
-from odradek.core.features.groups.cluster_view import ClusterView
-from odradek.core.features.groups.settings import (
+from odradek.core.features.groups.context.cluster_view import ClusterView
+from odradek.core.features.groups.context.settings import (
     SHARE_DELIVERY_COUNT_LIMIT,
     SHARE_PARTITION_MAX_RECORD_LOCKS,
     SHARE_RECORD_LOCK_DURATION_MS,

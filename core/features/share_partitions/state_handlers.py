@@ -16,8 +16,8 @@ from odradek.core.cluster.controllers import INTERNAL_CONN
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.epochs import STRING_BYTES_MAX
-from odradek.core.features.groups.share.handlers import check_shares
+from odradek.core.features.groups.handlers.share_handlers import check_shares
+from odradek.core.features.groups.modern.epochs import STRING_BYTES_MAX
 from odradek.core.features.share_partitions import coordinator_shard, state_pages, states
 from odradek.core.features.share_partitions.coordinator_shard import StateResult, StateRule
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS

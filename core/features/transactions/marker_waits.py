@@ -26,7 +26,7 @@ from odradek.core.types import MS, NodeId, Now
 from odradek.core.wire.transactions import DescribeTransactionsRequest, DescribeTransactionsResponse
 
 if TYPE_CHECKING:
-    from odradek.core.features.groups.shard import Shard
+    from odradek.core.features.groups.shard.shard import Shard
 
 LANE: Final = "transaction states"
 BACKOFF: Final = ExponentialBackoff(first_ms=1, max_ms=100)

@@ -3,7 +3,7 @@ commits.
 
 The request is first admitted: the transaction coordinator must have the group's partition of the offsets topic in the
 transaction.  It is then converted to an OffsetCommit for the group's shard, which decides whether the member may commit
-(`groups/commits.py`).  An OffsetFetch comes here only to wait for the markers of such offsets.
+(`groups/shard/commits.py`).  An OffsetFetch comes here only to wait for the markers of such offsets.
 
 Invariant: offsets are written only into a partition that the transaction's coordinator knows of.
 """
@@ -16,10 +16,10 @@ from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.commits import commit_refused
+from odradek.core.features.groups.handlers.offset_handlers import PartitionOutcomes, fetch_at_once, pending_producers
 from odradek.core.features.groups.key import GROUPS
-from odradek.core.features.groups.offset_handlers import PartitionOutcomes, fetch_at_once, pending_producers
-from odradek.core.features.groups.shard import GROUP_ID_MISSING_SINCE
+from odradek.core.features.groups.shard.commits import commit_refused
+from odradek.core.features.groups.shard.shard import GROUP_ID_MISSING_SINCE
 from odradek.core.features.transactions.admission import Admission
 from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.features.transactions.marker_waits import MarkerWait

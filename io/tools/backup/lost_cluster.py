@@ -9,7 +9,7 @@ from odradek.core.config.tiering import ENABLE
 from odradek.core.config.topic import names_copied
 from odradek.core.configs import ConfigError, parse_stored, topic_config, with_dynamic
 from odradek.core.errors import Refused
-from odradek.core.features.groups import schema
+from odradek.core.features.groups.ledger import schema
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare, read_state_key, state_after
 from odradek.core.features.tiering.layout.description import CopiedLog, DescribedCluster, LeaderEnds
 from odradek.core.log.producers.producer_txns import read_marker

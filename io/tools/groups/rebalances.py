@@ -11,7 +11,7 @@ from math import inf
 from time import monotonic
 from typing import NamedTuple
 
-from odradek.core.features.groups.events import JOINED, REBALANCE, REMOVALS
+from odradek.core.features.groups.history.events import JOINED, REBALANCE, REMOVALS
 from odradek.io.base.text import lasting, plural
 from odradek.io.client import Client
 from odradek.io.client.admin.group_history import ADVICE, Explanation, HistoryEvent, explain_group

@@ -13,8 +13,8 @@ from typing import Any
 from odradek.core.config.broker import BROKER
 from odradek.core.config.topic import ACCEPTED
 from odradek.core.errors import Refused
-from odradek.core.features.groups import schema as groups
-from odradek.core.features.groups import state_records
+from odradek.core.features.groups.ledger import schema as groups
+from odradek.core.features.groups.ledger import state_records
 from odradek.core.features.share_partitions import states as shares
 from odradek.core.features.share_partitions.state_pages import read_page_key
 from odradek.core.features.transactions import schema as txns

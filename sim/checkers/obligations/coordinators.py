@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.states import GroupState
-from odradek.core.features.groups.epoch_group import EpochGroup
+from odradek.core.features.groups.modern.epoch_group import EpochGroup
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.states import ACQUIRED
 from odradek.core.features.transactions.schema import PREPARED, TxnState

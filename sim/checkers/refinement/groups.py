@@ -30,8 +30,8 @@ from odradek import specs
 from odradek.core.coordinator.host import ShardHost
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.states import GroupState
-from odradek.core.features.groups.output import GroupAction as GroupLabel
-from odradek.core.features.groups.shard import Shard
+from odradek.core.features.groups.context.output import GroupAction as GroupLabel
+from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.replica.leader import Leader
 from odradek.sim.checkers import consumer_protocol
 from odradek.sim.checkers.model import NamedPartition

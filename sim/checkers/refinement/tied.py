@@ -13,7 +13,7 @@ from typing import Concatenate, ParamSpec, TypeVar
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.coordinator.host import ShardHost
-from odradek.core.features.groups.shard import Shard
+from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.log.files.tokens import Appended
 from odradek.core.log.partition.log import Log
 from odradek.core.metadata.metadata_log import METADATA_LOG

@@ -19,8 +19,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from odradek import specs
-from odradek.core.features.groups.schema import OffsetKey, read_key, read_offset
-from odradek.core.features.groups.shard import Shard
+from odradek.core.features.groups.ledger.schema import OffsetKey, read_key, read_offset
+from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.replica.leader import Leader
 from odradek.sim.checkers.atomicity import GROUP
 from odradek.sim.checkers.refinement.groups import classic

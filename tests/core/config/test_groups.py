@@ -1,7 +1,7 @@
 import pytest
 
 from odradek.core.configs import parse_broker
-from odradek.core.features.groups.settings import CONSUMER_SETTINGS
+from odradek.core.features.groups.context.settings import CONSUMER_SETTINGS
 from tests.support.clusters import FakeCluster
 
 

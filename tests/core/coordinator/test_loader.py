@@ -6,7 +6,7 @@ import pytest
 
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.key import GROUPS
-from odradek.core.features.groups.shard import Shard
+from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.features.transactions.shard import TxnShard
 from odradek.core.limits import Limits
 from odradek.core.wire.commits import OffsetCommitRequestPartition

@@ -8,7 +8,7 @@ from odradek.core.cluster.introduction import Introduction
 from odradek.core.cluster.links import versions_request
 from odradek.core.errors import ErrorCode
 from odradek.core.events import Started
-from odradek.core.features.groups.offset_handlers import CommitByName
+from odradek.core.features.groups.handlers.offset_handlers import CommitByName
 from odradek.core.metadata import snapshots
 from odradek.core.metadata.founding import SEARCH_MS, SECOND_CLUSTER, SECOND_CLUSTER_FILE, WAITS_FOR_QUORUM
 from odradek.core.offline.fork import Fork

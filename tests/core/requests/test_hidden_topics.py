@@ -2,9 +2,9 @@
 
 import json
 
-from odradek.core.features.groups import events
-from odradek.core.features.groups.events import GroupEvent
-from odradek.core.features.groups.share.provision import STATE_LOST
+from odradek.core.features.groups.handlers.provision import STATE_LOST
+from odradek.core.features.groups.history import events
+from odradek.core.features.groups.history.events import GroupEvent
 from odradek.core.log.files.losses import Loss
 from odradek.core.types import HIDDEN_NAME, HISTORY_QUERY, NODE_STATE
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource

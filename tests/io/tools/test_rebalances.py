@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.features.groups.events import JOINED, LEFT, REBALANCE, TIMED_OUT
+from odradek.core.features.groups.history.events import JOINED, LEFT, REBALANCE, TIMED_OUT
 from odradek.io.client.admin.group_history import Explanation, HistoryEvent
 from odradek.io.tools.groups.rebalances import RECENT_MS, summarize
 

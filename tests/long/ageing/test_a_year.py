@@ -2,8 +2,8 @@
 
 import pytest
 
-from odradek.core.features.groups import standstills
-from odradek.core.features.groups.share.targets import AWAITED_TOPICS_MAX
+from odradek.core.features.groups.history import standstills
+from odradek.core.features.groups.modern.share.targets import AWAITED_TOPICS_MAX
 from odradek.core.limits import Limits
 from odradek.core.log.producers.producer_txns import ENDED_MAX
 from odradek.core.log.producers.producers import Producers

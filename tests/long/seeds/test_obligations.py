@@ -113,7 +113,7 @@ OMISSIONS = {
     ),
     "GroupConsumer.MustAssign": (
         partial(compared, "mixed"),
-        "features.groups.consumer.targets",
+        "features.groups.modern.consumer.targets",
         "if group.epoch > group.target_epoch and",
         "if False and",
     ),

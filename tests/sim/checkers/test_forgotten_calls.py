@@ -6,7 +6,7 @@ from odradek.sim.canaries.scene_builder import Scene
 from odradek.sim.run import OK, perform
 
 FORGETS_TO_LEAVE = Edit(
-    "odradek.core.features.groups.handlers", "shard.leave(body, call.version, ticket, now, step)", "pass"
+    "odradek.core.features.groups.handlers.group_handlers", "shard.leave(body, call.version, ticket, now, step)", "pass"
 )
 
 

@@ -4,7 +4,7 @@ from types import SimpleNamespace as Fake
 
 import pytest
 
-from odradek.core.features.groups.schema import GroupMetadataValue, group_record
+from odradek.core.features.groups.ledger.schema import GroupMetadataValue, group_record
 from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.sim.checkers.account.copies import Cause
 from odradek.sim.checkers.account.evidence import Evidence, Partition

@@ -7,7 +7,7 @@ import pytest
 from odradek.core.cluster.links import Links
 from odradek.core.coordinator.host import ShardHost
 from odradek.core.features.groups.classic.group import Group
-from odradek.core.features.groups.ledger import GroupLedger
+from odradek.core.features.groups.ledger.ledger import GroupLedger
 from odradek.core.log.partition.log import Log
 from odradek.core.log.producers.producers import Producers
 from odradek.core.log.segments.epochs import Epochs

@@ -99,7 +99,7 @@ def test_a_shortened_duration_reaches_each_module_that_uses_it():
         ("log.commit.watermarks", "log.commit.watermarks"),
         ("features.tiering.evidence.evidence", "features.tiering.evidence.evidence"),
         ("features.tiering.service", "features.tiering.service"),
-        ("features.groups.modern.streams.creation", "features.groups.streams.creation"),
+        ("features.groups.modern.streams.creation", "features.groups.modern.streams.creation"),
         ("features.groups.classic.rebalance", "features.groups.classic.rebalance"),
         ("requests.fetch.tail", "requests.fetch.tail"),
     ],

@@ -8,7 +8,7 @@ from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.joining import check_member
 from odradek.core.features.groups.classic.rebalance import rearm
 from odradek.core.features.groups.classic.states import GroupState
-from odradek.core.features.groups.shard_context import ShardContext
+from odradek.core.features.groups.context.shard_context import ShardContext
 from odradek.core.wire.commits import (
     OffsetCommitRequest,
 )

@@ -10,12 +10,12 @@ member.  `supporters`, `joining` and `weight` always agree with the members.
 from odradek.core.coordinator.memory import CoordinatorMemory
 from odradek.core.features.groups.classic.member import GroupMember, restored, weight_of
 from odradek.core.features.groups.classic.states import MAY_BECOME, GroupState
-from odradek.core.features.groups.classic_requests import Client, ParkedRequest, Protocols
-from odradek.core.features.groups.events import GroupHistory
-from odradek.core.features.groups.kinds import CLASSIC
-from odradek.core.features.groups.memory_budget import MEMBER_OVERHEAD
-from odradek.core.features.groups.schema import GroupMetadataValue
-from odradek.core.features.groups.subscription import CONSUMER, subscribed_topics
+from odradek.core.features.groups.context.classic_requests import Client, ParkedRequest, Protocols
+from odradek.core.features.groups.context.kinds import CLASSIC
+from odradek.core.features.groups.history.events import GroupHistory
+from odradek.core.features.groups.ledger.memory_budget import MEMBER_OVERHEAD
+from odradek.core.features.groups.ledger.schema import GroupMetadataValue
+from odradek.core.features.groups.ledger.subscription import CONSUMER, subscribed_topics
 from odradek.core.types import Instant, WallMs
 
 

@@ -11,7 +11,6 @@ from uuid import UUID
 
 from odradek.core.base.notes import PROTOCOLS_INCONSISTENT
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
-from odradek.core.features.groups import events
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.member import GroupMember, weight_of
 from odradek.core.features.groups.classic.rebalance import (
@@ -25,13 +24,14 @@ from odradek.core.features.groups.classic.rebalance import (
     report_revoking,
     try_complete,
 )
+from odradek.core.features.groups.classic.responses import join_error, joined
 from odradek.core.features.groups.classic.states import GroupState
-from odradek.core.features.groups.classic_requests import Join, Protocols
-from odradek.core.features.groups.memory_budget import empty_weight
-from odradek.core.features.groups.responses import join_error, joined
-from odradek.core.features.groups.schema import GroupKey, group_change
-from odradek.core.features.groups.shard_context import PENDING, SESSION, ShardContext, Timer
-from odradek.core.features.groups.subscription import CONSUMER, subscribed_topics
+from odradek.core.features.groups.context.classic_requests import Join, Protocols
+from odradek.core.features.groups.context.shard_context import PENDING, SESSION, ShardContext, Timer
+from odradek.core.features.groups.history import events
+from odradek.core.features.groups.ledger.memory_budget import empty_weight
+from odradek.core.features.groups.ledger.schema import GroupKey, group_change
+from odradek.core.features.groups.ledger.subscription import CONSUMER, subscribed_topics
 from odradek.core.wire.membership import JoinGroupRequest
 
 KNOWN_ID_SINCE = 4

@@ -11,14 +11,14 @@ timer is set.  So every parked request gets its response after a bounded time.
 from typing import Final
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups import events
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.member import GroupMember
+from odradek.core.features.groups.classic.responses import join_error, joined, sync_error
 from odradek.core.features.groups.classic.states import REBALANCES, GroupState
-from odradek.core.features.groups.responses import join_error, joined, sync_error
-from odradek.core.features.groups.schema import GroupKey, group_change
-from odradek.core.features.groups.shard_context import PENDING, REJOIN, SESSION, SYNC, ShardContext, Timer
-from odradek.core.features.groups.subscription import CONSUMER, assigned_partitions, owned_partitions
+from odradek.core.features.groups.context.shard_context import PENDING, REJOIN, SESSION, SYNC, ShardContext, Timer
+from odradek.core.features.groups.history import events
+from odradek.core.features.groups.ledger.schema import GroupKey, group_change
+from odradek.core.features.groups.ledger.subscription import CONSUMER, assigned_partitions, owned_partitions
 from odradek.core.types import MS
 
 NEW_MEMBER_JOIN_MS: Final = 300_000

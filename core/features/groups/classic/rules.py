@@ -8,11 +8,11 @@ from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.classic import commits, joining, rebalance, syncing
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.states import GroupState
-from odradek.core.features.groups.classic_requests import ClassicRequest, Join, ParkedRequest
-from odradek.core.features.groups.kinds import GroupRules
-from odradek.core.features.groups.schema import GroupKey
-from odradek.core.features.groups.shard_context import PENDING, REJOIN, SESSION, SYNC, ShardContext, Timer
-from odradek.core.features.groups.uncommitted import Undo
+from odradek.core.features.groups.context.classic_requests import ClassicRequest, Join, ParkedRequest
+from odradek.core.features.groups.context.kinds import GroupRules
+from odradek.core.features.groups.context.shard_context import PENDING, REJOIN, SESSION, SYNC, ShardContext, Timer
+from odradek.core.features.groups.ledger.schema import GroupKey
+from odradek.core.features.groups.ledger.uncommitted import Undo
 from odradek.core.wire.commits import OffsetCommitRequest, OffsetFetchRequestGroup
 from odradek.core.wire.membership import HeartbeatRequest, SyncGroupRequest
 

@@ -5,7 +5,6 @@ Invariant: an assignment is sent only after the record that contains it is commi
 
 from odradek.core.coordinator.out import Ticket
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups import events
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.joining import check_member
 from odradek.core.features.groups.classic.member import GroupMember
@@ -19,11 +18,12 @@ from odradek.core.features.groups.classic.rebalance import (
     reset_assignments,
     try_complete,
 )
+from odradek.core.features.groups.classic.responses import synced
 from odradek.core.features.groups.classic.states import GroupState
-from odradek.core.features.groups.classic_requests import ParkedRequest
-from odradek.core.features.groups.responses import synced
-from odradek.core.features.groups.schema import GroupKey, group_change
-from odradek.core.features.groups.shard_context import SYNC, ShardContext, Timer
+from odradek.core.features.groups.context.classic_requests import ParkedRequest
+from odradek.core.features.groups.context.shard_context import SYNC, ShardContext, Timer
+from odradek.core.features.groups.history import events
+from odradek.core.features.groups.ledger.schema import GroupKey, group_change
 from odradek.core.wire.membership import (
     HeartbeatRequest,
     HeartbeatResponse,

@@ -12,10 +12,10 @@ import pytest
 
 from odradek.core.coordinator.out import Budget, ShardAppend, ShardOut
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.classic_requests import Client
-from odradek.core.features.groups.config import GroupConfig
-from odradek.core.features.groups.memory_budget import GroupMemory
-from odradek.core.features.groups.shard import Shard
+from odradek.core.features.groups.context.classic_requests import Client
+from odradek.core.features.groups.context.config import GroupConfig
+from odradek.core.features.groups.ledger.memory_budget import GroupMemory
+from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.limits import Limits
 from odradek.core.types import MS, Now
 from odradek.core.wire.commits import (

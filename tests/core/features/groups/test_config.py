@@ -1,6 +1,6 @@
 import pytest
 
-from odradek.core.features.groups.config import GroupConfig
+from odradek.core.features.groups.context.config import GroupConfig
 
 # The defaults of a Kafka 4.x broker.
 DEFAULTS = {

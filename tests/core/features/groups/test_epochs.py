@@ -2,7 +2,7 @@
 
 from types import SimpleNamespace
 
-from odradek.core.features.groups import epochs
+from odradek.core.features.groups.modern import epochs
 
 
 def test_a_row_is_copied_only_if_a_heartbeat_changes_it():

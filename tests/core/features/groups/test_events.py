@@ -1,5 +1,5 @@
-from odradek.core.features.groups import events
-from odradek.core.features.groups.events import GroupEvent, GroupHistory
+from odradek.core.features.groups.history import events
+from odradek.core.features.groups.history.events import GroupEvent, GroupHistory
 
 
 def test_moves_of_partitions_do_not_displace_other_events():

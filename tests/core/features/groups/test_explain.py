@@ -3,8 +3,8 @@ import json
 import pytest
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups import events
-from odradek.core.features.groups.events import GroupHistory
+from odradek.core.features.groups.history import events
+from odradek.core.features.groups.history.events import GroupHistory
 from odradek.core.types import HISTORY_QUERY
 from odradek.core.wire.group_history import DescribeGroupHistoryRequest
 from odradek.core.wire.groups import DeleteGroupsRequest, DescribeGroupsRequest

@@ -1,7 +1,7 @@
 from odradek.core.coordinator.out import ShardOut
-from odradek.core.features.groups import events
-from odradek.core.features.groups.events import GroupEvent, GroupHistory
-from odradek.core.features.groups.histories import GroupHistories
+from odradek.core.features.groups.history import events
+from odradek.core.features.groups.history.events import GroupEvent, GroupHistory
+from odradek.core.features.groups.history.histories import GroupHistories
 
 EVENT = GroupEvent(0, events.JOINED, {"member": "m"})
 

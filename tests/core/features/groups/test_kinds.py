@@ -1,9 +1,9 @@
 import pytest
 
 from odradek.core.coordinator.out import ShardOut
-from odradek.core.features.groups.kinds import GROUP_TYPES
-from odradek.core.features.groups.rules import rules_of
-from odradek.core.features.groups.state_records import RECORD_KINDS
+from odradek.core.features.groups.context.kinds import GROUP_TYPES
+from odradek.core.features.groups.ledger.state_records import RECORD_KINDS
+from odradek.core.features.groups.shard.rules import rules_of
 
 
 @pytest.mark.parametrize("kind", GROUP_TYPES)

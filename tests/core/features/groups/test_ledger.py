@@ -2,8 +2,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from odradek.core.coordinator.memory import CoordinatorMemory
-from odradek.core.features.groups.ledger import GroupLedger
-from odradek.core.features.groups.schema import (
+from odradek.core.features.groups.ledger.ledger import GroupLedger
+from odradek.core.features.groups.ledger.schema import (
     GroupMetadataValue,
     OffsetCommitValue,
     OffsetKey,

@@ -5,8 +5,8 @@ from random import Random
 import pytest
 
 from odradek.core.coordinator.out import Budget
-from odradek.core.features.groups.live_records import LedgerRestatement
-from odradek.core.features.groups.schema import OffsetCommitValue, OffsetKey, offset_record
+from odradek.core.features.groups.ledger.live_records import LedgerRestatement
+from odradek.core.features.groups.ledger.schema import OffsetCommitValue, OffsetKey, offset_record
 from odradek.core.types import NO_PRODUCER
 from tests.support.ledgers import ledger_with
 

@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups import events
+from odradek.core.features.groups.history import events
 from tests.support.consumers import Consumer, Scene
 
 TOO_LARGE = tuple([f"{number:0240}" for number in range(20)])

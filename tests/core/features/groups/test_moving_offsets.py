@@ -7,7 +7,7 @@ import pytest
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.key import GROUPS
-from odradek.core.features.groups.shard import ERASE_RETRY_MS
+from odradek.core.features.groups.shard.shard import ERASE_RETRY_MS
 from odradek.core.limits import Limits
 from odradek.core.wire.trash import DescribeTrashRequest
 from tests.support.exchanges import booted, commit, committed, create, deletion, find

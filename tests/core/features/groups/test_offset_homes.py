@@ -5,10 +5,10 @@ from random import Random
 import pytest
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.cluster_view import ClusterView
-from odradek.core.features.groups.memory_budget import GroupMemory
-from odradek.core.features.groups.offset_deletion import trash_name
-from odradek.core.features.groups.shard import ERASE_RETRY_MS, Shard
+from odradek.core.features.groups.context.cluster_view import ClusterView
+from odradek.core.features.groups.ledger.memory_budget import GroupMemory
+from odradek.core.features.groups.ledger.offset_deletion import trash_name
+from odradek.core.features.groups.shard.shard import ERASE_RETRY_MS, Shard
 from odradek.core.limits import Limits
 from odradek.core.quorum import level
 from odradek.core.quorum.image import Image

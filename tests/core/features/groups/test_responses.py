@@ -5,10 +5,10 @@ from odradek.core.coordinator.memory import CoordinatorMemory
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.member import GroupMember
+from odradek.core.features.groups.classic.responses import commit_error, failed, join_error, joined, sync_error, synced
 from odradek.core.features.groups.classic.states import GroupState
-from odradek.core.features.groups.classic_requests import Client
-from odradek.core.features.groups.config import GroupConfig
-from odradek.core.features.groups.responses import commit_error, failed, join_error, joined, sync_error, synced
+from odradek.core.features.groups.context.classic_requests import Client
+from odradek.core.features.groups.context.config import GroupConfig
 from odradek.core.wire.commits import (
     OffsetCommitResponse,
     OffsetCommitResponsePartition,

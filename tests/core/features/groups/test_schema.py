@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.features.groups.schema import (
+from odradek.core.features.groups.ledger.schema import (
     ForeignKey,
     GroupKey,
     GroupMetadataValue,

@@ -4,8 +4,8 @@ import pytest
 
 from odradek.core.config.groups import GROUP, bound_of
 from odradek.core.configs import BrokerConfig
-from odradek.core.features.groups import settings
-from odradek.core.features.groups.settings import EpochSettings, GroupSetting
+from odradek.core.features.groups.context import settings
+from odradek.core.features.groups.context.settings import EpochSettings, GroupSetting
 
 DECLARED = [
     setting

@@ -5,10 +5,10 @@ import pytest
 
 from odradek.core.coordinator.out import Budget, ShardOut
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.config import GroupConfig
-from odradek.core.features.groups.memory_budget import GroupMemory
-from odradek.core.features.groups.shard import Shard
-from odradek.core.features.groups.state_records import RecordKey, encode_record_key
+from odradek.core.features.groups.context.config import GroupConfig
+from odradek.core.features.groups.ledger.memory_budget import GroupMemory
+from odradek.core.features.groups.ledger.state_records import RecordKey, encode_record_key
+from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.limits import Limits
 from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.records.batch import parse

@@ -4,15 +4,21 @@ import pytest
 
 from odradek.core.base.timers import Timers
 from odradek.core.coordinator.out import Reply, ShardAppend, ShardOut
-from odradek.core.features.groups.cluster_view import ClusterView
-from odradek.core.features.groups.config import GroupConfig
-from odradek.core.features.groups.ledger import GroupLedger
-from odradek.core.features.groups.memory_budget import GroupMemory
-from odradek.core.features.groups.rules import rules_of
-from odradek.core.features.groups.schema import LedgerChange, OffsetCommitValue, OffsetKey, offset_change
-from odradek.core.features.groups.shard_context import BATCH_OVERHEAD, SESSION, ShardContext, Timer, record_bytes
-from odradek.core.features.groups.table import GroupTable
-from odradek.core.features.groups.uncommitted import UncommittedChanges
+from odradek.core.features.groups.context.cluster_view import ClusterView
+from odradek.core.features.groups.context.config import GroupConfig
+from odradek.core.features.groups.context.shard_context import (
+    BATCH_OVERHEAD,
+    SESSION,
+    ShardContext,
+    Timer,
+    record_bytes,
+)
+from odradek.core.features.groups.context.table import GroupTable
+from odradek.core.features.groups.ledger.ledger import GroupLedger
+from odradek.core.features.groups.ledger.memory_budget import GroupMemory
+from odradek.core.features.groups.ledger.schema import LedgerChange, OffsetCommitValue, OffsetKey, offset_change
+from odradek.core.features.groups.ledger.uncommitted import UncommittedChanges
+from odradek.core.features.groups.shard.rules import rules_of
 from odradek.core.limits import Limits
 from odradek.core.records.build import Record, build
 from odradek.core.types import MS, Now

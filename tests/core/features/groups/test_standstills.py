@@ -1,4 +1,4 @@
-from odradek.core.features.groups.standstills import Standstills
+from odradek.core.features.groups.history.standstills import Standstills
 
 ONE = [("t", 0)]
 

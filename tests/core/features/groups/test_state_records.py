@@ -1,7 +1,12 @@
 import pytest
 
-from odradek.core.features.groups.schema import ForeignKey, read_key
-from odradek.core.features.groups.state_records import RECORD_KINDS, GroupRecordKind, RecordKey, encode_record_key
+from odradek.core.features.groups.ledger.schema import ForeignKey, read_key
+from odradek.core.features.groups.ledger.state_records import (
+    RECORD_KINDS,
+    GroupRecordKind,
+    RecordKey,
+    encode_record_key,
+)
 from tests.support.ledgers import ledger_with, restated
 
 KEY = RecordKey("gä", 999, "m")

@@ -1,7 +1,7 @@
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups import events
 from odradek.core.features.groups.classic import rules as classic
+from odradek.core.features.groups.history import events
 
 
 def test_a_group_that_replaces_another_continues_its_history_and_nothing_else(lab):

@@ -3,9 +3,9 @@
 import struct
 
 from odradek.core.config import pattern
-from odradek.core.features.groups.consumer import members as consumer_members
-from odradek.core.features.groups.share import members as share_members
-from odradek.core.features.groups.streams import topology
+from odradek.core.features.groups.modern.consumer import members as consumer_members
+from odradek.core.features.groups.modern.share import members as share_members
+from odradek.core.features.groups.modern.streams import topology
 from odradek.core.limits import Limits
 from odradek.core.quorum import group_settings, subscriptions, users
 from odradek.core.records.read import Record

@@ -16,10 +16,10 @@ from hypothesis.stateful import (
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.classic.member import weight_of as member_weight
 from odradek.core.features.groups.classic.states import GroupState
-from odradek.core.features.groups.ledger import weight_of as ledger_weight
-from odradek.core.features.groups.memory_budget import MEMBER_OVERHEAD, empty_weight
-from odradek.core.features.groups.schema import GroupKey, OffsetKey
-from odradek.core.features.groups.shard_context import REJOIN, SYNC, Timer
+from odradek.core.features.groups.context.shard_context import REJOIN, SYNC, Timer
+from odradek.core.features.groups.ledger.ledger import weight_of as ledger_weight
+from odradek.core.features.groups.ledger.memory_budget import MEMBER_OVERHEAD, empty_weight
+from odradek.core.features.groups.ledger.schema import GroupKey, OffsetKey
 
 LAB: dict[str, Any] = {}
 WHO = st.integers(min_value=0, max_value=3)

@@ -1,5 +1,5 @@
 from odradek.core.features.groups.classic.member import GroupMember, protocols_of, restored
-from odradek.core.features.groups.classic_requests import Client
+from odradek.core.features.groups.context.classic_requests import Client
 from odradek.core.wire.membership import JoinGroupRequest, JoinGroupRequestProtocol
 
 

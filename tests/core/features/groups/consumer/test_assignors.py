@@ -3,8 +3,8 @@ from random import Random
 
 import pytest
 
-from odradek.core.features.groups.cluster_view import TopicShape
-from odradek.core.features.groups.consumer.assignors import ASSIGNORS, Subscriber, in_ranges, uniform
+from odradek.core.features.groups.context.cluster_view import TopicShape
+from odradek.core.features.groups.modern.consumer.assignors import ASSIGNORS, Subscriber, in_ranges, uniform
 
 
 def shapes(racks=None, **sizes):

@@ -1,7 +1,7 @@
 from random import Random
 
-from odradek.core.features.groups.consumer.group import ConsumerGroup
-from odradek.core.features.groups.drafts import apply_record
+from odradek.core.features.groups.modern.consumer.group import ConsumerGroup
+from odradek.core.features.groups.modern.drafts import apply_record
 from tests.support.consumers import ClassicConsumer, Scene
 
 

@@ -4,11 +4,11 @@ from random import Random
 import pytest
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups import events
-from odradek.core.features.groups.consumer.group import ConsumerGroup
-from odradek.core.features.groups.drafts import apply_record
+from odradek.core.features.groups.context.shard_context import SESSION, Timer
+from odradek.core.features.groups.history import events
 from odradek.core.features.groups.key import GROUPS
-from odradek.core.features.groups.shard_context import SESSION, Timer
+from odradek.core.features.groups.modern.consumer.group import ConsumerGroup
+from odradek.core.features.groups.modern.drafts import apply_record
 from tests.support.consumers import Consumer, Scene
 
 DURABLE = attrgetter("owners", "static", "epoch", "state", "resolved")

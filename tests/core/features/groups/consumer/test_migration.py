@@ -5,7 +5,7 @@ import pytest
 from odradek.core.coordinator.host import ShardHost
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.shard import NEVER
+from odradek.core.features.groups.shard.shard import NEVER
 from odradek.core.limits import Limits
 from odradek.sim.clients.scripted import requests
 from tests.support.consumers import ClassicConsumer, Consumer, Scene, owned_by

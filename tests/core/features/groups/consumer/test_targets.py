@@ -1,4 +1,4 @@
-from odradek.core.features.groups import events
+from odradek.core.features.groups.history import events
 from tests.support.consumers import Scene
 
 

@@ -3,7 +3,7 @@
 from collections import Counter
 from random import Random
 
-from odradek.core.features.groups.share.assignor import ShareCandidate, assign
+from odradek.core.features.groups.modern.share.assignor import ShareCandidate, assign
 from odradek.core.types import TopicPartition
 
 

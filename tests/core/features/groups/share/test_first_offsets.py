@@ -2,8 +2,8 @@
 
 import pytest
 
+from odradek.core.features.groups.handlers.provision import STATE_LOST
 from odradek.core.features.groups.key import GROUPS
-from odradek.core.features.groups.share.provision import STATE_LOST
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.partition import DELETED_RECORDS_SKIPPED
 from odradek.core.wire import share_offsets, share_state

@@ -1,4 +1,4 @@
-from odradek.core.features.groups.streams.topology import StatusCode
+from odradek.core.features.groups.modern.streams.topology import StatusCode
 from odradek.core.quorum.image import BROKER_RESOURCE
 from tests.support.exchanges import alter
 from tests.support.streams import StreamsScene, internal, part, topology

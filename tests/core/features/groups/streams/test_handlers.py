@@ -1,6 +1,6 @@
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.metrics import TABLES
-from odradek.core.features.groups.streams.topology import StatusCode
+from odradek.core.features.groups.modern.streams.topology import StatusCode
 from odradek.core.wire.streams import StreamsGroupHeartbeatRequestKeyValue
 from tests.support.readings import readings
 from tests.support.secured import SETTINGS, as_user, grant

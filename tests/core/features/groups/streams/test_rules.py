@@ -1,6 +1,6 @@
 from odradek.core.coordinator.out import ShardAppend, ShardOut
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups import events
+from odradek.core.features.groups.history import events
 from odradek.core.types import Now
 from tests.support.exchanges import commit, committing
 from tests.support.streams import StreamsScene

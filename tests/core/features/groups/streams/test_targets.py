@@ -1,6 +1,6 @@
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.streams import targets
-from odradek.core.features.groups.streams.topology import StatusCode
+from odradek.core.features.groups.modern.streams import targets
+from odradek.core.features.groups.modern.streams.topology import StatusCode
 from odradek.core.wire.groups import DeleteGroupsRequest
 from tests.support.exchanges import alter
 from tests.support.streams import StreamsScene, part, topology

@@ -3,7 +3,7 @@ from random import Random
 import pytest
 
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.streams.topology import ENTRIES_MAX, TASKS_MAX, StatusCode, check, lay_out
+from odradek.core.features.groups.modern.streams.topology import ENTRIES_MAX, TASKS_MAX, StatusCode, check, lay_out
 from odradek.core.wire.streams import CopartitionGroup
 from tests.support.streams import internal, part
 

@@ -1,0 +1,217 @@
+"""This module defines `ShardContext`, which the rules of groups get for one step of their shard, as `ctx`.
+
+Through it the rules read the time, the settings and the cluster, set timers, report events, and write records.
+
+Invariant: a record is both applied to the ledger and added to the batch to append, or neither.
+"""
+
+from random import Random
+from typing import Any, Final, NamedTuple
+
+from odradek.core.base.timers import Timers
+from odradek.core.coordinator.out import Record, ShardOut, Ticket
+from odradek.core.errors import BoundExceeded, ErrorCode
+from odradek.core.features.groups.context.cluster_view import ClusterView
+from odradek.core.features.groups.context.config import BATCH_BYTES_DEFAULT, GroupConfig
+from odradek.core.features.groups.context.kinds import CLASSIC, AnyGroup
+from odradek.core.features.groups.context.output import GroupAction
+from odradek.core.features.groups.context.table import GroupTable
+from odradek.core.features.groups.history.events import MOVES, REBALANCE, STORED, GroupEvent
+from odradek.core.features.groups.ledger.ledger import GroupLedger, OffersKey
+from odradek.core.features.groups.ledger.schema import LedgerChange, OffsetCommitValue, OffsetKey
+from odradek.core.features.groups.ledger.state_records import RecordKey
+from odradek.core.features.groups.ledger.uncommitted import UncommittedChanges, Undo
+from odradek.core.limits import Limits
+from odradek.core.types import MS, Now
+
+BATCH_OVERHEAD: Final = 61
+"""Bytes of a record batch before its first record."""
+
+RECORD_OVERHEAD: Final = 32
+"""Maximum bytes of a record without its key and value: its length, its offset and two sizes with five bytes each, the
+timestamp with ten, attributes and header count with one each."""
+
+SESSION: Final = "session"
+PENDING: Final = "pending"
+REJOIN: Final = "rejoin"
+SYNC: Final = "sync"
+EXPIRY: Final = "expiry"
+ERASE: Final = "erase"
+DELETE: Final = "delete"
+
+
+REPORTED_CHARS_MAX: Final = 300
+"""The maximum number of characters of a client-supplied string in a note. A member's name and its reason may each have
+32,767 bytes."""
+
+
+class Timer(NamedTuple):
+    """Identifies a timer by its kind, group and member. `member` is empty for a timer of the whole group."""
+
+    kind: str
+    group: str
+    member: str = ""
+
+
+class ShardContext:
+    """The context of one step of one shard: passed to the rules, and not kept."""
+
+    __slots__ = (
+        "cluster",
+        "config",
+        "labels",
+        "ledger",
+        "limits",
+        "now",
+        "out",
+        "rng",
+        "table",
+        "timers",
+        "uncommitted",
+    )
+
+    def __init__(
+        self,
+        config: GroupConfig,
+        limits: Limits,
+        rng: Random,
+        ledger: GroupLedger,
+        uncommitted: UncommittedChanges,
+        timers: Timers,
+        now: Now,
+        out: ShardOut,
+        table: GroupTable,
+        cluster: ClusterView,
+        labels: list[GroupAction] | None = None,
+    ) -> None:
+        self.config = config
+        self.limits = limits
+        self.rng = rng
+        self.ledger = ledger
+        self.uncommitted = uncommitted
+        self.timers = timers
+        self.now = now
+        self.out = out
+        self.table = table
+        self.cluster = cluster
+        self.labels = labels
+
+    def label(self, group: str, action: str, *witnesses: Any) -> None:
+        """Report which action of the TLA+ specification this step takes, if a checker is attached."""
+        if self.labels is not None:
+            self.labels.append(GroupAction(group, action, witnesses))
+
+    def arm(self, timer: Timer, after_ms: int) -> None:
+        """Set a timer to expire after `after_ms`, but at least one millisecond from now, so that a rule that sets its
+        own timer again cannot make a step loop forever."""
+        self.timers.set(timer, self.now.mono + max(after_ms, 1) * MS)
+
+    def disarm(self, timer: Timer) -> None:
+        """Cancel a timer, whether it is set or not."""
+        self.timers.cancel(timer)
+
+    def report(self, group: AnyGroup, text: str, **fields: Any) -> None:
+        """Report an event (see `events`) to the group's history, and as a note. Texts from clients are cut to
+        REPORTED_CHARS_MAX characters."""
+        for name, value in fields.items():
+            if isinstance(value, str) and len(value) > REPORTED_CHARS_MAX:
+                fields[name] = value[:REPORTED_CHARS_MAX]
+        event, table = GroupEvent(self.now.wall, text, fields), self.table
+        group.history = table.memory_budget.histories.add(table.histories, group.id, group.history, event)
+        if text == (STORED if group.kind == CLASSIC else REBALANCE):  # As Kafka counts them.
+            table.memory_budget.rebalances[group.kind] += 1
+        if text not in MOVES:
+            self.out.note(text, group=group.id, **fields)
+
+    @property
+    def member_bytes_max(self) -> int:
+        """The largest subscription or assignment of one member."""
+        return self.limits.group_metadata_bytes_max + max(0, self.config.batch_bytes_max - BATCH_BYTES_DEFAULT)
+
+    def memory_exceeded(self, code: ErrorCode, extra_bytes: int) -> BoundExceeded:
+        """Return the refusal of a change that needs more memory than its group, or all groups together, may have."""
+        if self.ledger.memory_budget.has(extra_bytes):
+            return BoundExceeded(code, f"A group may take {self.limits.group_bytes_max} bytes.", "limits.group.bytes")
+        bound = f"The groups of a broker may take {self.limits.group_bytes_total} bytes."
+        return BoundExceeded(code, bound, "limits.groups.bytes")
+
+    def batch_exceeded(self, code: ErrorCode, subject: str) -> BoundExceeded:
+        """Return the refusal of something that is too large to be stored in one batch."""
+        bound = f"{subject} is too large for a batch of {self.config.batch_bytes_max} bytes."
+        return BoundExceeded(code, bound, "max.message.bytes of __consumer_offsets")
+
+    def fits(self, changes: list[LedgerChange]) -> bool:
+        """Whether the changes fit in one batch."""
+        return BATCH_OVERHEAD + sum([record_bytes(change.record) for change in changes]) <= self.config.batch_bytes_max
+
+    def write(
+        self,
+        changes: list[LedgerChange],
+        replies: list[tuple[Ticket, Any]] | None = None,
+        producer: tuple[int, int] | None = None,
+    ) -> None:
+        """Apply the changes and append them as one batch; the replies wait until it is committed.  With a `producer`
+        (id and epoch) they are offsets in its transaction."""
+        # The tombstone or the empty generation of a group with a long id may not fit, and cannot be rejected.
+        assert len(changes) == 1 or self.fits(changes)
+        ledger = self.ledger
+        undo: list[tuple[Any, Any]] = []
+        for name, value, _ in changes:
+            if (producer is not None or name.group in ledger.pending) and isinstance(name, OffsetKey):
+                undo.append((OffersKey(name.group, name), ledger.offers(name)))
+                if producer is not None:
+                    assert isinstance(value, OffsetCommitValue)
+                    ledger.offer(name, value, producer[0])
+                    continue
+            undo.append((name, ledger.held(name)))
+            ledger.put(name, value)
+        records = tuple([change.record for change in changes])
+        self.out.append(records, self.now.wall, tuple(replies or ()), self._replaced(tuple(undo)), producer)
+
+    def end_txn(self, producer_id: int, commit: bool) -> list[OffsetKey]:
+        """Apply a transaction marker that the node has appended.  Returns the keys of the offsets that it commits or
+        aborts."""
+        ledger = self.ledger
+        undo: list[tuple[Any, Any]] = []
+        for name in ledger.by_producer.get(producer_id, ()):
+            undo += [(OffersKey(name.group, name), ledger.offers(name)), (name, ledger.held(name))]
+        if undo:
+            self._replaced(tuple(undo))
+        return ledger.end_txn(producer_id, commit)
+
+    def _replaced(self, undo: Undo) -> Undo:
+        self.uncommitted.add(undo)
+        self.out.steps.append(undo)
+        return undo
+
+    def write_split(self, changes: list[LedgerChange], replies: list[tuple[Ticket, Any]] | None = None) -> None:
+        """Apply and append changes that need not be atomic, in as many batches as they need. The replies wait until the
+        last batch is committed."""
+        batch: list[LedgerChange] = []
+        size = BATCH_OVERHEAD
+        for change in changes:
+            self._label_change(change)
+            change_bytes = record_bytes(change.record)
+            if batch and size + change_bytes > self.config.batch_bytes_max:
+                self.write(batch)
+                batch = []
+                size = BATCH_OVERHEAD
+            batch.append(change)
+            size += change_bytes
+        if batch:
+            self.write(batch, replies)
+        else:
+            for ticket, body in replies or ():
+                self.out.reply(ticket, body, after_commit=True, current=True)
+
+    def _label_change(self, change: LedgerChange) -> None:
+        name = change.name
+        if isinstance(name, OffsetKey):
+            self.label(name.group, "Expire", (name.topic, name.partition))
+        else:
+            self.label(name.group, "Row" if isinstance(name, RecordKey) else "ExpireGroup")
+
+
+def record_bytes(record: Record) -> int:
+    """An upper bound of the bytes that a record takes in a batch."""
+    return RECORD_OVERHEAD + len(record[0]) + len(record[1] or b"")

@@ -1,0 +1,79 @@
+"""This module keeps the groups of one shard, of all types, and accounts for their memory.
+
+Invariant: an id has one group.  A group that is not in the table has no timers, and no bytes of the memory budget.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
+
+from odradek.core.errors import BoundExceeded, ErrorCode
+from odradek.core.features.groups.context.kinds import AnyGroup, GroupRules
+from odradek.core.features.groups.history import events
+from odradek.core.features.groups.history.histories import ShardHistories
+from odradek.core.features.groups.ledger.memory_budget import GroupMemory, empty_weight
+
+if TYPE_CHECKING:
+    from odradek.core.features.groups.context.shard_context import ShardContext
+
+
+class GroupTable:
+    """The groups of one shard, by id."""
+
+    __slots__ = ("_rules_of", "groups", "groups_max", "histories", "memory_budget")
+
+    def __init__(self, groups_max: int, memory_budget: GroupMemory, rules_of: Callable[[str], GroupRules[Any]]) -> None:
+        self._rules_of = rules_of
+        self.groups: dict[str, AnyGroup] = {}
+        self.histories: ShardHistories = {}
+        """The event histories by group id, including those of groups that were removed."""
+        self.groups_max = groups_max
+        self.memory_budget = memory_budget
+
+    def check_capacity(self, group_id: str) -> None:
+        """Raise `Refused(POLICY_VIOLATION)` when the shard has too many groups, or the node no memory for another."""
+        if len(self.groups) >= self.groups_max or not self.memory_budget.admits(group_id, empty_weight(group_id)):
+            why = "The coordinator has no room for another group."
+            raise BoundExceeded(ErrorCode.POLICY_VIOLATION, why, "limits.groups.bytes")
+
+    def enter(self, ctx: ShardContext, group: AnyGroup) -> None:
+        """Add a group, unless it is in the table already. It replaces any other group with the same id, and continues
+        that group's history."""
+        old = self.groups.get(group.id)
+        if old is group:
+            return
+        if old is not None:
+            self.remove(ctx, old)
+            group.history = old.history
+            ctx.report(group, events.CONVERTED, old=old.kind, new=group.kind)
+        self.groups[group.id] = group
+        group.weight += empty_weight(group.id)
+        self.memory_budget.take(empty_weight(group.id))
+        self.memory_budget.count(group.id, 1)
+
+    def remove(self, ctx: ShardContext, group: AnyGroup) -> None:
+        """Remove a group from memory."""
+        self._rules_of(group.kind).retire(ctx, group, False)
+        self._release_memory(self.groups.pop(group.id))
+
+    def drop_if_unused(self, ctx: ShardContext, group_id: str) -> None:
+        """Remove a group if it has no members, expects none, and has nothing in the ledger."""
+        group = self.groups.get(group_id)
+        if group is not None and group.is_idle and not ctx.ledger.knows(group_id):
+            self.remove(ctx, group)
+
+    def resign(self, ctx: ShardContext) -> dict[str, AnyGroup]:
+        """Remove all groups, and return them."""
+        groups, self.groups = self.groups, {}
+        for group in groups.values():
+            self._rules_of(group.kind).retire(ctx, group, True)
+            self._release_memory(group)
+        for group_id in list(self.histories):
+            self.memory_budget.histories.forget(self.histories, group_id)
+        return groups
+
+    def _release_memory(self, group: AnyGroup) -> None:
+        self.memory_budget.take(-group.weight)
+        self.memory_budget.count(group.id, -1)
+        group.weight = 0

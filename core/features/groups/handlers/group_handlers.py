@@ -1,0 +1,193 @@
+"""This module handles JoinGroup, SyncGroup, Heartbeat, LeaveGroup, DescribeGroups, DeleteGroups and ListGroups.
+
+Each group belongs to a shard: the coordinator state of one partition of the offsets topic, which holds the rules of
+groups. A handler passes the request to the shard together with a ticket. The shard may respond much later, and its
+response is delivered to the ticket's method `on_shard_response`.
+
+Invariant: only a group's shard serves requests about that group. A request about several groups gets its response when
+all their shards have responded.
+"""
+
+from functools import partial
+
+from odradek.core.base.machine import Out
+from odradek.core.connections.session import Call
+from odradek.core.coordinator.host import ShardHost
+from odradek.core.coordinator.out import ShardOut
+from odradek.core.errors import ErrorCode
+from odradek.core.features.groups.classic.responses import join_error, sync_error
+from odradek.core.features.groups.handlers import resets
+from odradek.core.features.groups.handlers.shard_calls import (
+    ShardCall,
+    ShardRequests,
+    client_of,
+    run_for_each_group,
+    run_in_shard,
+)
+from odradek.core.features.groups.key import GROUPS
+from odradek.core.features.groups.shard.explain import as_described_group
+from odradek.core.features.groups.shard.shard import Shard
+from odradek.core.kernel.broker import Broker
+from odradek.core.requests.gathering import Combine, GatheredCall, GatheredPart
+from odradek.core.security.acl import Operation, ResourceType
+from odradek.core.types import HISTORY_QUERY, Now
+from odradek.core.wire.group_history import DescribeGroupHistoryResponse
+from odradek.core.wire.groups import (
+    DeletableGroupResult,
+    DeleteGroupsRequest,
+    DeleteGroupsResponse,
+    DescribedGroup,
+    DescribeGroupsRequest,
+    DescribeGroupsResponse,
+    ListGroupsRequest,
+    ListGroupsResponse,
+)
+from odradek.core.wire.membership import (
+    HeartbeatRequest,
+    HeartbeatResponse,
+    JoinGroupRequest,
+    JoinGroupResponse,
+    LeaveGroupRequest,
+    LeaveGroupResponse,
+    SyncGroupRequest,
+)
+
+LISTED_PER_WORK = 10
+"""The number of listed groups that count as one unit of a shard's work budget."""
+
+
+def join(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Handle a JoinGroup request (key 11). The response waits until the generation begins."""
+    body: JoinGroupRequest = call.body
+    ticket = ShardCall(broker, call)
+
+    def refusal(code: ErrorCode) -> JoinGroupResponse:
+        return join_error(code, call.version, body.member_id)
+
+    def run_on_shard(shard: Shard, step: ShardOut) -> None:
+        shard.join(body, call.version, client_of(call), ticket, now, step)
+
+    run_in_shard(broker, body.group_id, ticket, refusal, run_on_shard, now, out)
+
+
+def sync(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Handle a SyncGroup request (key 14). The response waits until the leader's assignment is stored."""
+    body: SyncGroupRequest = call.body
+    ticket = ShardCall(broker, call)
+
+    def run_on_shard(shard: Shard, step: ShardOut) -> None:
+        shard.sync(body, call.version, ticket, now, step)
+
+    run_in_shard(broker, body.group_id, ticket, sync_error, run_on_shard, now, out)
+
+
+def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Handle a Heartbeat request (key 12)."""
+    body: HeartbeatRequest = call.body
+    ticket = ShardCall(broker, call)
+
+    def run_on_shard(shard: Shard, step: ShardOut) -> None:
+        shard.heartbeat(body, ticket, now, step)
+
+    run_in_shard(broker, body.group_id, ticket, lambda code: HeartbeatResponse(error_code=code), run_on_shard, now, out)
+
+
+def leave(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Handle a LeaveGroup request (key 13)."""
+    body: LeaveGroupRequest = call.body
+    ticket = ShardCall(broker, call)
+
+    def run_on_shard(shard: Shard, step: ShardOut) -> None:
+        shard.leave(body, call.version, ticket, now, step)
+
+    run_in_shard(
+        broker, body.group_id, ticket, lambda code: LeaveGroupResponse(error_code=code), run_on_shard, now, out
+    )
+
+
+def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Handle a DescribeGroups request (key 15)."""
+    body: DescribeGroupsRequest = call.body
+    if call.client_id == HISTORY_QUERY and len(body.groups) == 1:
+        _request_history(broker, call, body.groups[0], partial(_history_as_described, broker), now, out)
+        return
+
+    def run_on_shard(shard: Shard, group: str, ticket: GatheredPart, step: ShardOut) -> None:
+        shard.describe(group, call.version, ticket, step)
+
+    run_for_each_group(broker, call, body.groups, partial(_described, broker), DescribedGroup, run_on_shard, now, out)
+
+
+def describe_history(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Handle a DescribeGroupHistory request (key 20020)."""
+    _request_history(broker, call, call.body.group_id, lambda _, parts: parts[0], now, out)
+
+
+def _request_history(broker: Broker, call: Call, group_id: str, combine: Combine, now: Now, out: Out) -> None:
+    may_describe = partial(broker.authorizer.allows, call.session, Operation.DESCRIBE, ResourceType.TOPIC)
+
+    def explain(shard: Shard, group: str, ticket: GatheredPart, step: ShardOut) -> None:
+        shard.explain(group, may_describe, ticket, now, step)
+
+    run_for_each_group(broker, call, [group_id], combine, DescribeGroupHistoryResponse, explain, now, out)
+
+
+def _history_as_described(
+    broker: Broker, call: Call, parts: list[DescribeGroupHistoryResponse]
+) -> DescribeGroupsResponse:
+    return _described(broker, call, [as_described_group(part) for part in parts])
+
+
+def _described(broker: Broker, call: Call, parts: list[DescribedGroup]) -> DescribeGroupsResponse:
+    body: DescribeGroupsRequest | None = call.body
+    if body is not None and body.include_authorized_operations:
+        allowed = partial(broker.authorizer.operations, call.session)
+        for part in parts:
+            if not part.error_code:
+                part.authorized_operations = allowed(ResourceType.GROUP, part.group_id)
+    return DescribeGroupsResponse(groups=tuple(parts))
+
+
+def delete(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Handle a DeleteGroups request (key 42)."""
+    body: DeleteGroupsRequest = call.body
+    call.response_hooks += (resets.log_deleted_groups,)
+
+    def run_on_shard(shard: Shard, group: str, ticket: GatheredPart, step: ShardOut) -> None:
+        if group in shard.groups and shard.groups[group].kind == "share":
+            from odradek.core.features.groups.handlers import (  # noqa: PLC0415 - start-up time
+                share_handlers as share_groups,
+            )
+
+            share_groups.delete(broker, group, ticket, now, out)
+        else:
+            shard.delete_group(group, ticket, now, step)
+
+    run_for_each_group(broker, call, body.groups_names, _deleted, DeletableGroupResult, run_on_shard, now, out)
+
+
+def _deleted(call: Call, parts: list[DeletableGroupResult]) -> DeleteGroupsResponse:
+    return DeleteGroupsResponse(results=tuple(parts))
+
+
+def list_groups(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Handle a ListGroups request (key 16) from all shards."""
+    body: ListGroupsRequest = call.body
+    hosts = GROUPS.of(broker).hosts
+    gathering = GatheredCall(broker, call, len(hosts), _listed)
+    parts = [partial(_list_shard, host, body, gathering.part(index)) for index, host in enumerate(hosts.values())]
+    ShardRequests(call, parts).begin(broker, now, out)
+    if not hosts:
+        gathering.respond_empty(out)
+
+
+def _list_shard(host: ShardHost[Shard], body: ListGroupsRequest, ticket: GatheredPart, now: Now, out: Out) -> int:
+    step = ShardOut()
+    host.shard.list_groups(body, ticket, step)
+    host.perform(step, now, out)
+    return len(host.shard.groups) // LISTED_PER_WORK
+
+
+def _listed(call: Call, parts: list[ListGroupsResponse]) -> ListGroupsResponse:
+    code = next((part.error_code for part in parts if part.error_code), int(ErrorCode.NONE))
+    return ListGroupsResponse(error_code=code, groups=tuple(group for part in parts for group in part.groups))

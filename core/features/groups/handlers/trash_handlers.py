@@ -1,0 +1,90 @@
+"""This module finds the groups that a restore of a topic would disturb, for a DescribeTrash request with `readers_of`.
+
+A consumer keeps its position in memory, by the name of the topic. If a producer has created a deleted topic again, a
+running consumer has a position in that newer topic. After a restore it would read the restored topic from there, and
+commit that position over its restored offset. No response of a broker makes it go back to its committed offset, so the
+restore must wait until the consumer is stopped. Share groups are safe, because the brokers keep their positions by
+topic id.
+"""
+
+from typing import Final
+
+from odradek.core.base.machine import Out
+from odradek.core.base.work import Sweep
+from odradek.core.connections.session import Call
+from odradek.core.errors import ErrorCode
+from odradek.core.features.groups.key import GROUPS
+from odradek.core.features.groups.ledger.offset_deletion import trash_name
+from odradek.core.features.groups.shard.shard import Shard
+from odradek.core.kernel.broker import Broker
+from odradek.core.types import Now
+from odradek.core.wire.trash import GROUPS_MAX, DescribeTrashRequest, DescribeTrashResponse
+
+MEMBER_WORK: Final = 5
+"""The units of work for decoding the subscription of one member."""
+SEARCHES_MAX: Final = 16
+"""The most requests that wait for their search."""
+
+
+class ReaderSearch:
+    """One visit of all groups that this node coordinates. The response is sent at its end."""
+
+    def __init__(self, broker: Broker, call: Call) -> None:
+        request: DescribeTrashRequest = call.body
+        self._broker = broker
+        self._call = call
+        self._name = request.readers_of
+        trash = broker.metadata.image.trash
+        namesakes = [topic for topic in trash.values() if topic.name == self._name]
+        restored = trash.get(bytes(request.restored_id))
+        self._all_names = [self._name, *(trash_name(topic.topic_id) for topic in namesakes)]
+        """The names under which the offsets of all topics with this name are stored."""
+        self._newer_names = [
+            trash_name(topic.topic_id)
+            for topic in namesakes
+            if restored is None or (topic is not restored and topic.deleted_at >= restored.deleted_at)
+        ]
+        """The entries of `_all_names` for topics which had the name after the restored one."""
+        self._running: list[str] = []
+        self._standalone: list[str] = []
+
+    def visit(self, item: tuple[Shard, str], now: Now, out: Out) -> int:
+        """Check one group of a shard, and return the units of work."""
+        shard, group_id = item
+        group = shard.groups.get(group_id)
+        if group is None or group.kind == "share":
+            return 1
+        if not group.is_empty:
+            if _has_offsets(shard, group_id, self._all_names) or self._name in (group.topics() or ()):
+                self._running.append(group_id)
+        elif not group.protocol_type and _has_offsets(shard, group_id, self._newer_names):
+            self._standalone.append(group_id)
+        return len(self._all_names) + MEMBER_WORK * len(group.members)
+
+    def respond(self, now: Now, out: Out) -> None:
+        """Send the response, now that all groups are checked."""
+        response = DescribeTrashResponse(
+            running_groups=tuple(sorted(self._running)[:GROUPS_MAX]),
+            standalone_groups=tuple(sorted(self._standalone)[:GROUPS_MAX]),
+        )
+        if not self._call.session.closing:
+            self._broker.reply(self._call, response, out)
+
+
+def _has_offsets(shard: Shard, group_id: str, topics: list[str]) -> bool:
+    if group_id in shard.misplaced.groups:
+        homes = shard.misplaced.homes(group_id, shard.ledger.group_offsets(group_id))
+        return any(home in topics for home in homes.values())
+    return any(group_id in shard.ledger.by_topic.get(topic, ()) for topic in topics)
+
+
+def describe_readers(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Handle a DescribeTrash request (key 20040) that has `readers_of`."""
+    shards = [host.shard for host in GROUPS.of(broker).hosts.values()]
+    scheduler = broker.scheduler
+    if not all(shard.serving for shard in shards) or len(scheduler.lanes.get(ReaderSearch, ())) >= SEARCHES_MAX:
+        broker.reply(call, DescribeTrashResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS), out)
+        return
+    search = ReaderSearch(broker, call)
+    groups = [(shard, group_id) for shard in shards for group_id in shard.groups]
+    scheduler.run(ReaderSearch, Sweep(scheduler, groups, search.visit, search.respond), now, out)

@@ -1,0 +1,92 @@
+"""This module encodes the history of a group as the response to DescribeGroupHistory, for `odradek group explain`.
+
+The history is a JSON object, to which fields may be added.
+
+Invariant: nothing is changed.  The result shows what this coordinator has seen; it does not wait for a commit.  It
+names no topic that the client may not describe.  So an event that concerns a topic must name it in its field `topic`
+only.
+"""
+
+import json
+from collections.abc import Callable
+from typing import Any
+
+from odradek.core.errors import ErrorCode
+from odradek.core.features.groups.classic.states import GroupState
+from odradek.core.features.groups.context.kinds import AnyGroup
+from odradek.core.features.groups.history.events import GroupEvent, GroupHistory
+from odradek.core.types import HISTORY_QUERY, WallMs
+from odradek.core.wire.group_history import DescribeGroupHistoryResponse
+from odradek.core.wire.groups import DescribedGroup, DescribedGroupMember
+
+
+def explained(
+    group_id: str,
+    group: AnyGroup | None,
+    history: GroupHistory | None,
+    may_describe: Callable[[str], bool],
+    now: WallMs,
+) -> DescribeGroupHistoryResponse:
+    """The response that carries a group's history.
+
+    A group that no longer exists may still have a history.  `may_describe` says whether the client may see a topic: the
+    partitions of other topics are only counted.
+    """
+    if history is None:
+        if group is None:
+            return DescribeGroupHistoryResponse(group_id=group_id, error_code=ErrorCode.GROUP_ID_NOT_FOUND)
+        history = group.history
+    partitions = _partitions(history, may_describe, now)
+    hidden_partitions = len(history.standstills.partitions) - len(partitions)
+    document = {
+        "type": None if group is None else group.kind,
+        "members": 0 if group is None else len(group.members),
+        "now": now,
+        "dropped": history.dropped,
+        "partial": history.standstills.partial,
+        "events": [_visible_part(event, may_describe, hidden_partitions > 0) for event in history],
+        "partitions": partitions,
+        "hidden_partitions": hidden_partitions,
+    }
+    data = json.dumps(document, separators=(",", ":"), default=str).encode()
+    return DescribeGroupHistoryResponse(
+        group_id=group_id,
+        group_state=(GroupState.DEAD if group is None else group.state).value,
+        history=data,
+    )
+
+
+def as_described_group(response: DescribeGroupHistoryResponse) -> DescribedGroup:
+    """The history as the commands of release 0.3 expect it: a result of DescribeGroups with the protocol type
+    HISTORY_QUERY and one member, whose metadata is the history."""
+    if response.error_code:
+        return DescribedGroup(group_id=response.group_id, error_code=response.error_code)
+    return DescribedGroup(
+        group_id=response.group_id,
+        group_state=response.group_state,
+        protocol_type=HISTORY_QUERY,
+        members=(DescribedGroupMember(member_metadata=response.history),),
+    )
+
+
+def _visible_part(event: GroupEvent, may_describe: Callable[[str], bool], has_hidden_topics: bool) -> GroupEvent:
+    """Return a group event without the fields that could name a topic which the client may not describe. If the group
+    has any such topic, that includes `reason`: it is free text from a member, in which the Java consumer lists its
+    topics."""
+    left_out = ["reason"] if has_hidden_topics else []
+    if "topic" in event.fields and not may_describe(event.fields["topic"]):
+        left_out += ["topic", "partitions"]
+    if not left_out:
+        return event
+    return event._replace(fields={name: value for name, value in event.fields.items() if name not in left_out})
+
+
+def _partitions(history: GroupHistory, may_describe: Callable[[str], bool], now: WallMs) -> list[tuple[Any, ...]]:
+    entries = []
+    for partition, standstill in history.standstills.partitions.items():
+        if not may_describe(partition[0]):
+            continue
+        still_ms = None if standstill.since is None else max(now - standstill.since, 0)
+        ended = standstill.count, standstill.last_ms, standstill.longest_ms, standstill.total_ms
+        entries.append((*partition, standstill.owner, still_ms, *ended, standstill.cause, standstill.previous))
+    return entries
