@@ -131,7 +131,7 @@ class Limits:
     """Valid delegation tokens that one user has requested."""
 
     producer_id_skip_max: int = 1 << 33
-    """The most producer ids that a new controller skips (see `quorum.producer_blocks`)."""
+    """The most producer ids that a new controller skips (see `controller.producer_blocks`)."""
 
     # Records -----------------------------------------------------------------------------------------------------
     decompressed_bytes_max: int = 64 * MIB
@@ -445,7 +445,7 @@ class Limits:
 
     level_max: int = 32_767
     """An upper limit on the level of `odradek.version` that this node supports. A value below the level of its release
-    makes the node behave like an earlier release (see `quorum.level`)."""
+    makes the node behave like an earlier release (see `controller.level`)."""
 
     # Other nodes -------------------------------------------------------------------------------------------------
     dial_ms_max: int = 6_000

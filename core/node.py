@@ -26,6 +26,8 @@ from odradek.core.cluster.producer_ids import ProducerIds
 from odradek.core.configs import BrokerConfig
 from odradek.core.connections.accept import Acceptor
 from odradek.core.connections.session import Call, CallUnblocked, Session
+from odradek.core.controller.identity import Identity
+from odradek.core.controller.names import OFFSETS_TOPIC
 from odradek.core.effects import Effect
 from odradek.core.errors import Broken, ErrorCode
 from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS, DELEGATED, INSTALLED
@@ -41,8 +43,6 @@ from odradek.core.log.partition.tier import CACHE
 from odradek.core.log.store import Store
 from odradek.core.maintenance.scrub import SCRUB_FILE
 from odradek.core.metadata.metadata_log import FACTS, METADATA_LOG, TOKENS, is_metadata
-from odradek.core.quorum.identity import Identity
-from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.replica.leader import Leader
 from odradek.core.requests import store_reloads
 from odradek.core.requests.declaration import Api

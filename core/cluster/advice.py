@@ -20,9 +20,9 @@ from odradek.core.config.node import BROKER_ROLE, CONTROLLER_ROLE
 from odradek.core.config.setting import ReadBy, Setting, safest
 from odradek.core.config.totals import NEARLY_FULL
 from odradek.core.configs import BROKER, BrokerConfig
-from odradek.core.quorum.defaults import violations
-from odradek.core.quorum.image import BROKER_RESOURCE, Image
-from odradek.core.quorum.placement import machine_count
+from odradek.core.controller.defaults import violations
+from odradek.core.controller.image import BROKER_RESOURCE, Image
+from odradek.core.controller.placement import machine_count
 from odradek.core.services import NodeServices
 
 TOO_FEW_REPLICAS: Final = "an internal topic has too few replicas: its clients stop when one broker does"
@@ -105,7 +105,7 @@ def _weakened(image: Image, config: BrokerConfig) -> Iterator[Finding]:
     """Yield a warning for each setting in this node's file that a less safe default of the cluster overrides.
 
     No client need have set that default: the first value of an agreed setting comes from the file of the active
-    controller (see `quorum.agreed`).
+    controller (see `controller.agreed`).
     """
     of_node = image.settings(BROKER_RESOURCE, str(config.node_id))
     for name, in_force in image.settings(BROKER_RESOURCE, "").items():

@@ -1,7 +1,7 @@
 """This module sends the ISR changes that this node's leaders propose to the controller, in AlterPartition requests.
 
 It corresponds to Kafka's `AlterPartitionManager`.  The reasons for a change are in `replica`, and the controller's
-decision is in `quorum.in_sync`.
+decision is in `controller.in_sync`.
 
 Invariant: one AlterPartition is in flight at a time, with a bounded number of the waiting changes.  Each change gets a
 response, or is sent again.

@@ -1,7 +1,7 @@
 """This module describes a broker's logs in its heartbeats, so that the controller can compare them with other replicas.
 
 A broker reports the log of each replicated partition that has no leader, and of each whose leader lacks records that
-this replica knows as committed (see `quorum.comparison`). A healthy cluster has neither, and sends no reports.
+this replica knows as committed (see `controller.comparison`). A healthy cluster has neither, and sends no reports.
 
 One heartbeat has at most `REPORTED_LOGS_MAX` reports. A *pass* is the series of heartbeats that reports each of these
 logs once, without a pause. Passes are repeated at the heartbeat interval, so a lost request or a new controller needs
@@ -13,11 +13,11 @@ from collections.abc import Iterable
 from typing import Final
 
 from odradek.core.cluster.ports import ClusterServices
+from odradek.core.controller.image import NO_LEADER
+from odradek.core.controller.log_ends import REPORTED_EPOCHS_MAX, REPORTED_LOGS_MAX
+from odradek.core.controller.records import Metadata, PartitionChangeRecord, PartitionRecord
 from odradek.core.log.partition.log import Log
 from odradek.core.log.store import log_name
-from odradek.core.quorum.image import NO_LEADER
-from odradek.core.quorum.log_ends import REPORTED_EPOCHS_MAX, REPORTED_LOGS_MAX
-from odradek.core.quorum.records import Metadata, PartitionChangeRecord, PartitionRecord
 from odradek.core.types import NO_EPOCH, NO_OFFSET, Offset, TopicPartition
 from odradek.core.wire.brokers import ReportedEpoch, ReportedLogEnd
 

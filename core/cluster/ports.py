@@ -5,10 +5,10 @@ from typing import Any, Protocol
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Links, Requester
 from odradek.core.connections.session import Backlog
+from odradek.core.controller.controller import Controller
+from odradek.core.controller.image import Image
+from odradek.core.controller.ports import CommittedMetadata, ImageServices
 from odradek.core.log.partition.log import Log
-from odradek.core.quorum.controller import Controller
-from odradek.core.quorum.image import Image
-from odradek.core.quorum.ports import CommittedMetadata, ImageServices
 from odradek.core.raft.raft import Raft
 from odradek.core.raft.voters import Endpoint
 from odradek.core.replica.ports import ReplicaServices

@@ -13,7 +13,7 @@ from odradek.core.cluster.new_topics import auto_created_topic
 from odradek.core.config.node import BROKER_ROLE, CONTROLLER_ROLE
 from odradek.core.config.setting import ReadBy, as_text
 from odradek.core.configs import BROKER, TOPIC, BrokerConfig
-from odradek.core.quorum.ports import ImageServices
+from odradek.core.controller.ports import ImageServices
 
 PARTITIONS, FACTOR = "num.partitions", "default.replication.factor"
 

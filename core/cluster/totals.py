@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from odradek.core.controller.image import Image
 from odradek.core.limits import SETTINGS, Limits
-from odradek.core.quorum.image import Image
 
 
 class Total(NamedTuple):

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Protocol
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Backlog, Call, Parked, Session
 from odradek.core.connections.throttling import Throttler
-from odradek.core.quorum.identity import Identity
-from odradek.core.quorum.ports import CommittedMetadata, ImageServices
-from odradek.core.quorum.records import Metadata
+from odradek.core.controller.identity import Identity
+from odradek.core.controller.ports import CommittedMetadata, ImageServices
+from odradek.core.controller.records import Metadata
 from odradek.core.security.access import AccessRules
 from odradek.core.types import ConnId, Now
 

@@ -14,11 +14,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
+from odradek.core.controller import level
 from odradek.core.coordinator.checkpoint import ShardCheckpoint, checkpoint_batch
 from odradek.core.coordinator.out import Budget, Record, work_of
 from odradek.core.coordinator.ports import CoordinatorServices
 from odradek.core.errors import Refused
-from odradek.core.quorum import level
 from odradek.core.records.batch import parse
 from odradek.core.replica.leader import Leader
 from odradek.core.types import Now, Offset

@@ -2,8 +2,8 @@
 
 from typing import Protocol
 
+from odradek.core.controller.ports import ImageServices
 from odradek.core.coordinator.pacer import Pacer
-from odradek.core.quorum.ports import ImageServices
 from odradek.core.replica.ports import ReplicaServices
 from odradek.core.replica.topic import Topic
 

@@ -28,6 +28,7 @@ from odradek.core.connections.commit_priority import CommitPriority
 from odradek.core.connections.fetch_sessions import FetchSessions, Key, PositionBudget
 from odradek.core.connections.session import Backlog, Call, Handlers, Parked, Session
 from odradek.core.connections.throttling import Throttler
+from odradek.core.controller.identity import Identity
 from odradek.core.coordinator.host import ShardHost
 from odradek.core.coordinator.hosts import ShardHosts
 from odradek.core.coordinator.pacer import Pacer
@@ -36,7 +37,6 @@ from odradek.core.events import CertificateLoaded, LoadsFailing, SpaceMeasured
 from odradek.core.limits import Limits
 from odradek.core.log.store import Store
 from odradek.core.metadata.metadata_log import MetadataLog
-from odradek.core.quorum.identity import Identity
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.read_ahead import ReadAhead

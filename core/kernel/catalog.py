@@ -16,21 +16,12 @@ from odradek.core.base.notes import ISR_SHRUNK
 from odradek.core.base.work import Sweep
 from odradek.core.cluster.neighbours import REPLICATION_LANE, Neighbour
 from odradek.core.configs import TopicConfig, apply_dynamic, topic_config
-from odradek.core.errors import ErrorCode
-from odradek.core.kernel.broker import Broker
-from odradek.core.kernel.discards import Discards
-from odradek.core.kernel.features import ReplicaHooks, RoleChange
-from odradek.core.kernel.machine_settings import log_config, replica_config
-from odradek.core.log.config import Durability, LogConfig
-from odradek.core.log.partition.log import Log
-from odradek.core.log.store import log_name, partition_of
-from odradek.core.metadata.metadata_log import METADATA_LOG, known_topics
-from odradek.core.quorum import level
-from odradek.core.quorum.image import BROKER_RESOURCE, NO_LEADER, TOPIC_RESOURCE, Image, PartitionImage
-from odradek.core.quorum.image import TopicImage as Described
-from odradek.core.quorum.names import INTERNAL_TOPICS
-from odradek.core.quorum.partitions import awaited_successors, can_finish_reassignment
-from odradek.core.quorum.records import (
+from odradek.core.controller import level
+from odradek.core.controller.image import BROKER_RESOURCE, NO_LEADER, TOPIC_RESOURCE, Image, PartitionImage
+from odradek.core.controller.image import TopicImage as Described
+from odradek.core.controller.names import INTERNAL_TOPICS
+from odradek.core.controller.partitions import awaited_successors, can_finish_reassignment
+from odradek.core.controller.records import (
     ConfigRecord,
     EraseTopicRecord,
     FeatureLevelRecord,
@@ -42,6 +33,15 @@ from odradek.core.quorum.records import (
     RemoveTopicRecord,
     TopicRecord,
 )
+from odradek.core.errors import ErrorCode
+from odradek.core.kernel.broker import Broker
+from odradek.core.kernel.discards import Discards
+from odradek.core.kernel.features import ReplicaHooks, RoleChange
+from odradek.core.kernel.machine_settings import log_config, replica_config
+from odradek.core.log.config import Durability, LogConfig
+from odradek.core.log.partition.log import Log
+from odradek.core.log.store import log_name, partition_of
+from odradek.core.metadata.metadata_log import METADATA_LOG, known_topics
 from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.hand_over import copied_end
 from odradek.core.replica.leader import Leader

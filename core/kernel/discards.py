@@ -19,14 +19,14 @@ from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import REPLICA_REMOVED
+from odradek.core.controller.image import Image
+from odradek.core.controller.records import EraseTopicRecord, Metadata, RemoveTopicRecord
 from odradek.core.kernel.broker import Broker
 from odradek.core.log.files.losses import LOSSES_FILE
 from odradek.core.log.files.trash_names import TRASH_FOLDERS, Reason
 from odradek.core.log.partition.log import Log
 from odradek.core.log.store import log_name, partition_of
 from odradek.core.metadata.metadata_log import METADATA_LOG
-from odradek.core.quorum.image import Image
-from odradek.core.quorum.records import EraseTopicRecord, Metadata, RemoveTopicRecord
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.topic import Topic
 from odradek.core.trash.deletions import AT_ONCE, NOT_DELETED, Deletion

@@ -17,13 +17,13 @@ from odradek.core.base.machine import Out
 from odradek.core.cluster.totals import Total
 from odradek.core.configs import TopicConfig
 from odradek.core.connections.session import Call
+from odradek.core.controller.image import Image, PartitionImage
+from odradek.core.controller.records import Metadata
 from odradek.core.events import ObjectDone, ObjectFailed, SchemaLookedUp
 from odradek.core.kernel.broker import Broker
 from odradek.core.log.partition.log import Log
 from odradek.core.log.partition.lookup import RecordSearch
 from odradek.core.log.partition.tier import Tier
-from odradek.core.quorum.image import Image, PartitionImage
-from odradek.core.quorum.records import Metadata
 from odradek.core.records.validate import Accepted
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader

@@ -24,6 +24,9 @@ from odradek.core.cluster.controller_registration import ControllerRegistration
 from odradek.core.cluster.log_reports import leaves_no_leader
 from odradek.core.cluster.registration import BrokerRegistration, registration
 from odradek.core.config.node import BROKER_ROLE, WILDCARD_HOSTS
+from odradek.core.controller import level
+from odradek.core.controller.identity import Identity
+from odradek.core.controller.records import Metadata
 from odradek.core.effects import Halt
 from odradek.core.kernel.broker import Broker
 from odradek.core.kernel.catalog import Catalog
@@ -37,9 +40,6 @@ from odradek.core.metadata.admission import NodeAdmission
 from odradek.core.metadata.founding import SECOND_CLUSTER_FILE, STOPPED_EARLIER
 from odradek.core.metadata.metadata_log import METADATA_LOG, MetadataLog
 from odradek.core.metadata.stored_voters import contradiction
-from odradek.core.quorum import level
-from odradek.core.quorum.identity import Identity
-from odradek.core.quorum.records import Metadata
 from odradek.core.replica.context import NO_BROKER_EPOCH
 from odradek.core.types import NodeId, Now
 

@@ -10,9 +10,9 @@ from odradek.core.config.memory import shrunk
 from odradek.core.config.tiering import local_retention
 from odradek.core.config.totals import DECOMPRESSED_BATCH
 from odradek.core.configs import BrokerConfig, TopicConfig
+from odradek.core.controller.names import INTERNAL_TOPICS
 from odradek.core.limits import IDLE_FOREVER_MS, SETTINGS, Limits
 from odradek.core.log.config import CompactionConfig, Durability, LogConfig
-from odradek.core.quorum.names import INTERNAL_TOPICS
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.voters import DYNAMIC_VOTERS, Endpoint, ReplicaKey, Voter, voter_set
 from odradek.core.replica.config import ReplicaConfig

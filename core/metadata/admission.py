@@ -29,12 +29,12 @@ from odradek.core.cluster.introduction import Introduction, NodeVerdict, may_mee
 from odradek.core.cluster.links import versions_request
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.connections.session import Session
+from odradek.core.controller import records as r
+from odradek.core.controller.era import Era, EraRecord, Origin, era_in, era_record
+from odradek.core.controller.image import ListenerAddress
 from odradek.core.metadata.addresses import address_of, address_text
 from odradek.core.metadata.founding import FoundingGuard
 from odradek.core.metadata.ports import MetadataServices
-from odradek.core.quorum import records as r
-from odradek.core.quorum.era import Era, EraRecord, Origin, era_in, era_record
-from odradek.core.quorum.image import ListenerAddress
 from odradek.core.raft.voters import Endpoint
 from odradek.core.types import Buffer, ConnId, NodeId, Now
 from odradek.core.wire.structs import encode_struct

@@ -22,17 +22,17 @@ from odradek.core.base.disk_faults import HEALED_FAULT_MS
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import BROKER_FENCED, NODE_GONE
 from odradek.core.base.observations import Observed
+from odradek.core.controller.image import ListenerAddress
+from odradek.core.controller.leaders import Reporters
+from odradek.core.controller.liveness import Liveness
+from odradek.core.controller.view import Decision
+from odradek.core.controller.withdrawal import WithdrawalNeeded
 from odradek.core.errors import Refused
 from odradek.core.metadata.elections import Elections
 from odradek.core.metadata.leader_reports import LeaderReports
 from odradek.core.metadata.log_comparison import LogComparison
 from odradek.core.metadata.ports import MetadataServices
 from odradek.core.metadata.process_probe import PAUSE_MS, ProcessProbe
-from odradek.core.quorum.image import ListenerAddress
-from odradek.core.quorum.leaders import Reporters
-from odradek.core.quorum.liveness import Liveness
-from odradek.core.quorum.view import Decision
-from odradek.core.quorum.withdrawal import WithdrawalNeeded
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.replica.hand_overs import FORCED_HAND_OVER
 from odradek.core.types import MS, ConnId, Instant, NodeId, Now, Offset

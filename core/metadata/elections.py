@@ -1,6 +1,6 @@
 """This module runs those elections of partition leaders for which the active controller needs several decisions.
 
-* A withdrawal takes a broker out of many ISRs, for example before it is fenced (`quorum.withdrawal`).
+* A withdrawal takes a broker out of many ISRs, for example before it is fenced (`controller.withdrawal`).
 * A pass of balancing elects missing leaders, and requests hand-overs to the preferred replicas.
 * An election that an operator requests, and the deposing of a leader, first wait for hand-overs (`replica.hand_over`).
 
@@ -19,12 +19,12 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
+from odradek.core.controller import leaders, moves
+from odradek.core.controller.controller import Controller
+from odradek.core.controller.moves import LeaderMove, MoveRule
+from odradek.core.controller.withdrawal import Withdrawal, withdraw
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.metadata.ports import MetadataServices
-from odradek.core.quorum import leaders, moves
-from odradek.core.quorum.controller import Controller
-from odradek.core.quorum.moves import LeaderMove, MoveRule
-from odradek.core.quorum.withdrawal import Withdrawal, withdraw
 from odradek.core.types import MS, Instant, NodeId, Now, Offset
 
 if TYPE_CHECKING:

@@ -12,11 +12,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
+from odradek.core.controller import era_stages, inventory
+from odradek.core.controller.controller import Controller
+from odradek.core.controller.era import EraStage
 from odradek.core.errors import Refused
 from odradek.core.metadata.ports import MetadataServices
-from odradek.core.quorum import era_stages, inventory
-from odradek.core.quorum.controller import Controller
-from odradek.core.quorum.era import EraStage
 from odradek.core.types import MS, Instant, Now
 
 if TYPE_CHECKING:
@@ -29,7 +29,7 @@ INVENTORY_ENDED: Final = "the new era has compared the logs of the brokers, and 
 
 
 class EraOpening:
-    """This machine proposes the decisions of `quorum.era_stages` and `quorum.inventory` when they are due."""
+    """This machine proposes the decisions of `controller.era_stages` and `controller.inventory` when they are due."""
 
     __slots__ = ("_broker", "_inventory_ends", "_metadata")
 

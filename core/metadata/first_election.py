@@ -18,9 +18,9 @@ from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.introduction import Introduction, NodeVerdict
+from odradek.core.controller.era import era_in
 from odradek.core.metadata.addresses import address_of
 from odradek.core.metadata.ports import MetadataServices
-from odradek.core.quorum.era import era_in
 from odradek.core.types import MS, Instant, NodeId, Now
 
 if TYPE_CHECKING:

@@ -24,10 +24,10 @@ from odradek.core.base.machine import Out
 from odradek.core.base.observations import FaultKind, Observed
 from odradek.core.cluster.introduction import Introduction, may_meet, shown_address
 from odradek.core.connections.session import Session
+from odradek.core.controller.era import Origin, era_in
 from odradek.core.effects import Replace
 from odradek.core.metadata.addresses import address_text
 from odradek.core.metadata.ports import MetadataServices
-from odradek.core.quorum.era import Origin, era_in
 from odradek.core.raft.voters import Endpoint
 from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
 from odradek.core.types import MS, Instant, NodeId, Now

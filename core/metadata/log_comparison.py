@@ -1,6 +1,6 @@
 """This module runs the active controller's comparisons of logs, and names the machines that have lost records.
 
-The rules of the elections are in `quorum.comparison`. What is observed here decides nothing.
+The rules of the elections are in `controller.comparison`. What is observed here decides nothing.
 """
 
 from __future__ import annotations
@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING, Final
 from odradek.core.base.disk_faults import HEALED_FAULT_MS, LOST_DISK, TWO_HISTORIES, WENT_BACK
 from odradek.core.base.machine import Out
 from odradek.core.base.observations import Observed
+from odradek.core.controller.brokers import has_new_disk
+from odradek.core.controller.comparison import Logs, Reported, compare
+from odradek.core.controller.controller import Controller
+from odradek.core.controller.image import Image, PartitionImage
+from odradek.core.controller.log_ends import lacking_committed
 from odradek.core.errors import Refused
-from odradek.core.quorum.brokers import has_new_disk
-from odradek.core.quorum.comparison import Logs, Reported, compare
-from odradek.core.quorum.controller import Controller
-from odradek.core.quorum.image import Image, PartitionImage
-from odradek.core.quorum.log_ends import lacking_committed
 from odradek.core.types import NodeId, Now, TopicPartition
 from odradek.core.wire.brokers import BrokerHeartbeatRequest, BrokerRegistrationRequest
 

@@ -24,6 +24,14 @@ from odradek.core.base.work import Computation
 from odradek.core.cluster.advice import Advice
 from odradek.core.cluster.links import RequestFailure
 from odradek.core.connections.session import Call
+from odradek.core.controller import era_stages, features
+from odradek.core.controller import records as r
+from odradek.core.controller.controller import Controller
+from odradek.core.controller.era import EraRecord
+from odradek.core.controller.image import Image, TopicImage
+from odradek.core.controller.log_ends import LogEnds
+from odradek.core.controller.records import Metadata
+from odradek.core.controller.view import DecisionAction
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.partition.log import Log
 from odradek.core.log.store import log_name
@@ -42,14 +50,6 @@ from odradek.core.metadata.raft_settings import raft_config
 from odradek.core.metadata.snapshots import SnapshotRemoved, Snapshots, SnapshotStored, encode, encoding, snapshot_in
 from odradek.core.metadata.tail import Tail
 from odradek.core.metadata.waiting import DecisionQueue, DecisionWaiter, ProposedDecision, WrittenDecision
-from odradek.core.quorum import era_stages, features
-from odradek.core.quorum import records as r
-from odradek.core.quorum.controller import Controller
-from odradek.core.quorum.era import EraRecord
-from odradek.core.quorum.image import Image, TopicImage
-from odradek.core.quorum.log_ends import LogEnds
-from odradek.core.quorum.records import Metadata
-from odradek.core.quorum.view import DecisionAction
 from odradek.core.raft import ports
 from odradek.core.raft.ballot import ELECTION_FILE, ElectionStored
 from odradek.core.raft.history import VoterHistory

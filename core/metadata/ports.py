@@ -8,7 +8,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.observations import Observations
 from odradek.core.cluster.ports import PeerServices
 from odradek.core.connections.session import Call, Session
-from odradek.core.quorum.identity import Identity
+from odradek.core.controller.identity import Identity
 from odradek.core.security.access import AccessRules
 from odradek.core.security.authorizer import Authorizer
 from odradek.core.services import DiskServices

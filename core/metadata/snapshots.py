@@ -18,12 +18,12 @@ from crc32c import crc32c
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Sliced, finished
+from odradek.core.controller import records as r
+from odradek.core.controller.era import Era, EraRecord, era_record
+from odradek.core.controller.jumps import era_number_at
+from odradek.core.controller.records import Metadata
 from odradek.core.effects import FileSlice, Remove, Replace
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.quorum import records as r
-from odradek.core.quorum.era import Era, EraRecord, era_record
-from odradek.core.quorum.jumps import era_number_at
-from odradek.core.quorum.records import Metadata
 from odradek.core.raft.control import VotersRecord, voters_of, voters_record
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.voters import VoterSet

@@ -6,10 +6,10 @@ from operator import attrgetter
 from typing import Final
 
 from odradek.core.config.node import CONTROLLER_ROLE
+from odradek.core.controller.image import NO_LEADER, PartitionImage
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.metadata.metadata_log import MetadataLog
 from odradek.core.metrics.metric import Kind, Labels, Metric, ObservedNode, Source, Table
-from odradek.core.quorum.image import NO_LEADER, PartitionImage
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.raft import Raft
 from odradek.core.raft.roles import Candidate, RaftFollower

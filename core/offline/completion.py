@@ -31,13 +31,13 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import product
 from typing import NamedTuple
 
+from odradek.core.controller.log_ends import LogEnd
 from odradek.core.log.files.inventory import revision_of
 from odradek.core.log.segments.epochs import AFTER_ALL_OFFSETS
 from odradek.core.log.segments.segment import log_file
 from odradek.core.offline import lost_markers
 from odradek.core.offline.other_replicas import OtherReplica, ReplicaBatch, ReplicaReader
 from odradek.core.offline.salvage import DamagedRange, IntactBatch, claimed_batches
-from odradek.core.quorum.log_ends import LogEnd
 from odradek.core.records import thin
 from odradek.core.records.batch import ATTRIBUTES_AT, Header
 from odradek.core.types import NO_EPOCH, FileName, NodeId, Offset

@@ -11,6 +11,8 @@ from collections.abc import Sequence
 
 from odradek.core.config.node import CONTROLLER_ROLE, QuorumVoter
 from odradek.core.configs import BrokerConfig
+from odradek.core.controller.era import Origin
+from odradek.core.controller.identity import id_text
 from odradek.core.errors import Unusable
 from odradek.core.kernel.machine_settings import first_voters, own_voter
 from odradek.core.metadata.addresses import address_text
@@ -18,8 +20,6 @@ from odradek.core.metadata.stored_voters import voters_text
 from odradek.core.offline import new_era
 from odradek.core.offline.ports import WritableDisk
 from odradek.core.offline.survey import Survey
-from odradek.core.quorum.era import Origin
-from odradek.core.quorum.identity import id_text
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.voters import DYNAMIC_VOTERS, Endpoint, ReplicaKey, Voter, voter_set
 from odradek.core.types import NodeId

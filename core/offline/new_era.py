@@ -1,26 +1,26 @@
 """This module writes the metadata with which a stopped node begins a new era, for a recovery or a copy.
 
 The metadata has gone back in time, so the parent era may have used the next offsets, epochs and producer ids. They all
-jump ahead. Every broker is fenced, and no partition has a leader until the inventory (`quorum.inventory`) is complete.
+jump ahead. Every broker is fenced, and no partition has a leader until the inventory (`controller.inventory`) is complete.
 
 Invariant: the change is one new snapshot, so it is made wholly or not at all.
 """
 
 from collections.abc import Iterable
 
+from odradek.core.controller import features, level
+from odradek.core.controller import records as r
+from odradek.core.controller.era import Origin
+from odradek.core.controller.image import NO_LEADER, Image, PartitionImage
+from odradek.core.controller.jumps import EPOCH_JUMP, OFFSET_JUMP, PRODUCER_ID_JUMP, SKIPS_JUMPED
+from odradek.core.controller.names import METADATA_TOPIC
+from odradek.core.controller.producer_blocks import longest_skip
 from odradek.core.errors import Refused, Unusable
 from odradek.core.limits import Limits
 from odradek.core.metadata import snapshots
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.offline.ports import Row, WritableDisk
 from odradek.core.offline.survey import KnownMetadata, Survey
-from odradek.core.quorum import features, level
-from odradek.core.quorum import records as r
-from odradek.core.quorum.era import Origin
-from odradek.core.quorum.image import NO_LEADER, Image, PartitionImage
-from odradek.core.quorum.jumps import EPOCH_JUMP, OFFSET_JUMP, PRODUCER_ID_JUMP, SKIPS_JUMPED
-from odradek.core.quorum.names import METADATA_TOPIC
-from odradek.core.quorum.producer_blocks import longest_skip
 from odradek.core.raft.ballot import ELECTION_FILE, decode_election
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.ports import SnapshotId

@@ -9,13 +9,13 @@ or newer: a lost voter returns as an observer.
 
 from odradek.core.config.node import CONTROLLER_ROLE
 from odradek.core.configs import BrokerConfig
+from odradek.core.controller.era import Origin
+from odradek.core.controller.identity import new_topic_id
 from odradek.core.errors import Unusable
 from odradek.core.kernel.machine_settings import first_voters, own_voter
 from odradek.core.offline import new_era
 from odradek.core.offline.ports import Row, WritableDisk
 from odradek.core.offline.survey import Survey
-from odradek.core.quorum.era import Origin
-from odradek.core.quorum.identity import new_topic_id
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.voters import DYNAMIC_VOTERS, ReplicaKey, Voter, VoterSet, voter_set
 

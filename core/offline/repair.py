@@ -17,6 +17,9 @@ from typing import NamedTuple
 from odradek.core.base.machine import Out
 from odradek.core.base.offset_ranges import between, union, widened
 from odradek.core.configs import BrokerConfig
+from odradek.core.controller import level
+from odradek.core.controller.image import TOPIC_RESOURCE
+from odradek.core.controller.names import METADATA_TOPIC
 from odradek.core.errors import Unusable
 from odradek.core.log.commit.commit import Committer
 from odradek.core.log.config import LogConfig
@@ -48,9 +51,6 @@ from odradek.core.offline.survey import (
     inventory,
     recovered,
 )
-from odradek.core.quorum import level
-from odradek.core.quorum.image import TOPIC_RESOURCE
-from odradek.core.quorum.names import METADATA_TOPIC
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.voters import DYNAMIC_VOTERS, VoterSet
 from odradek.core.types import NO_EPOCH, FileName, NodeId, Offset

@@ -7,6 +7,7 @@ Invariant: the image has no record that follows a lost one.
 from typing import NamedTuple
 
 from odradek.core.base.machine import Out
+from odradek.core.controller.image import Image
 from odradek.core.effects import List
 from odradek.core.errors import Refused, Unusable
 from odradek.core.limits import Limits
@@ -23,7 +24,6 @@ from odradek.core.offline.ports import OfflineDisk, StoppedNode
 from odradek.core.offline.recovering import perform_all
 from odradek.core.offline.salvage import IntactBatch, salvage
 from odradek.core.offline.voter_evidence import VoterEvidence
-from odradek.core.quorum.image import Image
 from odradek.core.raft.ballot import ELECTION_FILE, VoteState, decode_election
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.ports import SnapshotId

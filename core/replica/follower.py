@@ -513,7 +513,7 @@ class Follower:
         return self.guards_committed and first < log.committed and log.committed_epoch >= max(0, self.unclean_epoch)
 
     def _dispute_leader(self, common_end: Offset, now: Now, out: Out) -> None:
-        """Keep the log, and have the controller replace the leader (see `quorum.comparison`)."""
+        """Keep the log, and have the controller replace the leader (see `controller.comparison`)."""
         if not self._disputes_leader:
             self._disputes_leader = True
             offsets = {"first_offset": common_end, "committed": self.log.committed}

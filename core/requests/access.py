@@ -1,7 +1,7 @@
 """This module handles DescribeAcls, CreateAcls, DeleteAcls, DescribeClientQuotas and AlterClientQuotas.
 
 Any broker describes ACLs and quotas from its own metadata.  The active controller decides changes, by the rules in
-`quorum.acls` and `quorum.quotas`.
+`controller.acls` and `controller.quotas`.
 
 Invariant: the response to a change is sent when every live broker enforces the change, or after a second.
 """
@@ -12,10 +12,10 @@ from typing import Any, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
+from odradek.core.controller import acls, quotas
+from odradek.core.controller.view import Decision, View
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker, Handler
-from odradek.core.quorum import acls, quotas
-from odradek.core.quorum.view import Decision, View
 from odradek.core.requests.decisions import SPREAD_MS, respond
 from odradek.core.requests.splicing import ListedResponse, reply_listed
 from odradek.core.security.acl import ENTRY, FILTER, AclFilter, as_fields, of_fields

@@ -1,7 +1,7 @@
 """This module handles the requests that nodes send to the active controller: BrokerRegistration,
 ControllerRegistration, BrokerHeartbeat, UnregisterBroker, UnregisterController and AllocateProducerIds.
 
-Each handler turns its request into a decision of the controller.  The rules are in `quorum.brokers`.
+Each handler turns its request into a decision of the controller.  The rules are in `controller.brokers`.
 
 Invariant: each accepted registration or heartbeat restarts the session timeout of its broker.  The broker in the
 controller's own process has no session timeout.
@@ -10,14 +10,14 @@ controller's own process has no session timeout.
 from odradek.core.base.machine import Out
 from odradek.core.cluster.controllers import INTERNAL_CONN
 from odradek.core.connections.session import Call
+from odradek.core.controller import level
+from odradek.core.controller.controller import Controller
+from odradek.core.controller.image import Image
+from odradek.core.controller.records import Metadata
+from odradek.core.controller.view import Decision
+from odradek.core.controller.withdrawal import WithdrawalNeeded
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
-from odradek.core.quorum import level
-from odradek.core.quorum.controller import Controller
-from odradek.core.quorum.image import Image
-from odradek.core.quorum.records import Metadata
-from odradek.core.quorum.view import Decision
-from odradek.core.quorum.withdrawal import WithdrawalNeeded
 from odradek.core.requests.decisions import SPREAD_MS, respond
 from odradek.core.types import NodeId, Now, TopicPartition
 from odradek.core.wire.brokers import (

@@ -13,10 +13,10 @@ from typing import Any, Final
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import REFUSED_BY_CONTROLLER
 from odradek.core.connections.session import Call
+from odradek.core.controller.controller import Controller
+from odradek.core.controller.view import Decision
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
-from odradek.core.quorum.controller import Controller
-from odradek.core.quorum.view import Decision
 from odradek.core.types import Now
 from odradek.core.wire.refusal import LISTS, refusal
 from odradek.core.wire.registry import APIS

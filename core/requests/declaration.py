@@ -77,7 +77,7 @@ class PartitionQuota(NamedTuple):
 
 class Level(NamedTuple):
     """Declares that an API's requests are rejected while the cluster's feature level `odradek.version` is below `level`
-    (see `quorum/level.py`)."""
+    (see `controller/level.py`)."""
 
     level: int
     subject: str

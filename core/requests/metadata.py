@@ -15,14 +15,14 @@ from typing import Any
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
+from odradek.core.controller import level
+from odradek.core.controller.features import SHARE_VERSION
+from odradek.core.controller.image import NO_LEADER
+from odradek.core.controller.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, why_invalid
+from odradek.core.controller.topics import default_shape
 from odradek.core.coordinator.routing import shard_of, txn_shard_of
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
-from odradek.core.quorum import level
-from odradek.core.quorum.features import SHARE_VERSION
-from odradek.core.quorum.image import NO_LEADER
-from odradek.core.quorum.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, why_invalid
-from odradek.core.quorum.topics import default_shape
 from odradek.core.replica.topic import Topic
 from odradek.core.requests.quorum import ENDPOINT_BROKERS, endpoint_error
 from odradek.core.requests.splicing import ListedResponse, fits_turn, reply_listed

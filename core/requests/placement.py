@@ -8,12 +8,12 @@ from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
+from odradek.core.controller import leaders, moves, reassign
+from odradek.core.controller.controller import Controller
+from odradek.core.controller.view import Decision
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
 from odradek.core.metadata.elections import Callback
-from odradek.core.quorum import leaders, moves, reassign
-from odradek.core.quorum.controller import Controller
-from odradek.core.quorum.view import Decision
 from odradek.core.raft.conversion import converted_voters
 from odradek.core.raft.reconfig import FEATURE as QUORUM_FEATURE
 from odradek.core.requests.decisions import SPREAD_MS, controller_of, respond, settle

@@ -13,9 +13,9 @@ from functools import cached_property
 from typing import Any, Final
 
 from odradek.core.connections.session import Call
+from odradek.core.controller.names import why_invalid
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
-from odradek.core.quorum.names import why_invalid
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import NO_TOPIC_ID
 from odradek.core.wire.keys import ApiKey

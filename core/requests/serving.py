@@ -13,9 +13,9 @@ from odradek.core.configs import BrokerConfig
 from odradek.core.connections.served import ServedApi
 from odradek.core.connections.session import Call, Handlers
 from odradek.core.connections.throttling import Exempt, Meter, Quota
+from odradek.core.controller import level
 from odradek.core.errors import Refused
 from odradek.core.kernel.broker import Broker, Handler
-from odradek.core.quorum import level
 from odradek.core.requests import forward, mutations, pieces
 from odradek.core.requests.declaration import Api, InPieces, Lazy, Level, Listeners, PartitionQuota
 from odradek.core.requests.node_traffic import node_form

@@ -14,10 +14,10 @@ from odradek.core.base.notes import RELOAD_REQUESTED
 from odradek.core.config.authentication import PREFIX, ListenerSettings, unprefixed
 from odradek.core.config.setting import shown
 from odradek.core.connections.session import Call
+from odradek.core.controller.image import BROKER_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.events import StoresReloaded
 from odradek.core.kernel.broker import Broker
-from odradek.core.quorum.image import BROKER_RESOURCE
 from odradek.core.types import MS, Now
 from odradek.core.wire import configs as wire
 

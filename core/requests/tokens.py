@@ -1,6 +1,6 @@
 """This module handles the requests that create, renew, expire and describe delegation tokens.
 
-It checks which clients may send these requests and see a token.  The rules for lifetimes are in `quorum.tokens`.
+It checks which clients may send these requests and see a token.  The rules for lifetimes are in `controller.tokens`.
 
 Invariant: a client that has not authenticated, or has authenticated with a token, gets and changes no token.
 """
@@ -9,10 +9,10 @@ from typing import Any
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import ANONYMOUS, Call, Session
+from odradek.core.controller.tokens import TokenRules, may_change
+from odradek.core.controller.view import Decision, View
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
-from odradek.core.quorum.tokens import TokenRules, may_change
-from odradek.core.quorum.view import Decision, View
 from odradek.core.requests.decisions import SPREAD_MS, respond
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.security.sasl.records import DelegationTokenRecord

@@ -13,11 +13,11 @@ from odradek.core.base.notes import TOPIC_NOT_CREATED
 from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.new_topics import CREATE_MS, auto_created_topic
 from odradek.core.connections.session import Call
+from odradek.core.controller.controller import Controller
+from odradek.core.controller.names import INTERNAL_TOPICS, NAME_CHARS_MAX
+from odradek.core.controller.view import Decision
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
-from odradek.core.quorum.controller import Controller
-from odradek.core.quorum.names import INTERNAL_TOPICS, NAME_CHARS_MAX
-from odradek.core.quorum.view import Decision
 from odradek.core.requests.decisions import settle
 from odradek.core.requests.mirror_guard import REFUSAL, is_closed_to
 from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType

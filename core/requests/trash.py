@@ -10,14 +10,14 @@ from heapq import nsmallest
 from odradek.core.base.machine import Out
 from odradek.core.cluster.log_reports import describe_log
 from odradek.core.connections.session import Call
+from odradek.core.controller.image import DeletedTopic
+from odradek.core.controller.records import EraseTopicRecord
+from odradek.core.controller.restore import restore
+from odradek.core.controller.view import Decision, View
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
 from odradek.core.log.files.trash_names import SET_ASIDE_FOLDER
 from odradek.core.log.store import partition_of
-from odradek.core.quorum.image import DeletedTopic
-from odradek.core.quorum.records import EraseTopicRecord
-from odradek.core.quorum.restore import restore
-from odradek.core.quorum.view import Decision, View
 from odradek.core.requests.decisions import SPREAD_MS, respond
 from odradek.core.requests.node_state import visible_topic_name
 from odradek.core.trash.entries import Entry

@@ -1,6 +1,6 @@
 """This module handles DescribeUserScramCredentials and AlterUserScramCredentials.
 
-The active controller decides changes, by the rules in `quorum.users`.
+The active controller decides changes, by the rules in `controller.users`.
 
 Invariant: a response has mechanisms and iterations, never a salt or a key.
 """
@@ -9,9 +9,9 @@ from collections import Counter
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
+from odradek.core.controller import users
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
-from odradek.core.quorum import users
 from odradek.core.requests.decisions import settle
 from odradek.core.security.sasl.scram import BY_CODE
 from odradek.core.types import Now

@@ -15,9 +15,9 @@ from odradek.core.cluster.controllers import LANE as CONTROL
 from odradek.core.cluster.introduction import read_introduction
 from odradek.core.cluster.links import SOFTWARE
 from odradek.core.connections.session import Call, Handlers
+from odradek.core.controller.features import levels, supported
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
-from odradek.core.quorum.features import levels, supported
 from odradek.core.raft.reconfig import FEATURE as QUORUM_FEATURE
 from odradek.core.raft.voters import QUORUM_VERSIONS
 from odradek.core.types import RELEASE_QUERY, VERSION, Now

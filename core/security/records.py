@@ -1,6 +1,6 @@
 """This module declares the records of the metadata log for ACLs and quotas, in Kafka's schemas.
 
-`quorum.records` frames them, and `access.py` applies them.
+`controller.records` frames them, and `access.py` applies them.
 """
 
 from odradek.core.wire.schema import array, boolean, float64, int8, record, string, struct, uuid

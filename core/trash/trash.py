@@ -20,6 +20,7 @@ from typing import Any, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.configs import BrokerConfig
+from odradek.core.controller.records import EraseTopicRecord
 from odradek.core.effects import HardLink, Remove, Sync
 from odradek.core.errors import Refused
 from odradek.core.limits import MIB
@@ -30,7 +31,6 @@ from odradek.core.log.partition.log import Log
 from odradek.core.log.partition.tier import local_range
 from odradek.core.log.recovery.directory import Directory
 from odradek.core.log.recovery.tail_files import TAIL_FILE_NAME
-from odradek.core.quorum.records import EraseTopicRecord
 from odradek.core.trash import tokens
 from odradek.core.trash.absent_topics import AbsentTopics
 from odradek.core.trash.cuts import Cuts

@@ -17,8 +17,8 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from enum import IntEnum
 from typing import Final, NamedTuple
 
+from odradek.core.controller.sites import Groups, Site, failure_domains, machines_of
 from odradek.core.limits import KIB
-from odradek.core.quorum.sites import Groups, Site, failure_domains, machines_of
 from odradek.core.types import NodeId
 
 WITNESSES_MIN: Final = 2
@@ -114,7 +114,7 @@ def judge(
     fault does harm (`_Evidence.shows_harm`).
 
     `links` connect running nodes, `bytes_per_s` is the traffic of each node, and `blamed` are the nodes that earlier
-    verdicts have blamed. A *witness* is a failure domain (`quorum.sites`) with a node whose link to the suspect has
+    verdicts have blamed. A *witness* is a failure domain (`controller.sites`) with a node whose link to the suspect has
     failed, which has since passed a test with another domain, and whose other links are not in doubt.
 
     In this table, A, B, C and D are machines, and the links that are not named pass their tests. A "rack of three" is

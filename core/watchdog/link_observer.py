@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.neighbours import REPLICATION_LANE, Neighbour
-from odradek.core.quorum.sites import Groups, Site, failure_domains
+from odradek.core.controller.sites import Groups, Site, failure_domains
 from odradek.core.replica.config import STALL_MS
 from odradek.core.types import NodeId, Now
 from odradek.core.watchdog.blame import BUSY_FAILED_CHECKS, FAILURES, LinkState, ObservedLink

@@ -27,8 +27,8 @@ from odradek.core.base.machine import Out
 from odradek.core.base.observations import FaultKind, Observed
 from odradek.core.cluster.registration import BrokerRegistration, RegistrationState
 from odradek.core.config.address import Address
+from odradek.core.controller import level
 from odradek.core.events import DiskMeasured
-from odradek.core.quorum import level
 from odradek.core.replica.context import NO_BROKER_EPOCH
 from odradek.core.types import MS, Instant, NodeId, Now, Offset
 from odradek.core.watchdog import reachability, superseded

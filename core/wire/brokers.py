@@ -62,7 +62,7 @@ class ReportedEpoch:
 
 @struct
 class ReportedLogEnd:
-    """The report of a log (see `quorum.log_ends.ReplicaLog`). `end_offset` is -1 if the log is damaged. Kafka has no
+    """The report of a log (see `controller.log_ends.ReplicaLog`). `end_offset` is -1 if the log is damaged. Kafka has no
     such field, and a controller that does not know it, or its tagged fields, skips them."""
 
     topic_id: bytes = uuid()

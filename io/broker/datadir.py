@@ -10,9 +10,9 @@ import os
 import re
 from typing import NoReturn
 
+from odradek.core.controller.identity import Identity, id_bytes, id_text
 from odradek.core.errors import Refused
 from odradek.core.errors import Unusable as Unusable  # noqa: PLC0414 - re-exported
-from odradek.core.quorum.identity import Identity, id_bytes, id_text
 from odradek.core.security.sasl.records import UserScramCredentialRecord
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.structs import decode_struct, encode_struct

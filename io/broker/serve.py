@@ -28,9 +28,9 @@ from odradek.core.config.operating import http_address
 from odradek.core.config.schemas import has_registry
 from odradek.core.configs import BrokerConfig, ConfigError, Listener, adjust, parse_broker
 from odradek.core.connections.session import Backlog
+from odradek.core.controller.identity import Identity, new_identity
 from odradek.core.kernel.machine_settings import bounded_by
 from odradek.core.limits import Limits
-from odradek.core.quorum.identity import Identity, new_identity
 from odradek.core.types import VERSION
 from odradek.io.base import heap
 from odradek.io.base.errors import Failed

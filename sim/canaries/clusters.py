@@ -7,7 +7,7 @@ and duplicate messages freely:
 
 * Q9 (`tests/core/raft`): a request reaches a new leader just before its first commit.
 * Q18 (`tests/core/raft`): a stale log is longer than the new leader's.
-* R13 and R15 (`tests/core/quorum`): a leader's ISR change is in flight while the partition changes, or while a replica
+* R13 and R15 (`tests/core/controller`): a leader's ISR change is in flight while the partition changes, or while a replica
   dies and registers again. Other checks nearly always reject such a change.
 
 Invariant: nothing here is reachable from production code.
@@ -19,8 +19,8 @@ import attrs
 
 from odradek.core.cluster import registration
 from odradek.core.cluster.log_reports import LogReports
+from odradek.core.controller import brokers, in_sync, partitions
 from odradek.core.log.segments.epochs import Epochs
-from odradek.core.quorum import brokers, in_sync, partitions
 from odradek.core.raft import ballot, following, leading, voting
 from odradek.core.raft import leader as quorum_leader
 from odradek.core.raft.ballot import VoteState

@@ -53,7 +53,7 @@ ELECTS_AT_ONCE: Final = Edit("odradek.core.cluster.registration", ", REPORTS_LOG
 """With this edit, an election without an ISR does not wait for the reports of the logs."""
 
 IGNORES_LOG_ENDS: Final = Edit(
-    "odradek.core.quorum.log_ends", "if state is None or preferred not in", "if True or 0 in"
+    "odradek.core.controller.log_ends", "if state is None or preferred not in", "if True or 0 in"
 )
 """With this edit, an unclean election does not prefer a longer log."""
 
@@ -109,7 +109,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     )._replace(later_fixes=READ_BACKS_TAKE_TURNS),
     "move-erases-what-the-bucket-lacks": _without(
         "core.kernel.discards", "if any(hooks.holds_log(", "if any(False and hooks.holds_log(", "LastCopyKept"
-    )._replace(later_fixes=(Edit("odradek.core.quorum.gate", "if not state.removing or", "if True or"),)),
+    )._replace(later_fixes=(Edit("odradek.core.controller.gate", "if not state.removing or", "if True or"),)),
     "gap-of-a-repair-is-copied": _without(
         "core.offline.repair", "marks_gaps = is_replicated and", "marks_gaps = False and", "AckedSurvives"
     ),
@@ -164,7 +164,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "ProduceAnswered",
     ),
     "no-topic-while-a-broker-is-stopped": _without(
-        "core.quorum.placement",
+        "core.controller.placement",
         "if node_id in self._absent]",
         "if node_id in self._absent and not image.brokers[node_id].in_controlled_shutdown]",
         "GroupsBeginWithEnoughBrokers",
@@ -179,7 +179,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.watchdog.watchdog", "self.disk.measured = event", "pass", "WorkingLeader"
     ),
     "added-again-after-a-recovery": _without(
-        "core.quorum.topics", "if not era.number or epoch < 0:", "if True:", "OneLeaderPerEpoch"
+        "core.controller.topics", "if not era.number or epoch < 0:", "if True:", "OneLeaderPerEpoch"
     ),
     "ahead-of-a-deposed-leader": _without(
         "core.requests.fetch.general", "self._reject_if_unconfirmed(replica)", "pass", "PositionStays"
@@ -387,7 +387,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.raft.voting", "if _is_mistaken_for_a_static_voter(raft, part):", "if False:", "StaleLeaderResigns"
     ),
     "last-leader-with-the-shortest-log": _without(
-        "core.quorum.partitions", "back[0] if longest_log is None", "back[0] if True", "AckedSurvives"
+        "core.controller.partitions", "back[0] if longest_log is None", "back[0] if True", "AckedSurvives"
     ),
     "journal-gone-before-the-sync": _without(
         "core.log.recovery.write_back", " and file in files:", " and False:", "QuarantineKeepsJournaledRecords"
@@ -470,10 +470,10 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.configs", "if name in _RETENTIONS and value == 0:", "if False:", "InvalidSettingsLeaveNoTrace"
     ),
     "default-local-retention-above-the-total": _without(
-        "core.quorum.defaults", "if config.remote_storage_url:", "if False:", "InvalidSettingsLeaveNoTrace"
+        "core.controller.defaults", "if config.remote_storage_url:", "if False:", "InvalidSettingsLeaveNoTrace"
     ),
     "default-session-below-the-heartbeat": _without(
-        "core.quorum.brokers", "if request.has_invalid_defaults and", "if False and", "SettingsAreCheckedAtTheStart"
+        "core.controller.brokers", "if request.has_invalid_defaults and", "if False and", "SettingsAreCheckedAtTheStart"
     ),
     "deleted-and-quarantined": _without(
         "core.log.commit.commit", "log.generation = next(self.generations)", "pass", "OvertakenReadsDoNoHarm"
@@ -487,7 +487,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.replica.leader", "self.log.end, self.log.written)", "self.log.end, self.log.end)", "EveryoneFinishes"
     ),
     "empty-heir": _without(
-        "core.quorum.partitions",
+        "core.controller.partitions",
         "if node not in old.replicas]",
         "if False]",
         "CandidateCompleteness",
@@ -531,7 +531,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "EveryoneFinishes",
     )._replace(later_fixes=(ELECTS_AT_ONCE, IGNORES_LOG_ENDS)),
     "killed-before-reading-its-epoch": _without(
-        "core.quorum.brokers", "image.last_served_epochs.get(old.node_id, old.epoch)", "old.epoch", "AckedSurvives"
+        "core.controller.brokers", "image.last_served_epochs.get(old.node_id, old.epoch)", "old.epoch", "AckedSurvives"
     )._replace(later_fixes=(ELECTS_AT_ONCE,)),
     "tail-lost-while-rewritten": _without("core.log.recovery.write_back", "if tail:", "if False:", "AckedSurvives"),
     "frames-behind-a-misplaced-one": _without(
@@ -582,7 +582,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "RecoveredIsPrefix",
     ),
     "raised-while-shrinking": _without(
-        "core.quorum.partitions", "changes.renew(topic, number)", "pass", "QuorumSuperset"
+        "core.controller.partitions", "changes.renew(topic, number)", "pass", "QuorumSuperset"
     ),
     "ready-while-stopping": _without(
         "core.kernel.lifecycle", "if self.stage is Stage.STOPPING and not broker.ready:", "if False:", "StepAllowed"
@@ -688,7 +688,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.cluster.registration", "body.is_caught_up and ", "", "CommittedOffsetKept"
     ),
     "wiped-under-a-dead-leader": _without(
-        "core.quorum.partitions", "= catching_up.index(node) if", "= 0 if", "AckedSurvives"
+        "core.controller.partitions", "= catching_up.index(node) if", "= 0 if", "AckedSurvives"
     )._replace(later_fixes=(IGNORES_LOG_ENDS,)),
     "sole-voter-runs-in-a-loop": _without(
         "core.raft.raft", "max(retry_at, self.election_deadline(now))", "None", "RecoveredVoterLeads"
@@ -697,7 +697,10 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.raft.leader", "self.leader_end_time.wall", "self.last_fetch_wall", "QuorumCommitsWithAMajority"
     ),
     "elected-beside-a-starting-broker": _without(
-        "core.quorum.comparison", "if len(logs) == len(state.replicas):", "if True:", "ElectionWaitsForStartingBrokers"
+        "core.controller.comparison",
+        "if len(logs) == len(state.replicas):",
+        "if True:",
+        "ElectionWaitsForStartingBrokers",
     ),
     "adopted-after-an-unclean-election": _without(
         "core.features.tiering.reconciling.reconciliation",
@@ -726,7 +729,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.cluster.host_names", "name.fresh_until = 0", "name.addresses = ()", "FencedByAFault", "HealthyLeaderStays"
     ),
     "fenced-after-a-pause-of-the-controller": _without(
-        "core.quorum.liveness", "session.ends + late", "session.ends", "HealthyLeaderStays"
+        "core.controller.liveness", "session.ends + late", "session.ends", "HealthyLeaderStays"
     ),
     "woken-again-and-again": _without(
         "core.log.commit.commit",

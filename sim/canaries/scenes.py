@@ -16,8 +16,8 @@ import attrs
 
 from odradek.core.base.notes import REPLICA_COPIED_AGAIN
 from odradek.core.config.tiering import ENABLE
+from odradek.core.controller.names import OFFSETS_TOPIC
 from odradek.core.metadata.metadata_log import METADATA_LOG
-from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.sim.canaries.scene_builder import CLIENT_OPTIONS, CRASH, TOPIC, Scene
 from odradek.sim.clients.compacted_topics import TABLE
 from odradek.sim.plans.draw import with_changing_voters

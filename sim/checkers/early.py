@@ -27,11 +27,11 @@ from odradek.core.base.notes import (
     TRANSACTION_TIMED_OUT,
     TRANSACTIONAL_ID_EXPIRED,
 )
+from odradek.core.controller.names import TRANSACTIONS_TOPIC
 from odradek.core.features.transactions.schema import TxnEntry, TxnState
 from odradek.core.log.segments.segment import Segment
 from odradek.core.maintenance.compaction.job import CleaningResult
 from odradek.core.node import Node
-from odradek.core.quorum.names import TRANSACTIONS_TOPIC
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant
 from odradek.sim.checkers.excuses import IMPAIRED_MS_MAX, damaged_at, has_damage, may_be_impaired

@@ -15,12 +15,12 @@ from typing import Final
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.controller.records import TopicRecord
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log.files.tokens import Appended
 from odradek.core.log.files.trash_names import TOPICS_FILE
 from odradek.core.metadata.metadata_log import MetadataLog, known_topics
 from odradek.core.metadata.snapshots import SnapshotStored
-from odradek.core.quorum.records import TopicRecord
 from odradek.core.types import MS, FileName, Instant, TopicId
 from odradek.sim.world.disk import Disk
 from odradek.sim.world.disturbances import DISK, Part

@@ -12,8 +12,8 @@ from typing import Final
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.controller import level
 from odradek.core.metadata.leader_reports import LEADERS_DEPOSED, STALLED_LEADER
-from odradek.core.quorum import level
 from odradek.core.types import MS, Instant
 from odradek.core.watchdog.watchdog import FULL_DISK, GIVES_WAY, PAUSED, SLOW_DISK, WRONG_CLOCK
 from odradek.sim.checkers import excuses

@@ -12,6 +12,9 @@ from functools import lru_cache
 from typing import Any, Final
 
 from odradek.core import effects as ef
+from odradek.core.controller.image import Image
+from odradek.core.controller.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from odradek.core.controller.records import decode
 from odradek.core.coordinator.checkpoint import HEADER_NAME, checkpoint_in
 from odradek.core.coordinator.host import ShardHost
 from odradek.core.coordinator.memory import CoordinatorMemory
@@ -26,9 +29,6 @@ from odradek.core.log.producers import producer_table
 from odradek.core.log.producers.producer_table import ProducerTable
 from odradek.core.metadata import snapshots
 from odradek.core.node import Node
-from odradek.core.quorum.image import Image
-from odradek.core.quorum.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
-from odradek.core.quorum.records import decode
 from odradek.core.records.batch import Header, scan
 from odradek.core.records.build import Record
 from odradek.core.types import Now, Offset, WallMs

@@ -10,8 +10,8 @@ It only reads. A single step can break these rules of progress, so they are chec
 
 from odradek.core import effects as ef
 from odradek.core.base.notes import REPLICA_CUT
+from odradek.core.controller.image import Image
 from odradek.core.node import Node
-from odradek.core.quorum.image import Image
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.sim.checkers.changes import Replica

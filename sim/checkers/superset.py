@@ -14,11 +14,11 @@ from collections.abc import Container
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.base.notes import REPLICA_COPIED_AGAIN
+from odradek.core.controller.image import TOPIC_RESOURCE, Image
+from odradek.core.controller.names import INTERNAL_TOPICS
 from odradek.core.log.partition.log import Log
 from odradek.core.log.store import log_name
 from odradek.core.node import Node
-from odradek.core.quorum.image import TOPIC_RESOURCE, Image
-from odradek.core.quorum.names import INTERNAL_TOPICS
 from odradek.core.replica.leader import Leader
 from odradek.core.types import TopicPartition
 from odradek.sim.checkers.invariants import SYNC, Marks

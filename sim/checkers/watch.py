@@ -15,10 +15,10 @@ from odradek.core.base.notes import (
     REPLICA_MISSED_TOMBSTONES,
     REPLICA_REMOVED,
 )
+from odradek.core.controller.names import OFFSETS_TOPIC
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log.files.tokens import Appended
 from odradek.core.node import Node
-from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.types import MS
 from odradek.sim.checkers.excuses import was_damaged
 from odradek.sim.checkers.invariants import Marks, check_step

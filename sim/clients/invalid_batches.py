@@ -8,8 +8,8 @@ it.
 from collections.abc import Callable
 from typing import Any, Final
 
+from odradek.core.controller.names import OFFSETS_TOPIC
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_OVERHEAD, LOG_APPEND_BIT, Header, pack, parse, seal
 from odradek.sim.checkers.model import Model, Payload
 from odradek.sim.clients import messages

@@ -11,8 +11,8 @@ from collections.abc import Callable, Generator, Mapping, Sequence
 from functools import partial
 from typing import Any, Final
 
+from odradek.core.controller.image import BROKER_RESOURCE
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.image import BROKER_RESOURCE
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.wire import configs, placement, quotas, topics

@@ -8,11 +8,11 @@ from collections.abc import Callable, Generator, Iterable
 from itertools import product
 from typing import Any, Final
 
+from odradek.core.controller.image import Image
+from odradek.core.controller.leaders import UNCLEAN
 from odradek.core.node import Node
 from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.offline.repair import Repair, RepairChoice
-from odradek.core.quorum.image import Image
-from odradek.core.quorum.leaders import UNCLEAN
 from odradek.core.records.batch import Header, check_crc, scan
 from odradek.core.records.thin import is_thinned
 from odradek.core.wire.placement import ElectLeadersRequest

@@ -7,12 +7,12 @@ Invariant: the operator gives up records only where the manual has no other way.
 
 from typing import Final
 
+from odradek.core.controller.era import have_one_history
+from odradek.core.controller.image import NO_LEADER, Image
+from odradek.core.controller.names import METADATA_TOPIC
+from odradek.core.controller.partitions import is_undecidable
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.offline.recovering import read_all
-from odradek.core.quorum.era import have_one_history
-from odradek.core.quorum.image import NO_LEADER, Image
-from odradek.core.quorum.names import METADATA_TOPIC
-from odradek.core.quorum.partitions import is_undecidable
 from odradek.sim.clients.auditor import Auditor
 from odradek.sim.clients.client import Client, Program, Sleep
 from odradek.sim.operating.acts import Operator, wait_until

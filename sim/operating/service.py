@@ -13,10 +13,10 @@ back, and commit an offset. The only exception is a cluster that has lost every 
 from collections.abc import Generator
 from typing import Any, Final
 
+from odradek.core.controller.names import INTERNAL_TOPICS
 from odradek.core.errors import ErrorCode
 from odradek.core.features.gate.key import GATE
 from odradek.core.features.tiering.key import TIERING
-from odradek.core.quorum.names import INTERNAL_TOPICS
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS
 from odradek.core.wire.tiers import KEEP_LOCAL

@@ -12,8 +12,8 @@ from typing import Final
 
 import attrs
 
+from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE
 from odradek.sim.checkers.model import Payload
 from odradek.sim.clients import messages
 from odradek.sim.clients.admins import setup

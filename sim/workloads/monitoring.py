@@ -14,9 +14,9 @@ from typing import Any, Final
 
 import attrs
 
+from odradek.core.controller.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.features.installed import CLIENT_APIS
-from odradek.core.quorum.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
 from odradek.core.requests.declaration import READS_ONLY
 from odradek.core.wire.registry import APIS, NAMES, ApiSchema
 from odradek.sim.clients import mixed_members, share_consumers, stream_threads

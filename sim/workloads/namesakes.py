@@ -13,8 +13,8 @@ from typing import Any, Final
 
 import attrs
 
+from odradek.core.controller.names import OFFSETS_TOPIC
 from odradek.core.coordinator.routing import shard_of
-from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.types import NO_OFFSET, TopicId
 from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.sim.clients import messages

@@ -12,8 +12,8 @@ from typing import Final
 
 import attrs
 
+from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE
 from odradek.core.replica.throttle import DEBT_NS
 from odradek.core.types import MS
 from odradek.sim.clients.client import Client, Program, Sleep

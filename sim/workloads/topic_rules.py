@@ -12,8 +12,8 @@ from typing import Any, Final
 import attrs
 
 from odradek.core.config.topic_policy import MIN_FACTOR_RULE, MIN_ISR_RULE, NAME_RULE
+from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE
 from odradek.core.wire import configs, placement, topics
 from odradek.sim.clients.admins import setup
 from odradek.sim.clients.client import Client, Program

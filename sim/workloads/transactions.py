@@ -9,8 +9,8 @@ from typing import Final
 
 import attrs
 
+from odradek.core.controller.names import TRANSACTIONS_TOPIC
 from odradek.core.limits import Limits
-from odradek.core.quorum.names import TRANSACTIONS_TOPIC
 from odradek.sim.checkers.atomicity import GROUP, INPUT, OUTPUT, SIDE, Atomicity, Excuses
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.checkers.refinement.transactions import Transactions

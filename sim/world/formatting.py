@@ -9,10 +9,10 @@ Invariant: every initial voter starts with the same snapshot, which names these 
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from odradek.core.controller import features
+from odradek.core.controller.image import Image
 from odradek.core.limits import Limits
 from odradek.core.metadata.snapshots import encode, file_of
-from odradek.core.quorum import features
-from odradek.core.quorum.image import Image
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.voters import DYNAMIC_VOTERS, Endpoint, ReplicaKey, Voter, voter_set
 from odradek.core.types import NodeId

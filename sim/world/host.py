@@ -18,13 +18,13 @@ import attrs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.configs import BrokerConfig, parse_broker
+from odradek.core.controller.identity import Identity
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.limits import Limits
 from odradek.core.log.config import SYNC
 from odradek.core.log.files.tokens import Appended
 from odradek.core.log.journal.journal import JOURNAL_NAME
 from odradek.core.node import Node
-from odradek.core.quorum.identity import Identity
 from odradek.core.types import MS, ConnId, FileName, Instant, Now, made
 from odradek.sim.plans.plan import NodePlan, Options
 from odradek.sim.world import Violation, World

@@ -8,11 +8,11 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.config.broker import RACK_AWARE
+from odradek.core.controller.image import PartitionImage
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.log.commit.fullness import SPACE_AVAILABLE
 from odradek.core.metadata.metadata_log import METADATA_LOG
-from odradek.core.quorum.image import PartitionImage
 from odradek.core.types import MS
 from odradek.core.wire.cluster import DescribeClusterRequest
 from odradek.core.wire.membership import FindCoordinatorRequest, HeartbeatRequest

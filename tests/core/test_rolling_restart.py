@@ -3,8 +3,8 @@
 import pytest
 
 from odradek.core.base.notes import ISR_SHRUNK, NODE_GONE
+from odradek.core.controller.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.wire.placement import AlterPartitionReassignmentsRequest
 from odradek.core.wire.topics import CreatePartitionsRequest, CreatePartitionsTopic
 from odradek.sim.clients.contents import filled

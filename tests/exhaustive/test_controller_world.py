@@ -12,8 +12,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from odradek.core.quorum import brokers, in_sync, partitions
-from tests.core.quorum.controller_world import MAY_REST, World, walk
+from odradek.core.controller import brokers, in_sync, partitions
+from tests.core.controller.controller_world import MAY_REST, World, walk
 from tests.support.walks import Bug, InvariantBroken, named
 
 Patch = pytest.MonkeyPatch

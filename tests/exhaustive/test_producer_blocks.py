@@ -4,8 +4,8 @@ from random import Random
 
 import pytest
 
-from odradek.core.quorum.image import Image
-from tests.core.quorum.test_producer_blocks import elect_and_reserve, mirroring
+from odradek.core.controller.image import Image
+from tests.core.controller.test_producer_blocks import elect_and_reserve, mirroring
 
 
 @pytest.mark.parametrize(("is_mirroring", "ceiling"), [(False, 1 << 51), (True, 1 << 52)])

@@ -13,12 +13,12 @@ import attrs
 from odradek.core import effects as do
 from odradek.core import events as ev
 from odradek.core.configs import parse_broker
+from odradek.core.controller.identity import Identity
 from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.share_partitions.partition import SharePartition
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.limits import KIB, MIB, Limits
 from odradek.core.node import Node
-from odradek.core.quorum.identity import Identity
 from odradek.core.records.build import Record, build, records
 from odradek.core.types import Now
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchTopic

@@ -5,9 +5,14 @@ Prints a line for each record that would halt such a node: its number, and why. 
 
 import sys
 
-from odradek.core.configs import parse_broker, topic_config, with_dynamic
-from odradek.core.quorum import records
-from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image
+try:  # Up to release 0.8.0.
+    from odradek.core.configs import parse_broker, topic_config, with_dynamic
+    from odradek.core.quorum import records
+    from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image
+except ImportError:
+    from odradek.core.config.values import parse_broker, topic_config, with_dynamic
+    from odradek.core.controller import records
+    from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image
 
 NODE = "0"
 

@@ -13,18 +13,18 @@ import pytest
 from odradek.core.config.kafka import UNIMPLEMENTED
 from odradek.core.config.topic import ACCEPTED
 from odradek.core.configs import BROKER
+from odradek.core.controller import level
+from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE
+from odradek.core.controller.records import Metadata, encode
+from odradek.core.controller.settings import SET
 from odradek.core.limits import Limits
-from odradek.core.quorum import level
-from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE
-from odradek.core.quorum.records import Metadata, encode
-from odradek.core.quorum.settings import SET
 from odradek.core.types import NodeId
 from odradek.core.wire.brokers import BrokerRegistrationRequestFeature
 from odradek.core.wire.configs import (
     IncrementalAlterConfigsRequestAlterableConfig,
     IncrementalAlterConfigsRequestAlterConfigsResource,
 )
-from tests.core.quorum.controller_bench import Cluster
+from tests.core.controller.controller_bench import Cluster
 from tests.support.releases import running
 
 HERE = Path(__file__).parent

@@ -5,8 +5,8 @@ from types import SimpleNamespace as Fake
 import attrs
 import pytest
 
+from odradek.core.controller.image import PartitionImage
 from odradek.core.log.segments.segment import log_file
-from odradek.core.quorum.image import PartitionImage
 from odradek.core.records.build import Record, build
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState

@@ -3,9 +3,9 @@
 from itertools import count
 
 from odradek.core.configs import parse_broker
+from odradek.core.controller import records as r
+from odradek.core.controller.image import GROUP_RESOURCE, Image
 from odradek.core.features.groups.context.cluster_view import ClusterView
-from odradek.core.quorum import records as r
-from odradek.core.quorum.image import GROUP_RESOURCE, Image
 
 
 class FakeCluster:

@@ -3,15 +3,15 @@
 from random import Random
 from typing import Any
 
+from odradek.core.controller.gate_records import NO_EVIDENCE, CopyEvidence
+from odradek.core.controller.identity import Identity
+from odradek.core.controller.image import Image, PartitionImage
 from odradek.core.limits import Limits
 from odradek.core.log.partition.log import Log
 from odradek.core.log.store import log_name
 from odradek.core.offline.ports import StoppedNode
 from odradek.core.offline.repair import Repair, RepairChoice
 from odradek.core.offline.survey import Survey
-from odradek.core.quorum.gate_records import NO_EVIDENCE, CopyEvidence
-from odradek.core.quorum.identity import Identity
-from odradek.core.quorum.image import Image, PartitionImage
 from odradek.core.types import NodeId, Now, TopicPartition
 from odradek.core.wire import placement
 from odradek.core.wire.node_state import DescribeNodeStateRequest

@@ -14,11 +14,11 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.base.machine import Out
 from odradek.core.configs import parse_broker
+from odradek.core.controller.identity import Identity
 from odradek.core.limits import Limits
 from odradek.core.log.commit.fullness import RESERVE
 from odradek.core.maintenance.compaction.copying import clean
 from odradek.core.node import Node
-from odradek.core.quorum.identity import Identity
 from odradek.core.types import MS, ConnId, Now
 from odradek.core.wire.frames import decode_response, encode_request
 from odradek.core.wire.registry import APIS, NAMES

@@ -10,9 +10,9 @@ from typing import Any
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.controller import level
+from odradek.core.controller.identity import Identity
 from odradek.core.limits import Limits
-from odradek.core.quorum import level
-from odradek.core.quorum.identity import Identity
 from odradek.core.types import MS, ConnId
 from odradek.sim.world.bucket import Objects
 from tests.support.lab import Client, Lab
@@ -47,7 +47,7 @@ class LabCluster:
 
     `roles` gives the role of each node that is not both broker and controller. With `dynamic`, node 1 is the only voter
     until others are added. `boot_id` is that of all machines (see `events.Started`). The nodes in `older` run the first
-    release (see `quorum.level`).
+    release (see `controller.level`).
     """
 
     def __init__(

@@ -5,10 +5,10 @@ from typing import Any
 import attrs
 
 from odradek.core import effects as ef
+from odradek.core.controller.image import PartitionImage
 from odradek.core.features.tiering.layout import names
 from odradek.core.limits import Limits
 from odradek.core.log.partition.log import Log
-from odradek.core.quorum.image import PartitionImage
 from odradek.core.records.batch import parse, scan
 from odradek.core.types import TopicPartition
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic

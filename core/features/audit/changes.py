@@ -7,10 +7,10 @@ the log by accident.
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from odradek.core.controller.image import Image
+from odradek.core.controller.names import NAME_CHARS_MAX
 from odradek.core.features.audit.lines import Value
 from odradek.core.features.audit.ports import AuditServices
-from odradek.core.quorum.image import Image
-from odradek.core.quorum.names import NAME_CHARS_MAX
 
 
 class Change(NamedTuple):

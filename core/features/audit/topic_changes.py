@@ -4,14 +4,14 @@ from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
 from typing import Any, Final
 
+from odradek.core.controller.identity import id_text
+from odradek.core.controller.image import NO_LEADER, TOPIC_RESOURCE, Image, PartitionImage, TopicImage
+from odradek.core.controller.leaders import UNCLEAN
 from odradek.core.errors import ErrorCode
 from odradek.core.features.audit.changes import Change, Description, Results, by_partition, newest_image, partition_name
 from odradek.core.features.audit.lines import LINES_PER_SOURCE, Value
 from odradek.core.features.audit.ports import AuditServices
 from odradek.core.features.audit.setting_changes import Settings, without_secrets
-from odradek.core.quorum.identity import id_text
-from odradek.core.quorum.image import NO_LEADER, TOPIC_RESOURCE, Image, PartitionImage, TopicImage
-from odradek.core.quorum.leaders import UNCLEAN
 from odradek.core.types import NO_TOPIC_ID
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.mirrors import ATTACH, PROMOTE, RESET

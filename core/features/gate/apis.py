@@ -4,8 +4,8 @@
 
 from typing import Final
 
+from odradek.core.controller import level
 from odradek.core.kernel.broker import Handler
-from odradek.core.quorum import level
 from odradek.core.requests.declaration import (
     BETWEEN_NODES,
     IN_ORDER,

@@ -9,6 +9,9 @@ from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
+from odradek.core.controller.gate_records import CopyEvidenceRecord
+from odradek.core.controller.image import NO_LEADER, Image
+from odradek.core.controller.records import Metadata
 from odradek.core.errors import ErrorCode
 from odradek.core.features.feature import Feature
 from odradek.core.features.gate.apis import APIS
@@ -17,9 +20,6 @@ from odradek.core.kernel.features import ReplicaHooks, RoleChange
 from odradek.core.log.files.gap_files import GAP_SUFFIX, announced_gap
 from odradek.core.log.partition.log import Log
 from odradek.core.log.store import partition_of
-from odradek.core.quorum.gate_records import CopyEvidenceRecord
-from odradek.core.quorum.image import NO_LEADER, Image
-from odradek.core.quorum.records import Metadata
 from odradek.core.types import Now, TopicPartition
 
 if TYPE_CHECKING:

@@ -21,14 +21,14 @@ from collections.abc import Callable
 from odradek.core.base.facts import ReplicaDamaged
 from odradek.core.base.machine import Out
 from odradek.core.base.offset_ranges import OffsetInterval, OffsetSet, between, difference, union
+from odradek.core.controller.gate import has_more_records
+from odradek.core.controller.gate_records import CopyEvidence
+from odradek.core.controller.image import PartitionImage
 from odradek.core.features.gate.gap_scan import GapScan
 from odradek.core.features.gate.ports import GateServices
 from odradek.core.log.partition.log import Log
 from odradek.core.log.partition.tier import local_range
 from odradek.core.log.segments.epochs import AFTER_ALL_OFFSETS
-from odradek.core.quorum.gate import has_more_records
-from odradek.core.quorum.gate_records import CopyEvidence
-from odradek.core.quorum.image import PartitionImage
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.types import NodeId, Now

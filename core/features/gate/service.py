@@ -12,11 +12,11 @@ from typing import Any, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import CallbackTask, Sweep
+from odradek.core.controller.image import PartitionImage
 from odradek.core.features.gate.controller import REPORTS_MAX
 from odradek.core.features.gate.ports import GateServices
 from odradek.core.features.gate.watch import PartitionWatch
 from odradek.core.log.partition.log import Log
-from odradek.core.quorum.image import PartitionImage
 from odradek.core.types import MS, NO_OFFSET, Instant, Now, Offset, TopicPartition
 from odradek.core.wire.gate import CopyReport, ReportCopiesRequest
 

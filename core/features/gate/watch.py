@@ -14,6 +14,11 @@ from typing import Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.base.offset_ranges import OffsetInterval, OffsetSet, between, union
+from odradek.core.controller import level
+from odradek.core.controller.gate import first_uncovered_upload
+from odradek.core.controller.gate_records import NO_EVIDENCE, CopyEvidence, spans_of
+from odradek.core.controller.image import PartitionImage
+from odradek.core.controller.partitions import awaited_successors, can_finish_reassignment, has_new_replicas_in_sync
 from odradek.core.effects import Remove
 from odradek.core.features.gate.controller import is_unaware_of, with_report
 from odradek.core.features.gate.local_gaps import LocalGaps
@@ -25,11 +30,6 @@ from odradek.core.log.partition.log import Log
 from odradek.core.log.partition.tier import local_range
 from odradek.core.log.segments.epochs import AFTER_ALL_OFFSETS
 from odradek.core.log.store import log_name
-from odradek.core.quorum import level
-from odradek.core.quorum.gate import first_uncovered_upload
-from odradek.core.quorum.gate_records import NO_EVIDENCE, CopyEvidence, spans_of
-from odradek.core.quorum.image import PartitionImage
-from odradek.core.quorum.partitions import awaited_successors, can_finish_reassignment, has_new_replicas_in_sync
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.types import NO_OFFSET, NodeId, Now, Offset, TopicPartition

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.totals import Total, total_of
+from odradek.core.controller.names import OFFSETS_TOPIC
 from odradek.core.features.feature import Feature
 from odradek.core.features.groups.apis import APIS
 from odradek.core.features.groups.context.config import group_config
 from odradek.core.features.groups.service import GroupCoordinator
 from odradek.core.kernel.broker import Broker, Handler
-from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.replica.topic import Topic
 from odradek.core.requests.declaration import Lazy
 from odradek.core.types import Now, TopicId

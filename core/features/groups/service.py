@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.newest import NewestConnections
+from odradek.core.controller.names import OFFSETS_TOPIC
 from odradek.core.coordinator.host import ShardKind
 from odradek.core.coordinator.hosts import ShardHosts
 from odradek.core.coordinator.routing import shard_of
 from odradek.core.features.groups.context.config import GroupConfig
 from odradek.core.features.groups.ledger.memory_budget import GroupMemory
-from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.replica.leader import Leader
 from odradek.core.types import Now, TopicId
 

@@ -4,9 +4,9 @@
 
 from typing import TYPE_CHECKING, Final
 
+from odradek.core.controller import level
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker, Handler
-from odradek.core.quorum import level
 from odradek.core.requests import mutations
 from odradek.core.requests.declaration import (
     ACTIVE_CONTROLLER,

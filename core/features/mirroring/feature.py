@@ -8,13 +8,13 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from odradek.core.base.machine import Out
+from odradek.core.controller.image import Image
+from odradek.core.controller.mirror_records import MirroringRecord, MirrorPartitionRecord, MirrorRecord
+from odradek.core.controller.records import Metadata
 from odradek.core.features.feature import Feature
 from odradek.core.features.mirroring.apis import APIS
 from odradek.core.kernel.broker import Broker
 from odradek.core.kernel.features import ReplicaHooks, RoleChange
-from odradek.core.quorum.image import Image
-from odradek.core.quorum.mirror_records import MirroringRecord, MirrorPartitionRecord, MirrorRecord
-from odradek.core.quorum.records import Metadata
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.types import Now, TopicPartition

@@ -4,9 +4,9 @@
 
 from typing import Final
 
+from odradek.core.controller import level
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Handler
-from odradek.core.quorum import level
 from odradek.core.requests.declaration import (
     AUDITED,
     CLIENT_TRAFFIC,

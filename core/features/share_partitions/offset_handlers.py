@@ -10,6 +10,7 @@ from typing import Any, Final
 from odradek.core.base.machine import Out
 from odradek.core.connections.bound_log import log_refusal
 from odradek.core.connections.session import Call
+from odradek.core.controller.ports import ImageServices
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
 from odradek.core.features.groups.handlers import resets
 from odradek.core.features.groups.handlers.provision import Provision
@@ -21,7 +22,6 @@ from odradek.core.features.groups.modern.share.group import ShareGroup
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.start_offsets import LATEST
 from odradek.core.kernel.broker import Broker
-from odradek.core.quorum.ports import ImageServices
 from odradek.core.requests.gathering import GatheredCall, GatheredPart
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import NO_OFFSET, NO_TOPIC_ID, NodeId, Now, TopicId, TopicPartition

@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import SHARE_LIMIT_REACHED
 from odradek.core.config.shares import duration_ms
+from odradek.core.controller import level
 from odradek.core.effects import Chunks
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.share_partitions import reading, states
@@ -31,7 +32,6 @@ from odradek.core.features.share_partitions.start_offsets import StartLookup
 from odradek.core.features.share_partitions.state_pages import PAGES_PER_REQUEST
 from odradek.core.features.share_partitions.states import ACQUIRED, ARCHIVING, AVAILABLE, ShareKey, StateRange
 from odradek.core.log.partition.log import Unchecked
-from odradek.core.quorum import level
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, NO_OFFSET, Instant, Now, Offset, TopicPartition
 from odradek.core.wire import share_state as wire

@@ -16,12 +16,12 @@ from typing import TYPE_CHECKING, Any, Final
 from odradek.core.base.facts import Soon
 from odradek.core.base.machine import Out
 from odradek.core.base.work import CallbackTask
+from odradek.core.controller.image import NO_LEADER
+from odradek.core.controller.names import SHARE_STATE_TOPIC
 from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import ErrorCode
 from odradek.core.features.share_partitions.coordinator_shard import StateResult
 from odradek.core.features.share_partitions.states import ShareKey
-from odradek.core.quorum.image import NO_LEADER
-from odradek.core.quorum.names import SHARE_STATE_TOPIC
 from odradek.core.types import MS, Instant, NodeId, Now, TopicId, TopicPartition
 from odradek.core.wire import share_state as wire
 

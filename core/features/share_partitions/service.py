@@ -11,6 +11,9 @@ from random import Random
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from odradek.core.connections.newest import NewestConnections
+from odradek.core.controller.features import SHARE_VERSION
+from odradek.core.controller.image import GROUP_RESOURCE
+from odradek.core.controller.names import SHARE_STATE_TOPIC
 from odradek.core.coordinator.host import ShardKind
 from odradek.core.coordinator.hosts import ShardHosts
 from odradek.core.coordinator.memory import CoordinatorMemory
@@ -25,9 +28,6 @@ from odradek.core.features.share_partitions.persister import SharePersister
 from odradek.core.features.share_partitions.sessions import ShareSessions
 from odradek.core.features.share_partitions.settings import ShareSettings, settings_of
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare
-from odradek.core.quorum.features import SHARE_VERSION
-from odradek.core.quorum.image import GROUP_RESOURCE
-from odradek.core.quorum.names import SHARE_STATE_TOPIC
 from odradek.core.replica.leader import Leader
 from odradek.core.types import Offset, TopicId, TopicPartition
 

@@ -14,6 +14,7 @@ from typing import Any, Final, NamedTuple
 from odradek.core.base.machine import Out
 from odradek.core.cluster.controllers import INTERNAL_CONN
 from odradek.core.connections.session import Call
+from odradek.core.controller import level
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.handlers.share_handlers import check_shares
@@ -24,7 +25,6 @@ from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.service import StateWritten
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare
 from odradek.core.kernel.broker import Broker
-from odradek.core.quorum import level
 from odradek.core.requests.gathering import GatheredCall
 from odradek.core.types import Now
 from odradek.core.wire import share_state as wire

@@ -14,11 +14,11 @@ from odradek.core.base.timers import Timers
 from odradek.core.config.client_metrics import ALL, INTERVAL_MS, SELECTORS, MetricsSubscription, subscription
 from odradek.core.config.pattern import Matcher, OutOfSteps
 from odradek.core.connections.session import Call
+from odradek.core.controller import subscriptions
+from odradek.core.controller.image import CLIENT_METRICS_RESOURCE, Image
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
 from odradek.core.features.telemetry.readings import Readings
 from odradek.core.limits import Limits
-from odradek.core.quorum import subscriptions
-from odradek.core.quorum.image import CLIENT_METRICS_RESOURCE, Image
 from odradek.core.records.compress import unpack
 from odradek.core.types import MS, Instant
 from odradek.core.wire.otlp import MetricsReader, Point, TooManyFields

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 
 from odradek.core.base.machine import Out
 from odradek.core.configs import TopicConfig
+from odradek.core.controller.records import Metadata
+from odradek.core.controller.tier_records import TieringRecord, TierRecord
 from odradek.core.features.feature import Feature
 from odradek.core.features.tiering.apis import APIS
 from odradek.core.kernel.broker import Broker
 from odradek.core.kernel.features import RemoteStorage, ReplicaHooks, RoleChange
-from odradek.core.quorum.records import Metadata
-from odradek.core.quorum.tier_records import TieringRecord, TierRecord
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.topic import Topic

@@ -15,6 +15,9 @@ from typing import TYPE_CHECKING, Final
 from odradek.core.base.machine import Out
 from odradek.core.base.traffic import TierTraffic
 from odradek.core.base.work import Sweep
+from odradek.core.controller import level
+from odradek.core.controller.era import Origin
+from odradek.core.controller.image import PartitionImage
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.tiering.bucket.store_requests import Completion, StoreCalls
 from odradek.core.features.tiering.caching.cache import ChunkCache
@@ -38,9 +41,6 @@ from odradek.core.log.partition.log import Log
 from odradek.core.log.partition.tier import Awaited, Tier, continues
 from odradek.core.log.segments.epochs import Epochs
 from odradek.core.log.store import log_name, partition_of
-from odradek.core.quorum import level
-from odradek.core.quorum.era import Origin
-from odradek.core.quorum.image import PartitionImage
 from odradek.core.replica.labels import label
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.throttle import Throttle

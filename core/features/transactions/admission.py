@@ -18,6 +18,7 @@ from odradek.core.base.facts import Soon
 from odradek.core.base.machine import Out
 from odradek.core.connections.newest import sender_of
 from odradek.core.connections.session import Call
+from odradek.core.controller.names import TRANSACTIONS_TOPIC
 from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import ErrorCode, Refused, RoutineRefusal
 from odradek.core.features.transactions.batching import Batcher
@@ -25,7 +26,6 @@ from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.features.transactions.rules import TxnAddRequest, TxnResponse
 from odradek.core.features.transactions.schema import TxnPartition, by_topic
 from odradek.core.log.producers.producer_txns import TxnMarker
-from odradek.core.quorum.names import TRANSACTIONS_TOPIC
 from odradek.core.replica.leader import Leader
 from odradek.core.types import NO_OFFSET, ConnId, Now
 from odradek.core.wire.transactions import (

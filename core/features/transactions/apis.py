@@ -5,9 +5,9 @@ producers without transactions use them too."""
 
 from typing import Final
 
+from odradek.core.controller import level
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Handler
-from odradek.core.quorum import level
 from odradek.core.requests.declaration import (
     CLIENT_TRAFFIC,
     CONSTANT_WORK,

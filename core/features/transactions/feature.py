@@ -8,10 +8,10 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from odradek.core.cluster.totals import Total, total_of
+from odradek.core.controller.names import TRANSACTIONS_TOPIC
 from odradek.core.features.feature import Feature
 from odradek.core.features.transactions.apis import APIS
 from odradek.core.kernel.broker import Broker, Handler
-from odradek.core.quorum.names import TRANSACTIONS_TOPIC
 from odradek.core.requests.declaration import Lazy
 from odradek.core.wire.keys import ApiKey
 

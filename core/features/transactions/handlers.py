@@ -15,6 +15,8 @@ from odradek.core.base.notes import FENCED_PRODUCER_REFUSED
 from odradek.core.connections.bound_log import log_refusal
 from odradek.core.connections.newest import drop_delayed, sender_of
 from odradek.core.connections.session import Call, CallUnblocked
+from odradek.core.controller import level
+from odradek.core.controller.names import OFFSETS_TOPIC
 from odradek.core.coordinator.routing import shard_of
 from odradek.core.errors import BoundExceeded, ErrorCode
 from odradek.core.features.transactions.key import TRANSACTIONS
@@ -28,8 +30,6 @@ from odradek.core.features.transactions.rules import (
 from odradek.core.features.transactions.schema import TxnPartition, by_topic
 from odradek.core.features.transactions.service import MARKER_WAIT_MS
 from odradek.core.kernel.broker import Broker
-from odradek.core.quorum import level
-from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.requests.gathering import GatheredCall, GatheredPart
 from odradek.core.requests.topics import create_missing
 from odradek.core.types import NO_EPOCH, NO_PRODUCER, Now

@@ -15,12 +15,12 @@ from odradek.core.base.machine import Out
 from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.connections.session import Call, CallUnblocked
+from odradek.core.controller.names import TRANSACTIONS_TOPIC
 from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import ErrorCode
 from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.features.transactions.schema import PREPARED, STATE_NAMES
 from odradek.core.kernel.broker import Broker, Handler
-from odradek.core.quorum.names import TRANSACTIONS_TOPIC
 from odradek.core.requests.committing import COMMIT_WAIT_MS
 from odradek.core.types import MS, NodeId, Now
 from odradek.core.wire.transactions import DescribeTransactionsRequest, DescribeTransactionsResponse

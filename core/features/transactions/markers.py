@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from odradek.core.base.machine import Out
+from odradek.core.controller.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.key import GROUPS
@@ -17,7 +18,6 @@ from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.features.transactions.schema import TxnPartition
 from odradek.core.log.producers.producer_txns import TxnMarker, marker_batch
 from odradek.core.log.producers.producers import check_marker
-from odradek.core.quorum.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.records.batch import parse
 from odradek.core.replica.leader import Leader, Wait, Waiter
 from odradek.core.types import Now

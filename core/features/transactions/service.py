@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 from odradek.core.base.machine import Out
 from odradek.core.config.totals import NEARLY_FULL, TXN_IDS
 from odradek.core.connections.newest import NewestConnections
+from odradek.core.controller.names import TRANSACTIONS_TOPIC
 from odradek.core.coordinator.host import ShardHost, ShardKind, ShardRequester
 from odradek.core.coordinator.hosts import ShardHosts
 from odradek.core.coordinator.memory import CoordinatorMemory
@@ -22,7 +23,6 @@ from odradek.core.features.transactions.marker_sender import MarkerSender
 from odradek.core.features.transactions.rules import TxnRequest, TxnResponse
 from odradek.core.features.transactions.schema import entry_record
 from odradek.core.features.transactions.shard import TxnContext, TxnShard, next_slice
-from odradek.core.quorum.names import TRANSACTIONS_TOPIC
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant, Now
 

@@ -16,6 +16,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.notes import LOG_COMPACTED
 from odradek.core.base.observations import Observed
 from odradek.core.base.work import Sweep
+from odradek.core.controller import level
 from odradek.core.effects import Clean, Remove, StopCleaning
 from odradek.core.log.config import CompactionConfig
 from odradek.core.log.files.tokens import Copied, Dropped
@@ -26,7 +27,6 @@ from odradek.core.maintenance.compaction.backlog import BEHIND, GRACE_MS, LogBac
 from odradek.core.maintenance.compaction.job import CleaningJob, CleaningResult
 from odradek.core.maintenance.ports import MaintenanceServices
 from odradek.core.maintenance.retention import retain
-from odradek.core.quorum import level
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant, Now

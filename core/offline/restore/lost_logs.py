@@ -7,13 +7,13 @@ every group's offset stays valid.
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
+from odradek.core.controller.image import TopicImage
 from odradek.core.features.tiering.layout.description import CLUSTER, DescribedCluster, folder_of
 from odradek.core.offline.restore import undescribed
 from odradek.core.offline.restore.copied_log import CopyReader
 from odradek.core.offline.restore.damage import BadObject, PartitionDamage
 from odradek.core.offline.restore.remains import Remains
 from odradek.core.offline.restore.remote_log import RemoteLog
-from odradek.core.quorum.image import TopicImage
 from odradek.core.types import Buffer, TopicPartition, WallMs
 
 TIERED, COPIED, NOTHING = "tiered", "compacted", "none"

@@ -6,13 +6,13 @@ replica, and keeps its records for ever.
 """
 
 from odradek.core.config.tiering import ENABLE
+from odradek.core.controller import records
+from odradek.core.controller.image import TOPIC_RESOURCE, Image
 from odradek.core.features.tiering.layout import description, names
 from odradek.core.features.tiering.layout.description import DescribedCluster
 from odradek.core.features.tiering.reconciling.receipts import parse_receipt
 from odradek.core.log.partition.tier import Tier
 from odradek.core.offline.restore.remains import Remains
-from odradek.core.quorum import records
-from odradek.core.quorum.image import TOPIC_RESOURCE, Image
 from odradek.core.types import TopicId, TopicPartition
 
 RECOVERED = "recovered-"

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from random import Random
 
-from odradek.core.quorum.identity import new_identity
+from odradek.core.controller.identity import new_identity
 from odradek.io.base.private_files import DIRECTORY_MODE
 from odradek.io.broker.datadir import MARKER, DataDir, Unusable
 from odradek.io.broker.files import NODES

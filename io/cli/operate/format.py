@@ -19,9 +19,9 @@ from random import Random
 from odradek.core.config.address import parse_address, why_invalid_host
 from odradek.core.config.node import CONTROLLER_ROLE
 from odradek.core.configs import BrokerConfig
+from odradek.core.controller import features
+from odradek.core.controller.identity import Identity, id_bytes, new_identity
 from odradek.core.metadata.snapshots import encode, file_of
-from odradek.core.quorum import features
-from odradek.core.quorum.identity import Identity, id_bytes, new_identity
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.voters import DYNAMIC_VOTERS, Endpoint, ReplicaKey, Voter, VoterSet, voter_set
 from odradek.core.security.sasl.records import UserScramCredentialRecord

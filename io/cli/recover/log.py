@@ -16,14 +16,14 @@ from pathlib import Path
 
 from odradek.core.config.node import parse_voters
 from odradek.core.config.setting import ConfigError
+from odradek.core.controller.era import NO_ERA_ID
+from odradek.core.controller.identity import id_bytes
 from odradek.core.offline.fork import Fork
 from odradek.core.offline.other_replicas import OtherReplica
 from odradek.core.offline.ports import Row, StoppedNode
 from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.offline.repair import Repair, RepairChoice
 from odradek.core.offline.survey import Survey
-from odradek.core.quorum.era import NO_ERA_ID
-from odradek.core.quorum.identity import id_bytes
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import shown
 from odradek.io.broker.datadir import FORMAT, MARKER, Unusable

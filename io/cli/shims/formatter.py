@@ -9,8 +9,8 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 
+from odradek.core.controller.identity import id_text
 from odradek.core.errors import Refused
-from odradek.core.quorum.identity import id_text
 from odradek.core.records.batch import parse
 from odradek.core.records.read import Record
 from odradek.core.types import TopicId

@@ -3,8 +3,8 @@
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
+from odradek.core.controller.identity import id_text
 from odradek.core.log.files.trash_names import Reason
-from odradek.core.quorum.identity import id_text
 from odradek.core.types import batched
 from odradek.core.wire.trash import (
     ITEMS_MAX,

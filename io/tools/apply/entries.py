@@ -12,8 +12,8 @@ import sys
 from collections.abc import Callable
 from typing import NamedTuple, Protocol, TypeVar
 
+from odradek.core.controller.names import why_invalid
 from odradek.core.errors import Refused
-from odradek.core.quorum.names import why_invalid
 from odradek.core.security.acl import (
     CLUSTER_NAME,
     WILDCARD,

@@ -11,8 +11,8 @@ import json
 from collections.abc import Collection
 from time import time
 
+from odradek.core.controller.names import LAST_APPLIED_TOPIC
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.names import LAST_APPLIED_TOPIC
 from odradek.core.records.batch import GZIP
 from odradek.core.records.read import Record
 from odradek.io.base.errors import Failed

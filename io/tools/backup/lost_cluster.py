@@ -8,6 +8,8 @@ from odradek.core.config.setting import CopyRule, as_text
 from odradek.core.config.tiering import ENABLE
 from odradek.core.config.topic import names_copied
 from odradek.core.configs import ConfigError, parse_stored, topic_config, with_dynamic
+from odradek.core.controller.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE, Image, is_true
+from odradek.core.controller.names import INTERNAL_TOPICS, OFFSETS_TOPIC, SHARE_STATE_TOPIC
 from odradek.core.errors import Refused
 from odradek.core.features.groups.ledger import schema
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare, read_state_key, state_after
@@ -17,8 +19,6 @@ from odradek.core.offline.restore.copied_log import CopyReader
 from odradek.core.offline.restore.damage import PartitionDamage
 from odradek.core.offline.restore.lost_logs import LostLog, LostLogs
 from odradek.core.offline.restore.remains import Remains
-from odradek.core.quorum.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE, Image, is_true
-from odradek.core.quorum.names import INTERNAL_TOPICS, OFFSETS_TOPIC, SHARE_STATE_TOPIC
 from odradek.core.records.batch import parse
 from odradek.core.records.read import records
 from odradek.core.types import NO_TOPIC_ID, Buffer, WallMs

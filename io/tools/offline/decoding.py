@@ -12,6 +12,9 @@ from typing import Any
 
 from odradek.core.config.broker import BROKER
 from odradek.core.config.topic import ACCEPTED
+from odradek.core.controller import records as metadata
+from odradek.core.controller.identity import id_text
+from odradek.core.controller.names import METADATA_TOPIC, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.errors import Refused
 from odradek.core.features.groups.ledger import schema as groups
 from odradek.core.features.groups.ledger import state_records
@@ -20,9 +23,6 @@ from odradek.core.features.share_partitions.state_pages import read_page_key
 from odradek.core.features.transactions import schema as txns
 from odradek.core.log.producers.producer_txns import read_marker
 from odradek.core.offline.ports import Row
-from odradek.core.quorum import records as metadata
-from odradek.core.quorum.identity import id_text
-from odradek.core.quorum.names import METADATA_TOPIC, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.raft.control import read_control
 from odradek.core.records.read import Record, records
 from odradek.core.wire.embedded import ConsumerProtocolAssignment, ConsumerProtocolSubscription

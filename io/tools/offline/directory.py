@@ -10,13 +10,13 @@ from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
+from odradek.core.controller.names import METADATA_TOPIC
+from odradek.core.controller.records import Metadata, TopicRecord
 from odradek.core.errors import Refused
 from odradek.core.log.files.inventory import FILE_NAME, revision_of
 from odradek.core.log.store import partition_of
 from odradek.core.metadata import snapshots, tail
 from odradek.core.metadata.metadata_log import METADATA_LOG
-from odradek.core.quorum.names import METADATA_TOPIC
-from odradek.core.quorum.records import Metadata, TopicRecord
 from odradek.core.wire.primitives import WireError
 from odradek.io.broker.datadir import MARKER
 from odradek.io.tools.offline.batches import StoredBatch, batches

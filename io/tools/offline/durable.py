@@ -14,11 +14,11 @@ from pathlib import Path
 from random import Random
 from time import time
 
+from odradek.core.controller.identity import Identity
 from odradek.core.limits import MIB
 from odradek.core.log.files.trash_names import EntryOrigin, Reason
 from odradek.core.offline.ports import Row, StoppedNode, WritableDisk
 from odradek.core.offline.survey import Survey
-from odradek.core.quorum.identity import Identity
 from odradek.core.types import Buffer, FileName, NodeId, Now
 from odradek.io.base.properties import parse
 from odradek.io.base.system import page_cache_id, system

@@ -16,10 +16,10 @@ from typing import Final, NamedTuple
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.config.tiering import ENABLE
+from odradek.core.controller.comparison import WAIT_DIVISOR
+from odradek.core.controller.image import TOPIC_RESOURCE, Image, PartitionImage
 from odradek.core.log.files.tokens import Appended
 from odradek.core.log.store import log_name, partition_of
-from odradek.core.quorum.comparison import WAIT_DIVISOR
-from odradek.core.quorum.image import TOPIC_RESOURCE, Image, PartitionImage
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, FileName, Instant, TopicPartition
 from odradek.sim.checkers.account import stored

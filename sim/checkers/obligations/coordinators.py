@@ -4,13 +4,13 @@ its response. `table.py` has the rule and the deadline of each."""
 from collections.abc import Iterator
 from typing import Any, Final
 
+from odradek.core.controller.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.states import GroupState
 from odradek.core.features.groups.modern.epoch_group import EpochGroup
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.states import ACQUIRED
 from odradek.core.features.transactions.schema import PREPARED, TxnState
-from odradek.core.quorum.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.replica.leader import Leader
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.registry import APIS

@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Final
 
+from odradek.core.controller.image import TOPIC_RESOURCE
 from odradek.core.kernel.lifecycle import Stage
-from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.hand_over import Cause, HandOverPhase
 from odradek.core.replica.hand_overs import IMPAIRED_MS

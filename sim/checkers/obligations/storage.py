@@ -6,12 +6,12 @@ miss a delay.
 
 from collections.abc import Iterator
 
+from odradek.core.controller import level
 from odradek.core.features.tiering.layout.formats import DamagedObject, decode_manifest
 from odradek.core.log.partition.log import Log
 from odradek.core.log.partition.tier import Tier, continues
 from odradek.core.log.store import partition_of
 from odradek.core.maintenance.compaction.cleaner import DOUBLINGS_MAX
-from odradek.core.quorum import level
 from odradek.core.replica.leader import Leader
 from odradek.core.types import Instant
 from odradek.sim.checkers.changes import Replica

@@ -11,13 +11,13 @@ from odradek.core.base.timers import Timers
 from odradek.core.connections.rate import AddressDelay
 from odradek.core.connections.reserve import UNTIL_ADMITTED
 from odradek.core.connections.throttling import Muted
+from odradek.core.controller.names import OFFSETS_TOPIC
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.context import shard_context
 from odradek.core.features.groups.context.shard_context import Timer
 from odradek.core.features.groups.modern import epochs
 from odradek.core.features.groups.modern.epoch_group import EpochGroup
 from odradek.core.node import Node
-from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.types import MS, Instant
 from odradek.sim.checkers.obligations.deadlines import Pending
 from odradek.sim.checkers.obligations.subject import Subject

@@ -15,11 +15,11 @@ from typing import Any, Final
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.controller.image import Image
+from odradek.core.controller.view import DecisionAction
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log.store import log_name
 from odradek.core.metadata.waiting import WrittenDecision
-from odradek.core.quorum.image import Image
-from odradek.core.quorum.view import DecisionAction
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader

@@ -24,10 +24,10 @@ from pathlib import Path
 from typing import Any, Final
 
 from odradek import specs
-from odradek.core.quorum.image import Image, PartitionImage
-from odradek.core.quorum.in_sync import ANY_EPOCH
-from odradek.core.quorum.partitions import ElectionSettings
-from odradek.core.quorum.view import DecisionAction, LogsCompared
+from odradek.core.controller.image import Image, PartitionImage
+from odradek.core.controller.in_sync import ANY_EPOCH
+from odradek.core.controller.partitions import ElectionSettings
+from odradek.core.controller.view import DecisionAction, LogsCompared
 from odradek.sim.checkers.refinement.decisions import End, Known, Start
 from odradek.sim.checkers.refinement.walk import Walk
 from odradek.sim.world import Violation

@@ -17,16 +17,16 @@ from typing import NamedTuple, Protocol
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.configs import BrokerConfig, with_dynamic
+from odradek.core.controller import records as r
+from odradek.core.controller.controller import Controller
+from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image, PartitionImage, TopicImage
+from odradek.core.controller.jumps import EPOCH_JUMP, OFFSET_JUMP
+from odradek.core.controller.partitions import ElectionSettings, terms_of
+from odradek.core.controller.view import DecisionAction
 from odradek.core.log.partition.log import Log
 from odradek.core.metadata.metadata_log import MetadataLog
 from odradek.core.metadata.waiting import WrittenDecision
 from odradek.core.node import Node
-from odradek.core.quorum import records as r
-from odradek.core.quorum.controller import Controller
-from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image, PartitionImage, TopicImage
-from odradek.core.quorum.jumps import EPOCH_JUMP, OFFSET_JUMP
-from odradek.core.quorum.partitions import ElectionSettings, terms_of
-from odradek.core.quorum.view import DecisionAction
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.replica.leader import Leader
 from odradek.core.types import NodeId, TopicPartition

@@ -30,9 +30,9 @@ from pathlib import Path
 from typing import Any, Final
 
 from odradek import specs
-from odradek.core.quorum.image import Image, PartitionImage
-from odradek.core.quorum.partitions import ElectionSettings, is_undecidable
-from odradek.core.quorum.view import DecisionAction
+from odradek.core.controller.image import Image, PartitionImage
+from odradek.core.controller.partitions import ElectionSettings, is_undecidable
+from odradek.core.controller.view import DecisionAction
 from odradek.sim.checkers.refinement.controllers import NO_ONE, registrations
 from odradek.sim.checkers.refinement.decisions import End, Known, Start
 from odradek.sim.checkers.refinement.walk import Seen, Walk

@@ -23,11 +23,11 @@ from zlib import crc32
 from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.controller.image import Image
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log.partition.log import Log
 from odradek.core.log.producers.producer_txns import ALL_PRODUCERS, outcome_in
 from odradek.core.log.segments.segment import log_file
-from odradek.core.quorum.image import Image
 from odradek.core.records.batch import HEADER_BYTES, Header, parse, scan
 from odradek.core.records.build import Record, records
 from odradek.core.replica.leader import Leader

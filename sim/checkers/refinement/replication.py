@@ -15,12 +15,12 @@ from typing import Final, NamedTuple, cast
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.base.machine import Label
+from odradek.core.controller import level
+from odradek.core.controller.comparison import WAIT_DIVISOR
+from odradek.core.controller.image import Image, PartitionImage
+from odradek.core.controller.jumps import EPOCH_JUMP
 from odradek.core.log.config import Durability
 from odradek.core.node import Node
-from odradek.core.quorum import level
-from odradek.core.quorum.comparison import WAIT_DIVISOR
-from odradek.core.quorum.image import Image, PartitionImage
-from odradek.core.quorum.jumps import EPOCH_JUMP
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.replica.labels import REMOVE, LogOffsets
 from odradek.core.replica.leader import Leader

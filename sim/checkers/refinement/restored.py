@@ -23,13 +23,13 @@ from typing import Final
 from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.controller.image import NO_LEADER, Image, PartitionImage
+from odradek.core.controller.records import LEADER_UNCHANGED, PartitionChangeRecord
+from odradek.core.controller.view import DecisionAction, LogsCompared
 from odradek.core.log.partition.log import Log
 from odradek.core.log.store import log_name
 from odradek.core.metadata.waiting import WrittenDecision
 from odradek.core.node import Node
-from odradek.core.quorum.image import NO_LEADER, Image, PartitionImage
-from odradek.core.quorum.records import LEADER_UNCHANGED, PartitionChangeRecord
-from odradek.core.quorum.view import DecisionAction, LogsCompared
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.types import NodeId, TopicPartition
 from odradek.sim.checkers.refinement.tie import Tie

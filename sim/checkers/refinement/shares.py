@@ -27,6 +27,7 @@ from typing import Any, Final, NamedTuple
 from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.controller.names import SHARE_STATE_TOPIC
 from odradek.core.errors import ErrorCode
 from odradek.core.features.share_partitions.in_flight import Flight
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
@@ -41,7 +42,6 @@ from odradek.core.features.share_partitions.states import (
     StateRange,
     ranges_in,
 )
-from odradek.core.quorum.names import SHARE_STATE_TOPIC
 from odradek.core.replica.leader import Leader
 from odradek.sim.checkers.refinement.labelled import LabelledWalk
 from odradek.sim.checkers.refinement.tie import Tie

@@ -12,13 +12,13 @@ from typing import Concatenate, ParamSpec, TypeVar
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.controller.names import OFFSETS_TOPIC
 from odradek.core.coordinator.host import ShardHost
 from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.log.files.tokens import Appended
 from odradek.core.log.partition.log import Log
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.node import Node
-from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.records.batch import Header
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader

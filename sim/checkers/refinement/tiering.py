@@ -32,13 +32,13 @@ from typing import NamedTuple
 from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.controller.image import Image
 from odradek.core.features.tiering.key import TIERING
 from odradek.core.features.tiering.layout import formats, names
 from odradek.core.log.partition.log import Log
 from odradek.core.log.partition.tier import Tier
 from odradek.core.log.segments.segment import Segment
 from odradek.core.log.store import log_name
-from odradek.core.quorum.image import Image
 from odradek.core.records.batch import Header, check_crc, scan
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader

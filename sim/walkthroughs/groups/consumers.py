@@ -2,9 +2,9 @@
 
 from typing import Final
 
+from odradek.core.controller.image import GROUP_RESOURCE
+from odradek.core.controller.names import OFFSETS_TOPIC
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.image import GROUP_RESOURCE
-from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.types import MS
 from odradek.core.wire.commits import OffsetDeleteRequest
 from odradek.core.wire.group_history import DescribeGroupHistoryRequest

@@ -3,8 +3,8 @@
 from collections import Counter
 from typing import Any, Final
 
+from odradek.core.controller.image import GROUP_RESOURCE
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.image import GROUP_RESOURCE
 from odradek.core.wire import streams as wire
 from odradek.sim.clients.malformed import REBALANCE_MS, topology
 from odradek.sim.clients.scripted.members import ACTIVE, STANDBY, ScriptedStreamThread, Task, tasks_in

@@ -4,11 +4,11 @@ mirror judge each (`docs/operating/moving-from-kafka.md`)."""
 from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
 
+from odradek.core.controller.image import TOPIC_RESOURCE
 from odradek.core.features.mirroring.client.comparison import Verification
 from odradek.core.features.mirroring.client.machine import Mirror
 from odradek.core.features.mirroring.client.promotion import Promotion, PromotionPlan
 from odradek.core.features.mirroring.client.state import MirrorPlan, NameChoice
-from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.records.build import Record, build
 from odradek.core.wire.commits import OffsetFetchRequest
 from odradek.core.wire.offsets import OffsetForLeaderEpochRequest

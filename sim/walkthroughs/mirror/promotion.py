@@ -2,10 +2,10 @@
 
 from typing import Any, Final
 
+from odradek.core.controller.image import TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.client.promotion import Promotion, PromotionPlan
 from odradek.core.features.mirroring.client.state import NameChoice
-from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.records.build import build
 from odradek.core.wire import mirrors as wire
 from odradek.core.wire.configs import AlterConfigsRequest

@@ -6,9 +6,9 @@ Invariant: when a walkthrough is over and its sessions are closed, the nodes kee
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final, NamedTuple
 
+from odradek.core.controller.image import GROUP_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
-from odradek.core.quorum.image import GROUP_RESOURCE
 from odradek.core.wire import share, share_offsets
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import messages

@@ -4,10 +4,10 @@
 from functools import partial
 from typing import Final
 
+from odradek.core.controller.image import GROUP_RESOURCE
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode
 from odradek.core.events import MISSING, UNAVAILABLE
-from odradek.core.quorum.image import GROUP_RESOURCE
 from odradek.core.records.build import Record
 from odradek.sim.clients.scripted.share_session import REJECT
 from odradek.sim.walkthroughs.client import OpenTransaction

@@ -5,8 +5,8 @@ from typing import Any, Final
 
 import attrs
 
+from odradek.core.controller.image import GROUP_RESOURCE
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.image import GROUP_RESOURCE
 from odradek.core.wire import share_state as wire
 from odradek.sim.clients.contents import filled
 from odradek.sim.clients.scripted.share_session import OPENING, Acknowledgement

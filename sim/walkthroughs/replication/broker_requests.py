@@ -3,9 +3,9 @@
 from operator import methodcaller
 from typing import Any, Final
 
+from odradek.core.controller import records
+from odradek.core.controller.image import BROKER_RESOURCE
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum import records
-from odradek.core.quorum.image import BROKER_RESOURCE
 from odradek.core.wire import brokers
 from odradek.core.wire.envelope import DefaultPrincipalData, EnvelopeRequest, EnvelopeResponse
 from odradek.core.wire.fetch import FetchRequest

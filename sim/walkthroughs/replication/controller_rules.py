@@ -2,9 +2,9 @@
 
 from typing import Any, Final
 
+from odradek.core.controller.brokers import EMPTY_DIRECTORY
+from odradek.core.controller.image import BROKER_RESOURCE
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.brokers import EMPTY_DIRECTORY
-from odradek.core.quorum.image import BROKER_RESOURCE
 from odradek.core.wire import acls, placement, scram
 from odradek.sim.clients.contents import filled
 from odradek.sim.clients.operators import alteration

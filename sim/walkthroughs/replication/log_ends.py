@@ -2,10 +2,10 @@
 
 from typing import Final, NamedTuple
 
+from odradek.core.controller.image import NO_LEADER
+from odradek.core.controller.leaders import UNCLEAN
+from odradek.core.controller.log_ends import REPORTS_LOGS
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.image import NO_LEADER
-from odradek.core.quorum.leaders import UNCLEAN
-from odradek.core.quorum.log_ends import REPORTS_LOGS
 from odradek.core.wire.brokers import BrokerHeartbeatRequest, ReportedLogEnd
 from odradek.core.wire.placement import ElectLeadersRequest
 from odradek.sim.walkthroughs.replication.peers import ONLY_CONTROLLER, RealNode

@@ -4,9 +4,9 @@ import json
 from typing import Any, Final
 
 from odradek.core.base.notes import REPLICA_COPIED_AGAIN
+from odradek.core.controller.tier_records import TierRecord
 from odradek.core.errors import ErrorCode
 from odradek.core.log.files.losses import Loss
-from odradek.core.quorum.tier_records import TierRecord
 from odradek.core.types import MS
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchResponse, PartitionData
 from odradek.core.wire.log_dirs import AssignReplicasToDirsRequest, AssignReplicasToDirsResponse

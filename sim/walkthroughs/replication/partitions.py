@@ -2,8 +2,8 @@
 
 from typing import Any, Final
 
+from odradek.core.controller.image import TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.wire import placement
 from odradek.core.wire.brokers import UnregisterBrokerRequest
 from odradek.core.wire.log_dirs import AssignReplicasToDirsRequest

@@ -4,10 +4,10 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from odradek.core.controller import level, records
 from odradek.core.errors import Broken, ErrorCode
 from odradek.core.metadata import snapshots
 from odradek.core.metadata.founding import STOPPED_EARLIER
-from odradek.core.quorum import level, records
 from odradek.core.raft.ballot import ELECTION_FILE
 from odradek.core.raft.control import KRaftVersionRecord, build_control
 from odradek.core.raft.ports import SnapshotId

@@ -2,10 +2,10 @@
 
 from typing import Any, Final
 
+from odradek.core.controller import records
+from odradek.core.controller.image import BROKER_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.metadata import snapshots
-from odradek.core.quorum import records
-from odradek.core.quorum.image import BROKER_RESOURCE
 from odradek.core.raft.control import build_control, voters_record
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.wire import fetch, quorum

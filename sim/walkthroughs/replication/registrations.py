@@ -2,8 +2,8 @@
 
 from typing import Any, Final
 
+from odradek.core.controller.features import FEATURES
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.features import FEATURES
 from odradek.core.types import NodeId
 from odradek.core.wire.brokers import UnregisterBrokerRequest, UnregisterControllerRequest
 from odradek.core.wire.features import FeatureUpdateKey, UpdateFeaturesRequest

@@ -3,8 +3,8 @@
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
+from odradek.core.controller.features import FEATURES
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.features import FEATURES
 from odradek.core.wire import brokers, placement, topics
 from odradek.sim.clients.contents import filled
 from odradek.sim.clients.scripted.requests import topic_creation

@@ -2,10 +2,10 @@
 
 from typing import Any, Final
 
+from odradek.core.controller import records
+from odradek.core.controller.features import FEATURES
+from odradek.core.controller.image import TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum import records
-from odradek.core.quorum.features import FEATURES
-from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.wire import brokers
 from odradek.core.wire.fetch import FetchRequest
 from odradek.sim.plans.plan import PORT, QUORUM_PORT

@@ -4,9 +4,9 @@ from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
 
 from odradek.core.base.notes import QUORUM_ROLE
+from odradek.core.controller import records as metadata
 from odradek.core.errors import ErrorCode
 from odradek.core.metadata import snapshots
-from odradek.core.quorum import records as metadata
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.voters import Endpoint, ReplicaKey, Voter, VoterSet, voter_set
 from odradek.core.records.batch import parse

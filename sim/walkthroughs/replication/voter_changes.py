@@ -3,8 +3,8 @@
 from typing import Any
 
 from odradek.core.cluster.introduction import Introduction
+from odradek.core.controller.era import EraRecord
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.era import EraRecord
 from odradek.core.wire import quorum
 from odradek.core.wire.cluster import DescribeClusterRequest
 from odradek.core.wire.features import UpdateFeaturesRequest

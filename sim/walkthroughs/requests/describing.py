@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 from typing import Any, Final
 
+from odradek.core.controller.names import OFFSETS_TOPIC
 from odradek.core.errors import ErrorCode
 from odradek.core.events import SpaceMeasured
-from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.wire import log_dirs, metadata
 from odradek.core.wire.cluster import DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse
 from odradek.core.wire.membership import Coordinator, FindCoordinatorRequest, FindCoordinatorResponse

@@ -2,9 +2,9 @@
 
 from typing import Final
 
+from odradek.core.controller.image import BROKER_RESOURCE
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.image import BROKER_RESOURCE
 from odradek.sim.walkthroughs.client import SandboxClient
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.storage.cluster import Ending, StorageCluster

@@ -3,13 +3,13 @@
 from typing import Final
 
 from odradek.core.configs import BrokerConfig, parse_broker
+from odradek.core.controller.names import METADATA_TOPIC
 from odradek.core.errors import Unusable
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.metadata.snapshots import snapshot_in
 from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.offline.repair import RepairChoice
 from odradek.core.offline.survey import Survey
-from odradek.core.quorum.names import METADATA_TOPIC
 from odradek.core.wire.topics import DeleteTopicsRequest
 from odradek.sim.operating.files import SimulatedFiles, survey_of
 from odradek.sim.plans.plan import PORT, QUORUM_PORT

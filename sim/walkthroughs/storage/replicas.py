@@ -2,9 +2,9 @@
 
 from typing import Final
 
+from odradek.core.controller.names import METADATA_TOPIC
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.offline.repair import Repair, RepairChoice
-from odradek.core.quorum.names import METADATA_TOPIC
 from odradek.core.raft.ballot import ELECTION_FILE, VoteState, decode_election, encode_election
 from odradek.core.records.batch import HEADER_BYTES, place
 from odradek.core.types import NodeId

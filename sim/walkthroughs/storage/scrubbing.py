@@ -3,8 +3,8 @@
 from itertools import pairwise
 from typing import Final
 
+from odradek.core.controller.image import BROKER_RESOURCE
 from odradek.core.effects import Read, Replace
-from odradek.core.quorum.image import BROKER_RESOURCE
 from odradek.core.types import MS
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.storage.cluster import HOUR_MS, StorageCluster

@@ -4,10 +4,10 @@ never committed, a second recovery, and changes during a search of the bucket (`
 from copy import deepcopy
 from typing import Any, Final
 
+from odradek.core.controller.image import TOPIC_RESOURCE
 from odradek.core.features.tiering.layout import formats, names
 from odradek.core.features.tiering.reconciling.reconciler import ADOPTED
 from odradek.core.log.partition.tier import Tier
-from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.records.build import Record
 from odradek.core.types import TopicPartition
 from odradek.core.wire.tiers import KEEP_LOCAL, AlterTiersRequest, TierProposal

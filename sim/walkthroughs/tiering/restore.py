@@ -5,11 +5,11 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import pairwise
 from typing import Final, NamedTuple
 
+from odradek.core.controller.image import TOPIC_RESOURCE
 from odradek.core.features.tiering.layout import description, formats, names
 from odradek.core.offline.restore.damage import DamageReport, OffsetRange
 from odradek.core.offline.restore.lost_logs import COPIED, NOTHING, TIERED, LostLog, LostLogs, newest_description
 from odradek.core.offline.restore.remains import Remains
-from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.records.batch import Header, parse
 from odradek.core.types import TopicPartition
 from odradek.sim.operating.bucket_copy import BucketCopy

@@ -4,11 +4,11 @@ checks that tiered storage gives away no secret (`docs/operating/tiered-storage.
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
+from odradek.core.controller.image import BROKER_RESOURCE
 from odradek.core.features.tiering.layout import description, formats, names
 from odradek.core.offline.restore.damage import DamageReport
 from odradek.core.offline.restore.lost_logs import LostLog, LostLogs, newest_description
 from odradek.core.offline.restore.remains import Remains
-from odradek.core.quorum.image import BROKER_RESOURCE
 from odradek.core.records.batch import parse
 from odradek.core.records.build import Record
 from odradek.core.security.acl import Operation, Permission, ResourceType

@@ -1,8 +1,8 @@
 """These walkthroughs check the promises about tiered storage (`docs/operating/tiered-storage.md`)."""
 
+from odradek.core.controller.image import TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.features.tiering.layout import description, names
-from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.types import TopicPartition
 from odradek.sim.checkers.described import Described
 from odradek.sim.clients import messages

@@ -6,10 +6,10 @@ import pytest
 
 from odradek.core.base.notes import UNCLEAN_ELECTION
 from odradek.core.cluster import log_reports
+from odradek.core.controller.image import NO_LEADER
+from odradek.core.controller.leaders import UNCLEAN
 from odradek.core.log.commit.watermarks import WRITE_DELAY_MS
 from odradek.core.log.store import log_name
-from odradek.core.quorum.image import NO_LEADER
-from odradek.core.quorum.leaders import UNCLEAN
 from odradek.core.raft.voting import WITHOUT_ALL_VOTERS
 from odradek.core.replica.follower import LEADER_LACKS_COMMITTED
 from odradek.core.types import TopicPartition

@@ -5,9 +5,9 @@ from functools import partial
 import pytest
 
 from odradek.core.cluster.stalled_leaders import LEADER_REPORTED, REPORT_MS_MIN
+from odradek.core.controller import level
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.limits import Limits
-from odradek.core.quorum import level
 from odradek.core.replica.config import STALL_MS
 from odradek.core.requests.fetch.replica_view import ReplicaView
 from odradek.core.wire.brokers import BrokerHeartbeatRequest

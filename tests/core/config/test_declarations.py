@@ -8,13 +8,13 @@ from odradek.core.config.released import level_needed
 from odradek.core.config.setting import ReadBy, Scope
 from odradek.core.config.topic import ACCEPTED
 from odradek.core.configs import BROKER, ConfigError, parse_broker
+from odradek.core.controller import level
+from odradek.core.controller.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.client.settings import TopicValues, changes_for_copy, left_out
-from odradek.core.quorum import level
-from odradek.core.quorum.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
 from tests.core.cluster.test_advice import warned
-from tests.core.quorum.controller_bench import Cluster
-from tests.core.quorum.test_settings import change, codes, op, replacement, shown
+from tests.core.controller.controller_bench import Cluster
+from tests.core.controller.test_settings import change, codes, op, replacement, shown
 from tests.support.exchanges import alter, booted, creation
 from tests.support.lab_cluster import with_dedicated_controller
 

@@ -9,9 +9,9 @@ import odradek.core
 from odradek.core.config.authentication import AUTHENTICATION, ListenerSettings
 from odradek.core.config.setting import ConfigError, ConfigType, default, read
 from odradek.core.configs import BROKER, TOPIC, parse_broker
+from odradek.core.controller.image import BROKER_RESOURCE
 from odradek.core.kernel.machine_settings import REPLACED_LIMITS, bounded_by
 from odradek.core.limits import Limits
-from odradek.core.quorum.image import BROKER_RESOURCE
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource
 from tests.support.exchanges import alter, batch, booted, create, fetch, fetched_records, produce
 

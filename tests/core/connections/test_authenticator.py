@@ -8,9 +8,9 @@ import pytest
 from odradek.core import events as ev
 from odradek.core.config.authentication import MECHANISMS
 from odradek.core.configs import parse_broker
+from odradek.core.controller.identity import Identity
 from odradek.core.limits import Limits
 from odradek.core.node import Node
-from odradek.core.quorum.identity import Identity
 from odradek.core.watchdog import peers
 from odradek.core.wire.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
 from tests.support import lab_cluster as towns

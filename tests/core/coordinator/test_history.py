@@ -2,11 +2,11 @@
 
 import pytest
 
+from odradek.core.controller.names import OFFSETS_TOPIC
 from odradek.core.coordinator import history
 from odradek.core.features.groups.key import GROUPS
 from odradek.core.limits import Limits
 from odradek.core.log.partition.log import Log
-from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.wire.groups import DeleteGroupsRequest
 from tests.support.exchanges import commit, create, fetch, find
 from tests.support.lab import Client, Lab

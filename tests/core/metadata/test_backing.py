@@ -3,12 +3,12 @@
 import pytest
 
 from odradek.core.base.machine import Out
+from odradek.core.controller.records import ConfigRecord, encode
 from odradek.core.effects import Read
 from odradek.core.log.config import Durability, LogConfig
 from odradek.core.metadata.backing import Backing
 from odradek.core.metadata.snapshots import Snapshots
 from odradek.core.metadata.tail import Tail
-from odradek.core.quorum.records import ConfigRecord, encode
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.records.batch import scan
 from odradek.core.records.build import Record, build

@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from odradek.core import effects as ef
+from odradek.core.controller.image import PartitionImage
 from odradek.core.metadata.metadata_log import METADATA_LOG, MetadataLog
-from odradek.core.quorum.image import PartitionImage
 from tests.support.exchanges import creation
 from tests.support.lab import Client, Lab
 from tests.support.lab_cluster import LabCluster

@@ -2,9 +2,9 @@
 
 import pytest
 
+from odradek.core.controller import level
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
-from odradek.core.quorum import level
 from odradek.core.raft.voters import NO_DIRECTORY, ReplicaKey
 from odradek.core.wire.features import FeatureUpdateKey, UpdateFeaturesRequest
 from odradek.core.wire.quorum import RemoveRaftVoterRequest

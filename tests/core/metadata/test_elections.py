@@ -3,9 +3,9 @@
 import pytest
 
 from odradek.core.base.notes import BROKER_FENCED, HAND_OVER_FORCED
+from odradek.core.controller.records import PartitionChangeRecord
 from odradek.core.limits import Limits
 from odradek.core.metadata.metadata_log import MetadataLog
-from odradek.core.quorum.records import PartitionChangeRecord
 from odradek.core.wire.brokers import BrokerHeartbeatRequest
 from odradek.core.wire.placement import ElectLeadersRequest
 from tests.support.bad_machines import BadMachines

@@ -6,6 +6,7 @@ from odradek.core import effects as ef
 from odradek.core.base.notes import NOT_ALONE
 from odradek.core.cluster.introduction import Introduction
 from odradek.core.cluster.links import versions_request
+from odradek.core.controller.era import Era, Origin, era_record
 from odradek.core.errors import ErrorCode
 from odradek.core.events import Started
 from odradek.core.features.groups.handlers.offset_handlers import CommitByName
@@ -13,7 +14,6 @@ from odradek.core.metadata import snapshots
 from odradek.core.metadata.founding import SEARCH_MS, SECOND_CLUSTER, SECOND_CLUSTER_FILE, WAITS_FOR_QUORUM
 from odradek.core.offline.fork import Fork
 from odradek.core.offline.quorum import QuorumRecovery
-from odradek.core.quorum.era import Era, Origin, era_record
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.voters import Endpoint, ReplicaKey, Voter, voter_set
 from odradek.core.wire.quorum import RemoveRaftVoterRequest

@@ -3,6 +3,7 @@
 from typing import Any
 
 from odradek.core.base.machine import Out
+from odradek.core.controller.identity import Identity
 from odradek.core.effects import Note
 from odradek.core.errors import ErrorCode
 from odradek.core.events import Started
@@ -14,7 +15,6 @@ from odradek.core.metadata.leaderless import (
     WARN_AFTER_MS,
     LeaderlessWarning,
 )
-from odradek.core.quorum.identity import Identity
 from odradek.core.raft.voters import Endpoint
 from odradek.core.types import Now
 from odradek.core.wire.quorum import VoteResponse

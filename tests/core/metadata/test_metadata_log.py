@@ -8,12 +8,12 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.controller.records import encode
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.log.files.marker import MARKER
 from odradek.core.metadata.metadata_log import METADATA_LOG as LOG
 from odradek.core.metadata.snapshots import encoding, snapshot_in
-from odradek.core.quorum.records import encode
 from odradek.core.raft.ballot import ELECTION_FILE
 from odradek.core.wire.configs import (
     IncrementalAlterConfigsRequest,

@@ -3,6 +3,7 @@
 import pytest
 
 from odradek.core.base.machine import Out
+from odradek.core.controller.records import TopicRecord
 from odradek.core.effects import FileSlice, Remove, Replace
 from odradek.core.errors import Refused
 from odradek.core.metadata.snapshots import (
@@ -14,7 +15,6 @@ from odradek.core.metadata.snapshots import (
     file_of,
     snapshot_in,
 )
-from odradek.core.quorum.records import TopicRecord
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.voters import Endpoint, ReplicaKey, Voter, voter_set
 from odradek.core.types import NodeId, Now
@@ -115,6 +115,6 @@ def test_no_room_leaves_the_latest_where_it_is() -> None:
 
 
 def test_a_snapshot_with_a_record_of_an_unknown_type_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("odradek.core.quorum.records.encode", lambda record: b"\x01\x7f\x00")
+    monkeypatch.setattr("odradek.core.controller.records.encode", lambda record: b"\x01\x7f\x00")
     with pytest.raises(Refused, match="cannot be decoded"):
         decode(encode(NEW, VOTERS, 1, TOPICS))

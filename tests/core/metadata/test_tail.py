@@ -2,8 +2,8 @@
 
 import pytest
 
+from odradek.core.controller.records import ConfigRecord, Metadata, encode
 from odradek.core.metadata.tail import Tail, TailBatch, read
-from odradek.core.quorum.records import ConfigRecord, Metadata, encode
 from odradek.core.raft.control import SnapshotFooterRecord, build_control
 from odradek.core.records.build import Record, build
 from odradek.core.wire.primitives import WireError

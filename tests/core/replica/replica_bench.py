@@ -7,11 +7,11 @@ import attrs
 
 from odradek.core.base.facts import IsrProposed
 from odradek.core.base.machine import Out
+from odradek.core.controller.image import PartitionImage
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.log.config import Durability, LogConfig
 from odradek.core.log.store import Store
-from odradek.core.quorum.image import PartitionImage
 from odradek.core.records.batch import Header, parse
 from odradek.core.replica.config import ReplicaConfig
 from odradek.core.replica.context import ReplicaContext

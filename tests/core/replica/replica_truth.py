@@ -10,8 +10,8 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from odradek.core.base.facts import IsrProposed
+from odradek.core.controller.image import PartitionImage
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.image import PartitionImage
 from odradek.core.records.batch import Header
 from odradek.core.types import NodeId, Offset, TopicPartition
 from tests.support.walks import InvariantBroken

@@ -23,6 +23,7 @@ from odradek.core.base.traffic import Traffic
 from odradek.core.configs import parse_broker
 from odradek.core.connections.fetch_sessions import Key
 from odradek.core.connections.session import Call, Session
+from odradek.core.controller.image import PartitionImage
 from odradek.core.effects import Append, Close, FileSlice, Note, Pause, Resume, Send
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.events import Failed
@@ -41,7 +42,6 @@ from odradek.core.log.facts import (
 )
 from odradek.core.log.files.tokens import Appended
 from odradek.core.log.store import Store, log_name
-from odradek.core.quorum.image import PartitionImage
 from odradek.core.records.batch import scan
 from odradek.core.records.build import Record, build
 from odradek.core.replica.config import ReplicaConfig

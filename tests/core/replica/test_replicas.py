@@ -3,8 +3,8 @@
 from typing import Any
 
 from odradek.core.base.machine import Out
+from odradek.core.controller.image import PartitionImage
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.image import PartitionImage
 from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader

@@ -3,10 +3,10 @@
 import pytest
 
 from odradek.core.base import notes
+from odradek.core.controller.image import TOPIC_RESOURCE
+from odradek.core.controller.names import OFFSETS_TOPIC
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import MIB, Limits
-from odradek.core.quorum.image import TOPIC_RESOURCE
-from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.records.batch import ZSTD
 from odradek.core.wire.membership import JoinGroupRequestProtocol
 from odradek.core.wire.sasl import SaslAuthenticateRequest, SaslHandshakeRequest

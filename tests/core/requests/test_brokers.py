@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
+from odradek.core.controller.image import RegisteredBroker
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.image import RegisteredBroker
 from odradek.core.types import NodeId
 from odradek.core.wire.brokers import (
     BrokerHeartbeatRequest,

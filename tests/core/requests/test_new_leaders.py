@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
+from odradek.core.controller.image import PartitionImage
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.image import PartitionImage
 from odradek.core.wire.fetch import FetchRequest
 from tests.support.exchanges import batch, creation, fetched, fetching, produced, production
 from tests.support.lab_cluster import BROKERS, LabCluster

@@ -3,9 +3,9 @@
 import pytest
 
 from odradek.core.cluster.links import versions_request
+from odradek.core.controller.image import TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.events import Spent
-from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.types import MS
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.registry import NAMES

@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
+from odradek.core.controller.image import PartitionImage
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.image import PartitionImage
 from odradek.core.wire.features import FeatureUpdateKey, UpdateFeaturesRequest
 from odradek.core.wire.placement import (
     AlterPartitionReassignmentsRequest,

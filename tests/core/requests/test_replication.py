@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 
 from odradek.core.base.machine import Out
+from odradek.core.controller.image import PartitionImage, RegisteredBroker
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.image import PartitionImage, RegisteredBroker
 from odradek.core.replica.leader import Leader
 from odradek.core.requests.fetch.views import READ_COMMITTED
 from odradek.core.types import NodeId, Now

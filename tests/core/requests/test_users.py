@@ -2,9 +2,9 @@
 
 import pytest
 
+from odradek.core.controller.image import Image
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
-from odradek.core.quorum.image import Image
 from odradek.core.wire import scram as w
 from odradek.io.client.admin.users import upsertion
 from tests.support.lab import IDENTITY

@@ -7,9 +7,9 @@ import pytest
 
 from odradek.core.cluster.controllers import LANE
 from odradek.core.cluster.links import LinkKey
+from odradek.core.controller import level
 from odradek.core.errors import ErrorCode
 from odradek.core.features.installed import CLIENT_APIS
-from odradek.core.quorum import level
 from odradek.core.requests.versions import served_range
 from odradek.core.wire.frames import decode_response
 from odradek.core.wire.registry import APIS, OWN_KEYS

@@ -2,9 +2,9 @@
 
 import pytest
 
+from odradek.core.controller.image import BROKER_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.discards import FORGOTTEN
-from odradek.core.quorum.image import BROKER_RESOURCE
 from odradek.core.wire.topics import CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest
 from tests.io.tools.offline.test_recover_quorum import recover
 from tests.support import tiers

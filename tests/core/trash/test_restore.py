@@ -2,11 +2,11 @@
 
 import pytest
 
+from odradek.core.controller import topics
+from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image
 from odradek.core.effects import Append
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
-from odradek.core.quorum import topics
-from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image
 from odradek.core.wire.commits import OffsetFetchRequest, OffsetFetchRequestGroup
 from odradek.core.wire.groups import ListGroupsRequest
 from odradek.core.wire.placement import AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic

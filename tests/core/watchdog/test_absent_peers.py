@@ -3,9 +3,9 @@
 import pytest
 
 from odradek.core import effects as ef
+from odradek.core.controller import level
 from odradek.core.events import Closed, DiskMeasured
 from odradek.core.limits import Limits
-from odradek.core.quorum import level
 from odradek.core.watchdog.watchdog import GIVES_WAY
 from odradek.core.wire.keys import ApiKey
 from tests.support.bad_machines import MTU_BYTES, PROMISED_MS, SYNCS, YEAR_MS, BadMachines

@@ -2,9 +2,9 @@
 
 import pytest
 
+from odradek.core.controller.names import OFFSETS_TOPIC
 from odradek.core.errors import ErrorCode
 from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
-from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.records.build import Record, build
 from odradek.core.watchdog.clock import COMPARISON_MS
 from odradek.core.wire.keys import ApiKey

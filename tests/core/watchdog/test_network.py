@@ -2,9 +2,9 @@
 
 import pytest
 
+from odradek.core.controller import level
 from odradek.core.limits import KIB, Limits
 from odradek.core.metadata.leader_reports import LEADERS_DEPOSED
-from odradek.core.quorum import level
 from odradek.core.types import MS
 from odradek.core.watchdog.link_observer import REPORTED_MAX
 from odradek.core.watchdog.network import NAMED_MAX, RACK_CHARS_MAX

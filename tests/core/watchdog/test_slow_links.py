@@ -4,10 +4,10 @@ from collections import Counter
 
 import pytest
 
+from odradek.core.controller import level
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.events import TrafficMeasured
 from odradek.core.limits import KIB, MIB, Limits
-from odradek.core.quorum import level
 from odradek.core.requests.fetch.replica_view import ReplicaView
 from tests.support.bad_machines import MTU_BYTES, BadMachines
 

@@ -4,9 +4,9 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core.base.observations import FAULT_OBSERVED, FAULT_OVER
+from odradek.core.controller import level
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
-from odradek.core.quorum import level
 from odradek.core.types import MS
 from odradek.core.watchdog.watchdog import GIVES_WAY, IMPAIRED_MS_MIN, RECOVERED
 from odradek.core.wire.metadata import MetadataRequest

@@ -22,10 +22,10 @@ from typing import Any, NamedTuple
 from unittest.mock import patch
 
 from odradek.core.configs import parse_broker
+from odradek.core.controller.identity import new_identity
 from odradek.core.events import Started
 from odradek.core.limits import Limits
 from odradek.core.node import Node
-from odradek.core.quorum.identity import new_identity
 from odradek.core.records.build import Record, build
 from odradek.core.wire.frames import encode_request
 from odradek.core.wire.produce import PartitionProduceData, ProduceRequest, TopicProduceData

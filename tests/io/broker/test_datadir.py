@@ -7,11 +7,11 @@ from random import Random
 
 import pytest
 
+from odradek.core.controller.identity import new_identity
 from odradek.core.log.files.trash_names import TRASH_FOLDERS
 from odradek.core.log.partition.tier import CACHE
 from odradek.core.log.recovery.directory import SINGLE_FILES
 from odradek.core.metadata.snapshots import encode, file_of
-from odradek.core.quorum.identity import new_identity
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.voters import VoterSet
 from odradek.io.base.system import system

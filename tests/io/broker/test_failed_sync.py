@@ -4,9 +4,9 @@ import os
 
 import pytest
 
+from odradek.core.controller.identity import Identity
 from odradek.core.log.files.marker import FAILURE_MARKER, MARKER
 from odradek.core.log.recovery.recovery import SYNC_HAD_FAILED
-from odradek.core.quorum.identity import Identity
 from odradek.io.base.system import system
 from odradek.io.broker.datadir import DataDir, Unusable
 from odradek.io.broker.failed_sync import record_failure

@@ -4,8 +4,8 @@ import re
 
 import pytest
 
+from odradek.core.controller.identity import id_text
 from odradek.core.metadata.snapshots import decode
-from odradek.core.quorum.identity import id_text
 from odradek.core.raft.voters import Endpoint
 from odradek.io.broker.datadir import DataDir
 

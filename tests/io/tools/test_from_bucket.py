@@ -6,12 +6,12 @@ from unittest.mock import Mock
 
 import pytest
 
+from odradek.core.controller.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
 from odradek.core.events import DENIED, MISSING, TIMED_OUT
 from odradek.core.features.tiering.layout.formats import decode_manifest, encode_manifest
 from odradek.core.log.producers.producer_txns import read_marker
 from odradek.core.offline.restore.damage import DamageReport, PartitionDamage
 from odradek.core.offline.restore.holes import JoinedLog, whole_run
-from odradek.core.quorum.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
 from odradek.core.records.batch import scan
 from odradek.core.records.build import Record, build
 from odradek.core.security.acl import AclFilter

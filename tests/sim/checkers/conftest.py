@@ -2,10 +2,10 @@
 
 import pytest
 
-from odradek.core.quorum.image import Image
-from odradek.core.quorum.partitions import ElectionSettings
-from odradek.core.quorum.records import PartitionRecord, RegisterBrokerRecord, TopicRecord
-from odradek.core.quorum.view import DecisionAction
+from odradek.core.controller.image import Image
+from odradek.core.controller.partitions import ElectionSettings
+from odradek.core.controller.records import PartitionRecord, RegisterBrokerRecord, TopicRecord
+from odradek.core.controller.view import DecisionAction
 from odradek.core.types import NodeId, TopicPartition
 from odradek.core.wire.placement import BrokerState
 from odradek.sim.checkers.refinement.decisions import Known, Start

@@ -5,11 +5,11 @@ from types import SimpleNamespace
 import pytest
 
 from odradek.core import events as ev
+from odradek.core.controller.image import Image
+from odradek.core.controller.records import FeatureLevelRecord, ProducerIdsRecord
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log.segments.epochs import Epochs
 from odradek.core.metadata.waiting import WrittenDecision
-from odradek.core.quorum.image import Image
-from odradek.core.quorum.records import FeatureLevelRecord, ProducerIdsRecord
 from odradek.sim.checkers.refinement.decisions import Decisions, End
 from odradek.sim.world import Violation, World
 

@@ -6,10 +6,10 @@ import attrs
 import pytest
 
 from odradek.core.base.offset_ranges import OffsetInterval
+from odradek.core.controller import level
 from odradek.core.log.files.gap_files import gap_file
 from odradek.core.log.partition.log import Log
 from odradek.core.metadata.controller_tasks import ControllerTasks
-from odradek.core.quorum import level
 from odradek.core.replica.follower import Follower
 from odradek.core.types import MS
 from odradek.sim.canaries.scene_builder import TOPIC, Scene

@@ -3,8 +3,8 @@
 import attrs
 import pytest
 
+from odradek.core.controller import partitions
 from odradek.core.offline import new_era
-from odradek.core.quorum import partitions
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.replica.follower import Follower
 from odradek.core.types import MS

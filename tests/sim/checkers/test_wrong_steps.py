@@ -5,13 +5,13 @@ from copy import copy
 import pytest
 
 from odradek.core.cluster.links import Links
+from odradek.core.controller import brokers, in_sync
 from odradek.core.coordinator.host import ShardHost
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.ledger.ledger import GroupLedger
 from odradek.core.log.partition.log import Log
 from odradek.core.log.producers.producers import Producers
 from odradek.core.log.segments.epochs import Epochs
-from odradek.core.quorum import brokers, in_sync
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.followers import Followers
 from odradek.core.replica.leader import Leader

@@ -10,9 +10,9 @@ from typing import Any, Final, NamedTuple
 
 from odradek.core.config.groups import STANDBY_TAGS
 from odradek.core.configs import BrokerConfig, parse_broker
+from odradek.core.controller import level
+from odradek.core.controller.image import GROUP_RESOURCE, Image
 from odradek.core.features.groups.context.settings import GroupSetting
-from odradek.core.quorum import level
-from odradek.core.quorum.image import GROUP_RESOURCE, Image
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.security.authorizer import Authorizer
 from odradek.core.types import NO_TOPIC_ID, NodeId, TopicId

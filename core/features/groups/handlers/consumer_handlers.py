@@ -9,6 +9,7 @@ from functools import partial
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
+from odradek.core.controller.features import GROUP_VERSION
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.context.cluster_view import Viewer
@@ -26,7 +27,6 @@ from odradek.core.features.groups.modern.consumer import describe as viewing
 from odradek.core.features.groups.modern.consumer import heartbeats, members
 from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.kernel.broker import Broker
-from odradek.core.quorum.features import GROUP_VERSION
 from odradek.core.types import Now
 from odradek.core.wire.consumer_groups import (
     ConsumerGroupDescribeResponse,

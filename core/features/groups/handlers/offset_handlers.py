@@ -15,6 +15,7 @@ from typing import Any, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
+from odradek.core.controller import level
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.handlers import resets
@@ -23,7 +24,6 @@ from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.groups.shard.commits import commit_refused, fetch_response, requested_groups
 from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.kernel.broker import Broker
-from odradek.core.quorum import level
 from odradek.core.replica.topic import Topic
 from odradek.core.requests.gathering import GatheredCall
 from odradek.core.types import MS, NO_EPOCH, NO_OFFSET, NO_TOPIC_ID, Instant, Now, Offset, TopicId

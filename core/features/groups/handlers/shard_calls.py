@@ -12,6 +12,7 @@ from typing import Any
 from odradek.core.base.machine import Out
 from odradek.core.config.totals import NEARLY_FULL
 from odradek.core.connections.session import Call
+from odradek.core.controller.names import OFFSETS_TOPIC
 from odradek.core.coordinator.host import ShardRequester
 from odradek.core.coordinator.out import Budget, ShardOut
 from odradek.core.errors import ErrorCode, Refused
@@ -19,7 +20,6 @@ from odradek.core.features.groups.context.classic_requests import Client
 from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.kernel.broker import Broker
-from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.requests.gathering import Combine, GatheredCall, GatheredPart
 from odradek.core.types import Now
 

@@ -10,6 +10,7 @@ from functools import partial
 from odradek.core.base.machine import Out
 from odradek.core.connections.bound_log import log_refusal
 from odradek.core.connections.session import Call
+from odradek.core.controller.features import SHARE_VERSION
 from odradek.core.coordinator.host import ShardRequester
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
@@ -28,7 +29,6 @@ from odradek.core.features.groups.modern.share.group import ShareGroup
 from odradek.core.features.groups.modern.share.members import NAMES_MAX
 from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.kernel.broker import Broker
-from odradek.core.quorum.features import SHARE_VERSION
 from odradek.core.types import Now
 from odradek.core.wire.groups import DeletableGroupResult
 from odradek.core.wire.share import DescribedGroup, ShareGroupDescribeResponse, ShareGroupHeartbeatResponse

@@ -13,6 +13,7 @@ from odradek.core.base.machine import Out
 from odradek.core.cluster.new_topics import CREATE_MS
 from odradek.core.connections.bound_log import log_refusal
 from odradek.core.connections.session import Call
+from odradek.core.controller.features import STREAMS_VERSION
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.context.output import refuse
@@ -31,7 +32,6 @@ from odradek.core.features.groups.modern.streams.group import STREAMS, StreamsGr
 from odradek.core.features.groups.modern.streams.responses import StreamsHeartbeat
 from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.kernel.broker import Broker
-from odradek.core.quorum.features import STREAMS_VERSION
 from odradek.core.requests.topics import is_creatable_by
 from odradek.core.security.quota import MUTATION_RATE
 from odradek.core.types import Now

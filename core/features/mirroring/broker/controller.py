@@ -11,11 +11,10 @@ mirrored topic on, producer ids come from a random range (`specs/Mirror.tla`).
 from copy import copy
 from typing import Final
 
-from odradek.core.errors import ErrorCode, Refused
-from odradek.core.quorum import level, producer_blocks, topics
-from odradek.core.quorum import records as r
-from odradek.core.quorum.image import Image, TopicImage
-from odradek.core.quorum.mirror_records import (
+from odradek.core.controller import level, producer_blocks, topics
+from odradek.core.controller import records as r
+from odradek.core.controller.image import Image, TopicImage
+from odradek.core.controller.mirror_records import (
     ID_RANGE_BITS,
     MirroringRecord,
     MirrorPartitionRecord,
@@ -23,8 +22,9 @@ from odradek.core.quorum.mirror_records import (
     StoredEpoch,
     epochs_as,
 )
-from odradek.core.quorum.names import INTERNAL_TOPICS
-from odradek.core.quorum.view import Decision, View
+from odradek.core.controller.names import INTERNAL_TOPICS
+from odradek.core.controller.view import Decision, View
+from odradek.core.errors import ErrorCode, Refused
 from odradek.core.types import TopicPartition
 from odradek.core.wire import mirrors as w
 from odradek.core.wire.topics import CreatableTopic, CreatableTopicConfig

@@ -14,13 +14,13 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.core.base.backoff import ExponentialBackoff
 from odradek.core.base.machine import Out
+from odradek.core.controller.mirror_records import MirrorPartitionRecord, epochs_as
 from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.broker import source_epochs
 from odradek.core.features.mirroring.broker.checkpoints import MirrorCheckpoints
 from odradek.core.features.mirroring.broker.refused_topics import RefusedTopics
 from odradek.core.features.mirroring.broker.sealing import LogSeal
 from odradek.core.log.partition.log import Log
-from odradek.core.quorum.mirror_records import MirrorPartitionRecord, epochs_as
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, NO_EPOCH, Now, Offset, TopicPartition, WallMs

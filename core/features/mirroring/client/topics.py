@@ -8,6 +8,7 @@ Invariant: a topic of the target that is not a copy of this source is never chan
 
 from collections.abc import Mapping, Sequence
 
+from odradek.core.controller.names import INTERNAL_TOPICS
 from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.client import settings
 from odradek.core.features.mirroring.client.clusters import SeenCluster, SeenTopic
@@ -28,7 +29,6 @@ from odradek.core.features.mirroring.client.state import (
     MirrorState,
     NameChoice,
 )
-from odradek.core.quorum.names import INTERNAL_TOPICS
 from odradek.core.types import MS, NO_TOPIC_ID, TopicId, batched
 from odradek.core.wire import mirrors as wire
 from odradek.core.wire.cluster import DescribeClusterRequest

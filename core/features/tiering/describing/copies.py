@@ -16,6 +16,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.core.base.machine import Out
+from odradek.core.controller.names import TRANSACTIONS_TOPIC
 from odradek.core.effects import FileSlice, PutObject, Read
 from odradek.core.events import ObjectDone, ObjectFailed
 from odradek.core.features.tiering.bucket.store_requests import Completion, StoreCalls
@@ -30,7 +31,6 @@ from odradek.core.features.tiering.layout.description import (
 )
 from odradek.core.log.partition import checked
 from odradek.core.log.partition.log import Probe, Slice, Unchecked
-from odradek.core.quorum.names import TRANSACTIONS_TOPIC
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
 

@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Computation, Sweep
+from odradek.core.controller.image import TOPIC_RESOURCE, Image
 from odradek.core.effects import DeleteObject, ListObjects, PutObject
 from odradek.core.events import ObjectDone, ObjectFailed
 from odradek.core.features.tiering.bucket.store_requests import Completion, StoreCalls
@@ -35,7 +36,6 @@ from odradek.core.features.tiering.layout.description import (
     DescriptionName,
     WriterStamp,
 )
-from odradek.core.quorum.image import TOPIC_RESOURCE, Image
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Now, Offset, TopicId, TopicPartition, WallMs
 

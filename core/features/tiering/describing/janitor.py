@@ -20,6 +20,7 @@ from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
 from odradek.core.base.machine import Out
+from odradek.core.controller.image import Image
 from odradek.core.effects import DeleteObject, ListObjects
 from odradek.core.events import ObjectFailed
 from odradek.core.features.tiering.bucket.listing import LISTED_MAX, NameRange
@@ -31,7 +32,6 @@ from odradek.core.features.tiering.ports import TieringServices
 from odradek.core.features.tiering.reconciling.receipts import Receipts, parse_receipt
 from odradek.core.features.tiering.reconciling.reconciler import Reconciler, Timeline
 from odradek.core.log.partition.tier import Awaited, Tier
-from odradek.core.quorum.image import Image
 from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
 
 DELETES_MAX: Final = 8

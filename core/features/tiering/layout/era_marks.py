@@ -2,7 +2,7 @@
 
     INCARNATION/description/eras/POSITION-NUMBER-ID.era
 
-NUMBER and ID are those of the era (`core/quorum/era.py`). POSITION counts the marks, because a recovery from an old
+NUMBER and ID are those of the era (`core/controller/era.py`). POSITION counts the marks, because a recovery from an old
 disk can begin an era with a lower number than an earlier recovery did. The last mark names the era that owns the
 cluster's folder.
 """
@@ -11,8 +11,8 @@ import re
 from bisect import insort
 from typing import Final, NamedTuple
 
+from odradek.core.controller.era import NO_ERA_ID, Era
 from odradek.core.features.tiering.layout import description
-from odradek.core.quorum.era import NO_ERA_ID, Era
 
 MARKS_MAX: Final = 256
 CONTENT: Final = b"The metadata of the era in the name of this object was reconciled with this folder.\n"

@@ -18,6 +18,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from odradek.core.base.machine import Out
+from odradek.core.controller import level
 from odradek.core.effects import PutObject
 from odradek.core.events import ObjectDone
 from odradek.core.features.tiering.bucket.store_requests import Completion, StoreCalls
@@ -26,7 +27,6 @@ from odradek.core.features.tiering.layout import names
 from odradek.core.features.tiering.layout.names import ObjectName
 from odradek.core.features.tiering.ports import TieringServices
 from odradek.core.log.partition.tier import Tier
-from odradek.core.quorum import level
 from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
 
 PUTS_MAX: Final = 8

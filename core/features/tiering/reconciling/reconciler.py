@@ -27,6 +27,8 @@ from typing import Final, NamedTuple, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Sweep
+from odradek.core.controller import level
+from odradek.core.controller.gate_records import NO_EVIDENCE
 from odradek.core.effects import PutObject
 from odradek.core.errors import ErrorCode
 from odradek.core.events import ObjectDone
@@ -42,8 +44,6 @@ from odradek.core.features.tiering.reconciling.proposals import TierProposals
 from odradek.core.features.tiering.reconciling.receipts import Receipts
 from odradek.core.features.tiering.reconciling.reconciliation import DIVERGED, AttemptStage, Election, Reconciliation
 from odradek.core.log.partition.tier import continues
-from odradek.core.quorum import level
-from odradek.core.quorum.gate_records import NO_EVIDENCE
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Now, Offset, TopicPartition
 from odradek.core.wire.tiers import KEEP_LOCAL

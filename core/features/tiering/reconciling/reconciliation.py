@@ -23,6 +23,7 @@ from typing import Final
 import attrs
 
 from odradek.core.base.machine import Out
+from odradek.core.controller.gate_records import NO_EVIDENCE
 from odradek.core.effects import PutObject
 from odradek.core.events import ObjectDone
 from odradek.core.features.tiering.bucket.listing import Listing, NameRange, Page
@@ -37,7 +38,6 @@ from odradek.core.features.tiering.reconciling.folders import ListedFolder, List
 from odradek.core.features.tiering.reconciling.receipts import parse_receipt
 from odradek.core.log.partition.log import Log
 from odradek.core.log.partition.tier import Awaited, Tier
-from odradek.core.quorum.gate_records import NO_EVIDENCE
 from odradek.core.types import MS, NO_PRODUCER, Buffer, Now, Offset, TopicPartition
 
 ABANDONED: Final = "an upload in the bucket is ignored: an unclean election has replaced its records"

@@ -6,10 +6,10 @@ import pytest
 
 from odradek.core.config.authentication import AUTHENTICATION
 from odradek.core.configs import BROKER
+from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE
+from odradek.core.controller.settings import APPEND
 from odradek.core.features.audit.descriptions import DESCRIPTIONS
 from odradek.core.features.installed import ALL_APIS
-from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE
-from odradek.core.quorum.settings import APPEND
 from odradek.core.requests.declaration import Audited
 from odradek.core.requests.versions import served_range
 from odradek.core.security.acl import Operation

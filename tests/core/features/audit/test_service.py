@@ -3,10 +3,10 @@
 import pytest
 
 from odradek.core import effects as ef
+from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE
 from odradek.core.features.audit.descriptions import DESCRIPTIONS
 from odradek.core.features.audit.lines import LINES_PER_SOURCE
 from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
-from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE
 from odradek.core.security.sasl.exchange import LoginFailed
 from odradek.core.wire.groups import DeleteGroupsRequest
 from odradek.core.wire.keys import ApiKey

@@ -2,10 +2,10 @@
 
 import pytest
 
+from odradek.core.controller import level
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.key import GROUPS
 from odradek.core.limits import Limits
-from odradek.core.quorum import level
 from odradek.core.types import NO_TOPIC_ID
 from odradek.core.wire.features import FeatureUpdateKey, UpdateFeaturesRequest
 from tests.support import exchanges as x

@@ -2,13 +2,13 @@
 
 from typing import Any
 
+from odradek.core.controller.image import Image
 from odradek.core.coordinator.out import Budget
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.groups.ledger.offset_deletion import MisplacedOffsets
 from odradek.core.features.groups.shard.shard import ERASE_RETRY_MS
 from odradek.core.limits import Limits
-from odradek.core.quorum.image import Image
 from tests.support.exchanges import booted, commit, committed, create, deletion, find
 from tests.support.lab import Lab
 from tests.support.ledgers import ledger_with

@@ -4,15 +4,15 @@ from random import Random
 
 import pytest
 
+from odradek.core.controller import level
+from odradek.core.controller.image import Image
+from odradek.core.controller.records import EraseTopicRecord, RemoveTopicRecord, TopicRecord
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.context.cluster_view import ClusterView
 from odradek.core.features.groups.ledger.memory_budget import GroupMemory
 from odradek.core.features.groups.ledger.offset_deletion import trash_name
 from odradek.core.features.groups.shard.shard import ERASE_RETRY_MS, Shard
 from odradek.core.limits import Limits
-from odradek.core.quorum import level
-from odradek.core.quorum.image import Image
-from odradek.core.quorum.records import EraseTopicRecord, RemoveTopicRecord, TopicRecord
 
 NAMES = ("t", "u")
 GROUPS = ("g", "h")

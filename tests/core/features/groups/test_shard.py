@@ -3,6 +3,7 @@ from typing import Any
 
 import pytest
 
+from odradek.core.controller.names import OFFSETS_TOPIC
 from odradek.core.coordinator.out import Budget, ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.context.config import GroupConfig
@@ -10,7 +11,6 @@ from odradek.core.features.groups.ledger.memory_budget import GroupMemory
 from odradek.core.features.groups.ledger.state_records import RecordKey, encode_record_key
 from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.limits import Limits
-from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.records.batch import parse
 from odradek.core.records.build import Record, build
 from odradek.core.types import MS, Now

@@ -2,10 +2,10 @@
 
 import pytest
 
+from odradek.core.controller.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.ledger.schema import OffsetCommitValue, OffsetKey
 from odradek.core.features.groups.ledger.uncommitted import UncommittedChanges
-from odradek.core.quorum.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.wire.consumer_groups import ConsumerGroupDescribeRequest
 from odradek.core.wire.groups import DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest
 from odradek.core.wire.transactions import ListTransactionsRequest

@@ -4,11 +4,11 @@ import pytest
 
 from odradek.core.base.notes import SHARE_LIMIT_REACHED
 from odradek.core.config.shares import PAUSED_MAX
+from odradek.core.controller.image import GROUP_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.features.share_partitions import in_flight
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.limits import Limits
-from odradek.core.quorum.image import GROUP_RESOURCE
 from tests.support.default_log import default_log
 from tests.support.exchanges import alter, delete_records
 from tests.support.lab import Lab

@@ -4,6 +4,7 @@ import attrs
 import pytest
 
 from odradek.core import effects as ef
+from odradek.core.controller.image import GROUP_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.events import InputEnded
 from odradek.core.features.share_partitions import fetch_handlers
@@ -12,7 +13,6 @@ from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.partition import SharePartition, SharePartitionState
 from odradek.core.limits import Limits
 from odradek.core.node import Node
-from odradek.core.quorum.image import GROUP_RESOURCE
 from odradek.core.wire.share import ForgottenTopic, ShareGroupHeartbeatRequest
 from tests.support.exchanges import (
     altering,

@@ -3,10 +3,10 @@
 import attrs
 import pytest
 
+from odradek.core.controller.image import GROUP_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.limits import Limits
-from odradek.core.quorum.image import GROUP_RESOURCE
 from odradek.core.wire import share_offsets
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from tests.support.exchanges import alter, booted

@@ -7,6 +7,8 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core.configs import parse_broker
+from odradek.core.controller.identity import Identity
+from odradek.core.controller.image import TOPIC_RESOURCE
 from odradek.core.events import UNAVAILABLE
 from odradek.core.features.tiering.bucket.listing import BACKOFF
 from odradek.core.features.tiering.describing import janitor
@@ -14,8 +16,6 @@ from odradek.core.features.tiering.key import TIERING
 from odradek.core.features.tiering.layout import names
 from odradek.core.features.tiering.reconciling import reconciler
 from odradek.core.offline.quorum import QuorumRecovery
-from odradek.core.quorum.identity import Identity
-from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.sim.world.bucket import Objects
 from tests.support.bucket_findings import reported_state
 from tests.support.copies import changed_offline

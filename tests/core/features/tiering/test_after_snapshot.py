@@ -5,12 +5,12 @@ from copy import deepcopy
 import pytest
 
 from odradek.core import effects as ef
+from odradek.core.controller import level
 from odradek.core.errors import ErrorCode
 from odradek.core.events import UNAVAILABLE
 from odradek.core.features.tiering.bucket import listing
 from odradek.core.features.tiering.reconciling import reconciler
 from odradek.core.features.tiering.reconciling.reconciliation import DIVERGED
-from odradek.core.quorum import level
 from odradek.core.wire.tiers import KEEP_LOCAL
 from tests.support.bucket_findings import findings
 from tests.support.described import DESCRIBING, lost

@@ -1,8 +1,8 @@
 """What the bucket says of its cluster."""
 
 from odradek.core import effects as ef
+from odradek.core.controller.records import RemoveTopicRecord
 from odradek.core.events import DENIED, UNAVAILABLE
-from odradek.core.quorum.records import RemoveTopicRecord
 from tests.support.compacting import keyed
 from tests.support.described import DESCRIBING, ROUND_MS, lost, names, saved
 from tests.support.exchanges import commit, create, creation, deletion, find, produced, production

@@ -6,10 +6,10 @@ from random import Random
 import pytest
 
 from odradek.core.base.work import finished
+from odradek.core.controller import records as r
+from odradek.core.controller.image import BROKER_RESOURCE
 from odradek.core.features.tiering.layout import description as d
 from odradek.core.features.tiering.layout.formats import DamagedObject, with_crc
-from odradek.core.quorum import records as r
-from odradek.core.quorum.image import BROKER_RESOURCE
 from odradek.core.security.sasl.records import DelegationTokenRecord
 from odradek.core.types import TopicPartition
 from tests.support.clusters import FakeCluster

@@ -6,12 +6,12 @@ from random import Random
 
 import pytest
 
+from odradek.core.controller import records as metadata
 from odradek.core.log.partition import producer_snapshots
 from odradek.core.log.producers.producer_table import BatchMetadata, Producer, ProducerTable
 from odradek.core.log.segments import index
 from odradek.core.metadata import snapshots
 from odradek.core.metadata.metadata_log import METADATA_LOG
-from odradek.core.quorum import records as metadata
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.voters import voter_set
 from odradek.core.records.build import Record, build

@@ -6,13 +6,13 @@ from pathlib import Path
 import pytest
 
 from odradek.core.configs import parse_broker
+from odradek.core.controller.identity import id_text
+from odradek.core.controller.names import METADATA_TOPIC
 from odradek.core.errors import Unusable
 from odradek.core.log.journal.journal import frame, journal_file
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.offline.repair import Repair, RepairChoice
-from odradek.core.quorum.identity import id_text
-from odradek.core.quorum.names import METADATA_TOPIC
 from odradek.core.raft.ballot import ELECTION_FILE
 from odradek.core.records.batch import HEADER_BYTES, place, scan
 from odradek.io.broker.datadir import FORMAT

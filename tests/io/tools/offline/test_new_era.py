@@ -6,13 +6,13 @@ import pytest
 
 from odradek.core.config.node import parse_voters
 from odradek.core.configs import parse_broker
+from odradek.core.controller.era import Era
+from odradek.core.controller.image import NO_LEADER, Image
+from odradek.core.controller.leaders import UNCLEAN
 from odradek.core.errors import Unusable
 from odradek.core.metadata import snapshots
 from odradek.core.offline.fork import Fork
 from odradek.core.offline.quorum import QuorumRecovery
-from odradek.core.quorum.era import Era
-from odradek.core.quorum.image import NO_LEADER, Image
-from odradek.core.quorum.leaders import UNCLEAN
 from odradek.core.raft.ballot import ELECTION_FILE
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.voters import VoterSet

@@ -3,11 +3,11 @@ copy of a partition."""
 
 import pytest
 
+from odradek.core.controller.names import METADATA_TOPIC
 from odradek.core.limits import Limits
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.metadata.snapshots import snapshot_in
 from odradek.core.offline.repair import Repair, RepairChoice
-from odradek.core.quorum.names import METADATA_TOPIC
 from odradek.core.records.batch import HEADER_BYTES, scan
 from odradek.core.wire.topics import CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest
 from tests.support.copies import CopyingCluster

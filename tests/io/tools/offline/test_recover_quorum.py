@@ -5,9 +5,9 @@ from copy import deepcopy
 import pytest
 
 from odradek.core.configs import parse_broker
+from odradek.core.controller.identity import id_text
 from odradek.core.kernel.catalog import PARTITION_FORGOTTEN
 from odradek.core.offline.quorum import QuorumRecovery
-from odradek.core.quorum.identity import id_text
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.topics import CreatableTopic, CreatePartitionsRequest, CreatePartitionsTopic, CreateTopicsRequest
 from odradek.io.base.system import page_cache_id

@@ -11,11 +11,11 @@ from unittest.mock import Mock
 import pytest
 from confluent_kafka import Producer
 
+from odradek.core.controller import level
 from odradek.core.log.files.marker import MARKER, OPEN
 from odradek.core.log.recovery.tail_files import LEFT_OVER
 from odradek.core.offline.repair import JOURNAL_REPLACED
 from odradek.core.offline.salvage import BLOCK_BYTES, IntactBatch, salvage
-from odradek.core.quorum import level
 from odradek.core.records.build import Record, build
 from odradek.io.base.system import system
 from odradek.io.main import main

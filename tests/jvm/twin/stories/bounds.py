@@ -3,11 +3,11 @@
 import struct
 
 from odradek.core.config import pattern
+from odradek.core.controller import group_settings, subscriptions, users
 from odradek.core.features.groups.modern.consumer import members as consumer_members
 from odradek.core.features.groups.modern.share import members as share_members
 from odradek.core.features.groups.modern.streams import topology
 from odradek.core.limits import Limits
-from odradek.core.quorum import group_settings, subscriptions, users
 from odradek.core.records.read import Record
 from odradek.core.security import acl
 from tests.jvm.twin.messages import Batch

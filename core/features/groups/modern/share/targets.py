@@ -9,6 +9,7 @@ before its state is created until after its state is deleted.
 from collections.abc import Iterable
 from typing import Final
 
+from odradek.core.controller.names import why_invalid
 from odradek.core.features.groups.history import events
 from odradek.core.features.groups.ledger import share_schema as schema
 from odradek.core.features.groups.ledger.consumer_schema import by_topic, target_value
@@ -16,7 +17,6 @@ from odradek.core.features.groups.modern import epochs
 from odradek.core.features.groups.modern.drafts import Draft
 from odradek.core.features.groups.modern.share import assignor
 from odradek.core.features.groups.modern.share.group import ShareGroup
-from odradek.core.quorum.names import why_invalid
 from odradek.core.types import NO_TOPIC_ID, TopicId, TopicPartition
 
 PARTITION_BYTES: Final = 400

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from odradek.core.base.work import Sliced
+from odradek.core.controller import level
 from odradek.core.coordinator.out import Budget
 from odradek.core.features.groups.context.cluster_view import ClusterView
 from odradek.core.features.groups.context.settings import STREAMS_NUM_STANDBY_REPLICAS
@@ -28,7 +29,6 @@ from odradek.core.features.groups.modern.streams.group import (
     TargetRecords,
     TaskOffsets,
 )
-from odradek.core.quorum import level
 from odradek.core.wire.streams import StreamsGroupHeartbeatRequestKeyValue
 
 TASK_BYTES: Final = 850

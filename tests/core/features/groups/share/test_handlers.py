@@ -2,10 +2,10 @@
 
 import pytest
 
+from odradek.core.controller.image import GROUP_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
-from odradek.core.quorum.image import GROUP_RESOURCE
 from odradek.core.wire.commits import OffsetDeleteRequest
 from odradek.core.wire.groups import DeleteGroupsRequest, ListGroupsRequest
 from odradek.core.wire.share import ShareGroupDescribeRequest

@@ -1,5 +1,5 @@
+from odradek.core.controller.image import BROKER_RESOURCE
 from odradek.core.features.groups.modern.streams.topology import StatusCode
-from odradek.core.quorum.image import BROKER_RESOURCE
 from tests.support.exchanges import alter
 from tests.support.streams import StreamsScene, internal, part, topology
 

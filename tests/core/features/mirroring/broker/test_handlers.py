@@ -2,11 +2,11 @@
 
 import pytest
 
+from odradek.core.controller import records as r
+from odradek.core.controller.image import Image
 from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.key import MIRRORING
 from odradek.core.limits import Limits
-from odradek.core.quorum import records as r
-from odradek.core.quorum.image import Image
 from odradek.core.security.acl import Permission
 from odradek.core.wire import mirrors as w
 from odradek.core.wire.topics import CreatePartitionsRequest, CreatePartitionsTopic
