@@ -23,7 +23,7 @@ from odradek.core.cluster.damaged_replicas import DamagedReplicas
 from odradek.core.cluster.isr_changes import IsrChanges
 from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.producer_ids import ProducerIds
-from odradek.core.configs import BrokerConfig
+from odradek.core.config.values import BrokerConfig
 from odradek.core.connections.accept import Acceptor
 from odradek.core.connections.session import Call, CallUnblocked, Session
 from odradek.core.controller.identity import Identity

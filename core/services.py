@@ -14,7 +14,7 @@ from typing import Protocol
 from odradek.core.base.machine import FileReader, FileToken, FileWriter
 from odradek.core.base.timers import Timers
 from odradek.core.base.work import Scheduler
-from odradek.core.configs import BrokerConfig
+from odradek.core.config.values import BrokerConfig
 from odradek.core.events import SpaceMeasured
 from odradek.core.limits import Limits
 from odradek.core.log.store import Store

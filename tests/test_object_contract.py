@@ -20,7 +20,7 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.configs import ConfigError
+from odradek.core.config.setting import ConfigError
 from odradek.io.broker.objects import cloud, directory, opening, transfers
 from odradek.io.broker.objects.opening import open_store
 from odradek.io.broker.objects.put_timeouts import PutTimeouts

@@ -16,10 +16,11 @@ from typing import Any, Final
 from odradek.core.base.machine import Out
 from odradek.core.cluster.internal_topics import FACTOR_SETTINGS, ReplicaShortfall, shortfalls
 from odradek.core.cluster.totals import of_cluster
+from odradek.core.config.broker import BROKER
 from odradek.core.config.node import BROKER_ROLE, CONTROLLER_ROLE
 from odradek.core.config.setting import ReadBy, Setting, safest
 from odradek.core.config.totals import NEARLY_FULL
-from odradek.core.configs import BROKER, BrokerConfig
+from odradek.core.config.values import BrokerConfig
 from odradek.core.controller.defaults import violations
 from odradek.core.controller.image import BROKER_RESOURCE, Image
 from odradek.core.controller.placement import machine_count

@@ -27,7 +27,7 @@ from odradek.core.base.backoff import ExponentialBackoff
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import NODE_LOGIN_FAILED
 from odradek.core.base.timers import Timers
-from odradek.core.configs import BrokerConfig
+from odradek.core.config.values import BrokerConfig
 from odradek.core.effects import Close, Dial, Send
 from odradek.core.errors import ErrorCode
 from odradek.core.events import TrafficMeasured

@@ -10,9 +10,11 @@ from collections.abc import Iterator
 
 from odradek.core.cluster.internal_topics import FACTOR_SETTINGS
 from odradek.core.cluster.new_topics import auto_created_topic
+from odradek.core.config.broker import BROKER
 from odradek.core.config.node import BROKER_ROLE, CONTROLLER_ROLE
 from odradek.core.config.setting import ReadBy, as_text
-from odradek.core.configs import BROKER, TOPIC, BrokerConfig
+from odradek.core.config.topic import TOPIC
+from odradek.core.config.values import BrokerConfig
 from odradek.core.controller.ports import ImageServices
 
 PARTITIONS, FACTOR = "num.partitions", "default.replication.factor"

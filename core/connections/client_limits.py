@@ -13,7 +13,7 @@ from typing import Final, NamedTuple, TypeVar
 from odradek.core.config.access import CONNECTION_RATE, MAX_CONNECTIONS, limits_by_listener
 from odradek.core.config.connections import OVERRIDES, limits_by_address
 from odradek.core.config.setting import INT_MAX
-from odradek.core.configs import BrokerConfig
+from odradek.core.config.values import BrokerConfig
 from odradek.core.connections.ports import AcceptorServices
 from odradek.core.connections.session import Session
 from odradek.core.controller.image import BROKER_RESOURCE

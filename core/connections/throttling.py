@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.base.timers import Timers
-from odradek.core.configs import BrokerConfig
+from odradek.core.config.values import BrokerConfig
 from odradek.core.effects import FileSlice
 from odradek.core.limits import Limits
 from odradek.core.security import quota

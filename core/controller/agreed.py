@@ -12,8 +12,8 @@ value for a single broker.
 from collections.abc import Mapping
 from typing import Final
 
+from odradek.core.config.broker import BROKER
 from odradek.core.config.setting import Scope, as_text, safest
-from odradek.core.configs import BROKER
 from odradek.core.controller import records as r
 from odradek.core.controller.image import BROKER_RESOURCE
 from odradek.core.controller.view import View

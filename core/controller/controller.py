@@ -13,7 +13,7 @@ from copy import copy
 from random import Random
 from typing import Any
 
-from odradek.core.configs import BrokerConfig, TopicConfig, topic_config, with_dynamic
+from odradek.core.config.values import BrokerConfig, TopicConfig, topic_config, with_dynamic
 from odradek.core.controller import brokers, damage, features, in_sync, leaders, reassign, settings, topics
 from odradek.core.controller import records as r
 from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image, feature_ranges

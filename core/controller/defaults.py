@@ -13,12 +13,12 @@ Invariant: a violation that exists already never prevents its own correction, or
 from collections.abc import Iterator, Mapping
 from typing import Final
 
+from odradek.core.config.broker import BROKER
 from odradek.core.config.groups import GROUP, classic_violations, session_violations
 from odradek.core.config.setting import ConfigError, Violation, as_text
 from odradek.core.config.tiering import tiered_violations
-from odradek.core.configs import (
-    BROKER,
-    TOPIC,
+from odradek.core.config.topic import TOPIC
+from odradek.core.config.values import (
     BrokerConfig,
     check_default,
     compaction_violations,

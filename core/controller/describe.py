@@ -12,10 +12,10 @@ from itertools import dropwhile
 from typing import Final, NamedTuple
 
 from odradek.core.config.authentication import definition_of, unprefixed
-from odradek.core.config.broker import SINGLE_NODE_DEFAULTS
+from odradek.core.config.broker import BROKER, SINGLE_NODE_DEFAULTS
 from odradek.core.config.setting import Scope, Setting, as_text, canonical
 from odradek.core.config.topic import ACCEPTED, is_odradek_only
-from odradek.core.configs import BROKER, BrokerConfig
+from odradek.core.config.values import BrokerConfig
 from odradek.core.controller import level
 from odradek.core.controller.image import BROKER_RESOURCE, Image
 

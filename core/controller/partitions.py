@@ -20,7 +20,7 @@ from enum import Enum
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from odradek.core.configs import BrokerConfig, topic_config, with_dynamic
+from odradek.core.config.values import BrokerConfig, topic_config, with_dynamic
 from odradek.core.controller import records as r
 from odradek.core.controller.gate import holds_reassignment
 from odradek.core.controller.image import BROKER_RESOURCE, NO_LEADER, TOPIC_RESOURCE, Image, PartitionImage, TopicImage

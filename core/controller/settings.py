@@ -11,10 +11,11 @@ from functools import partial
 from typing import Final, NamedTuple, Protocol
 
 from odradek.core.config.access import CONNECTION_RATE, MAX_CONNECTIONS, limited_listener
+from odradek.core.config.broker import BROKER
 from odradek.core.config.groups import GROUP
 from odradek.core.config.setting import ConfigError, ConfigType, Setting, shown
 from odradek.core.config.topic import ACCEPTED
-from odradek.core.configs import ADDRESS_LIMITS, BROKER, check_broker_settings, check_dynamic
+from odradek.core.config.values import ADDRESS_LIMITS, check_broker_settings, check_dynamic
 from odradek.core.controller import group_settings, level, subscriptions, topic_policy
 from odradek.core.controller import records as r
 from odradek.core.controller.agreed import check_scopes

@@ -21,7 +21,7 @@ from odradek.core.config.topic_policy import (
     NAME_RULE,
     name_pattern,
 )
-from odradek.core.configs import BrokerConfig, with_dynamic
+from odradek.core.config.values import BrokerConfig, with_dynamic
 from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE, PartitionImage, is_true
 from odradek.core.controller.names import INTERNAL_TOPICS, LAST_APPLIED_TOPIC
 from odradek.core.controller.view import View

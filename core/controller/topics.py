@@ -13,7 +13,7 @@ from odradek.core.config.schemas import check_topic_schemas, enabled_validation,
 from odradek.core.config.setting import ConfigError, shown
 from odradek.core.config.tiering import ENABLE, check_untiered
 from odradek.core.config.topic import ACCEPTED
-from odradek.core.configs import BrokerConfig, check_topic_settings
+from odradek.core.config.values import BrokerConfig, check_topic_settings
 from odradek.core.controller import level, topic_policy
 from odradek.core.controller import records as r
 from odradek.core.controller.describe import effective_topic

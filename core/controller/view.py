@@ -7,7 +7,7 @@ from collections.abc import Collection
 from random import Random
 from typing import Any, Generic, NamedTuple, TypeVar
 
-from odradek.core.configs import BrokerConfig
+from odradek.core.config.values import BrokerConfig
 from odradek.core.controller.image import Image, PartitionImage
 from odradek.core.controller.log_ends import LogEnds
 from odradek.core.controller.records import Metadata

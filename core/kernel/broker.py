@@ -23,7 +23,7 @@ from odradek.core.base.work import CallbackTask, Scheduler
 from odradek.core.cluster.controllers import Controllers
 from odradek.core.cluster.links import Links
 from odradek.core.cluster.producer_ids import ProducerIds
-from odradek.core.configs import BrokerConfig
+from odradek.core.config.values import BrokerConfig
 from odradek.core.connections.commit_priority import CommitPriority
 from odradek.core.connections.fetch_sessions import FetchSessions, Key, PositionBudget
 from odradek.core.connections.session import Backlog, Call, Handlers, Parked, Session

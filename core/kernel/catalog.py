@@ -15,7 +15,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.notes import ISR_SHRUNK
 from odradek.core.base.work import Sweep
 from odradek.core.cluster.neighbours import REPLICATION_LANE, Neighbour
-from odradek.core.configs import TopicConfig, apply_dynamic, topic_config
+from odradek.core.config.values import TopicConfig, apply_dynamic, topic_config
 from odradek.core.controller import level
 from odradek.core.controller.image import BROKER_RESOURCE, NO_LEADER, TOPIC_RESOURCE, Image, PartitionImage
 from odradek.core.controller.image import TopicImage as Described

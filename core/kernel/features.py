@@ -15,7 +15,7 @@ from typing import Any, Generic, Protocol, TypeVar
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.totals import Total
-from odradek.core.configs import TopicConfig
+from odradek.core.config.values import TopicConfig
 from odradek.core.connections.session import Call
 from odradek.core.controller.image import Image, PartitionImage
 from odradek.core.controller.records import Metadata

@@ -9,7 +9,7 @@ from typing import Final
 from odradek.core.base.machine import Out
 from odradek.core.base.observations import FaultKind, Observed
 from odradek.core.cluster.introduction import Introduction, NodeVerdict
-from odradek.core.configs import BrokerConfig
+from odradek.core.config.values import BrokerConfig
 from odradek.core.metadata.addresses import address_of, address_text
 from odradek.core.metadata.admission import MOVE_PROBE_MS, NodeAdmission
 from odradek.core.raft.leader import RaftLeader

@@ -5,7 +5,7 @@ A node speaks the protocol of the first listener in its `controller.listener.nam
 Invariant: while the quorum moves to another listener, a node connects to the one that its own settings name.
 """
 
-from odradek.core.configs import BrokerConfig
+from odradek.core.config.values import BrokerConfig
 from odradek.core.raft.voters import NO_DIRECTORY, Endpoint, Endpoints, VoterSet
 from odradek.core.types import NodeId
 

@@ -1,6 +1,6 @@
 """This module derives the settings of the metadata quorum from the configuration of the node."""
 
-from odradek.core.configs import BrokerConfig
+from odradek.core.config.values import BrokerConfig
 from odradek.core.raft.ports import RaftConfig
 
 

@@ -10,7 +10,7 @@ Invariant: the new metadata has no address of the original's nodes, unless the s
 from collections.abc import Sequence
 
 from odradek.core.config.node import CONTROLLER_ROLE, QuorumVoter
-from odradek.core.configs import BrokerConfig
+from odradek.core.config.values import BrokerConfig
 from odradek.core.controller.era import Origin
 from odradek.core.controller.identity import id_text
 from odradek.core.errors import Unusable

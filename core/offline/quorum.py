@@ -8,7 +8,7 @@ or newer: a lost voter returns as an observer.
 """
 
 from odradek.core.config.node import CONTROLLER_ROLE
-from odradek.core.configs import BrokerConfig
+from odradek.core.config.values import BrokerConfig
 from odradek.core.controller.era import Origin
 from odradek.core.controller.identity import new_topic_id
 from odradek.core.errors import Unusable

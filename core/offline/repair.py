@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.base.offset_ranges import between, union, widened
-from odradek.core.configs import BrokerConfig
+from odradek.core.config.values import BrokerConfig
 from odradek.core.controller import level
 from odradek.core.controller.image import TOPIC_RESOURCE
 from odradek.core.controller.names import METADATA_TOPIC

@@ -3,7 +3,7 @@
 from odradek.core.base.traffic import Traffic
 from odradek.core.config.schemas import VALIDATION
 from odradek.core.config.topic import DECOMPRESSED_MAX
-from odradek.core.configs import TopicConfig
+from odradek.core.config.values import TopicConfig
 from odradek.core.limits import Limits
 from odradek.core.records.batch import CREATE_TIME, GZIP, LOG_APPEND_TIME, LZ4, ZSTD
 from odradek.core.records.validate import ZSTD_PRODUCE_VERSION, Rules, codec_named

@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any
 
 from odradek.core.base.machine import Out
-from odradek.core.configs import BrokerConfig
+from odradek.core.config.values import BrokerConfig
 from odradek.core.connections.served import ServedApi
 from odradek.core.connections.session import Call, Handlers
 from odradek.core.connections.throttling import Exempt, Meter, Quota

@@ -13,7 +13,7 @@ from typing import Final, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import ACCESS_DENIED
-from odradek.core.configs import BrokerConfig
+from odradek.core.config.values import BrokerConfig
 from odradek.core.limits import Limits
 from odradek.core.security.access import AccessRules
 from odradek.core.security.acl import (

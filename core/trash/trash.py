@@ -19,7 +19,7 @@ from itertools import islice
 from typing import Any, Final
 
 from odradek.core.base.machine import Out
-from odradek.core.configs import BrokerConfig
+from odradek.core.config.values import BrokerConfig
 from odradek.core.controller.records import EraseTopicRecord
 from odradek.core.effects import HardLink, Remove, Sync
 from odradek.core.errors import Refused

@@ -20,7 +20,7 @@ from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.base.observations import FaultKind, Observed
-from odradek.core.configs import BrokerConfig
+from odradek.core.config.values import BrokerConfig
 from odradek.core.types import MS, Instant, NodeId, Now, WallMs
 
 CLOCK_JUMP: Final = FaultKind(

@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from functools import cache
 
 from odradek.core.config.address import Address, why_invalid_host
-from odradek.core.config.node import WILDCARD_HOSTS
-from odradek.core.configs import BrokerConfig, Listener
+from odradek.core.config.node import WILDCARD_HOSTS, Listener
+from odradek.core.config.values import BrokerConfig
 from odradek.core.raft.voters import Endpoint, Endpoints
 
 LOCAL_NAMES = ("localhost", "localhost4", "localhost6", "ip6-localhost")

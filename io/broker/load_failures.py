@@ -9,7 +9,7 @@ Invariant: there is at most one failure for each source, and a successful load e
 
 from typing import NamedTuple
 
-from odradek.core.configs import ConfigError
+from odradek.core.config.setting import ConfigError
 from odradek.core.events import LoadsFailing
 from odradek.io.base.oauth import ProviderUnavailable
 

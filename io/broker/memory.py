@@ -12,7 +12,7 @@ import trio
 
 from odradek.core.config.memory import MEMORY_TARGET
 from odradek.core.config.setting import read
-from odradek.core.configs import BrokerConfig
+from odradek.core.config.values import BrokerConfig
 from odradek.core.events import MemoryMeasured
 from odradek.core.limits import MIB
 from odradek.io.base import container, heap

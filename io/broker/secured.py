@@ -29,7 +29,8 @@ from odradek.core.config.authentication import (
     definition_of,
 )
 from odradek.core.config.secured import accepting, dialled, mechanisms, own_logins, unverified
-from odradek.core.configs import BrokerConfig, ConfigError
+from odradek.core.config.setting import ConfigError
+from odradek.core.config.values import BrokerConfig
 from odradek.core.events import Event, Provided, StoresReloaded
 from odradek.core.limits import Limits
 from odradek.core.security.sasl.bearer import KEY_WANTED

@@ -24,9 +24,11 @@ import trio
 
 from odradek.core.config.access import MAX_CONNECTIONS, limited_listener, limits_by_listener
 from odradek.core.config.address import parse_address
+from odradek.core.config.node import Listener
 from odradek.core.config.operating import http_address
 from odradek.core.config.schemas import has_registry
-from odradek.core.configs import BrokerConfig, ConfigError, Listener, adjust, parse_broker
+from odradek.core.config.setting import ConfigError
+from odradek.core.config.values import BrokerConfig, adjust, parse_broker
 from odradek.core.connections.session import Backlog
 from odradek.core.controller.identity import Identity, new_identity
 from odradek.core.kernel.machine_settings import bounded_by

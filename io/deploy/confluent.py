@@ -13,7 +13,8 @@ import sys
 from pathlib import Path
 from typing import NoReturn
 
-from odradek.core.configs import ConfigError, parse_broker
+from odradek.core.config.setting import ConfigError
+from odradek.core.config.values import parse_broker
 from odradek.io.base.properties import BadProperties, read_properties
 from odradek.io.broker.datadir import MARKER
 from odradek.io.broker.serve import CannotStart, options, properties_of

@@ -465,9 +465,11 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "if",
         "NodesAreAdmitted",
     ),
-    "default-that-admits-no-client": _without("core.configs", " if name not in ADDRESS_LIMITS", "", "ConfigError"),
+    "default-that-admits-no-client": _without(
+        "core.config.values", " if name not in ADDRESS_LIMITS", "", "ConfigError"
+    ),
     "default-retention-of-zero": _without(
-        "core.configs", "if name in _RETENTIONS and value == 0:", "if False:", "InvalidSettingsLeaveNoTrace"
+        "core.config.values", "if name in _RETENTIONS and value == 0:", "if False:", "InvalidSettingsLeaveNoTrace"
     ),
     "default-local-retention-above-the-total": _without(
         "core.controller.defaults", "if config.remote_storage_url:", "if False:", "InvalidSettingsLeaveNoTrace"

@@ -13,7 +13,7 @@ from typing import Final
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.base.notes import TRANSACTIONAL_ID_EXPIRED
-from odradek.core.configs import BrokerConfig
+from odradek.core.config.values import BrokerConfig
 from odradek.core.types import MS, Instant
 from odradek.sim.world import Violation, World
 from odradek.sim.world.disturbances import DISK, NEVER_DISTURBED, Part

@@ -23,7 +23,7 @@ from typing import Final
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.base.notes import JOURNAL_DAMAGED, JOURNAL_SUSPECT
-from odradek.core.configs import BrokerConfig
+from odradek.core.config.values import BrokerConfig
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.limits import Limits
 from odradek.core.metadata.metadata_log import METADATA_LOG

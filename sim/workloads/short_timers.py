@@ -12,7 +12,7 @@ from typing import Final
 
 import attrs
 
-from odradek.core.configs import parse_broker
+from odradek.core.config.values import parse_broker
 from odradek.core.limits import Limits
 from odradek.sim.plans.plan import FaultPlan, Plan, configured
 from odradek.sim.workloads.duration_rules import (

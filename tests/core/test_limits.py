@@ -1,7 +1,7 @@
 import attrs
 import pytest
 
-from odradek.core.configs import parse_broker
+from odradek.core.config.values import parse_broker
 from odradek.core.kernel.machine_settings import bounded_by
 from odradek.core.limits import IDLE_FOREVER_MS, Limits
 

@@ -9,11 +9,10 @@ import pytest
 from confluent_kafka import KafkaException, Producer
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
 
-from odradek.core.config.broker import SINGLE_NODE_DEFAULTS
+from odradek.core.config.broker import BROKER, SINGLE_NODE_DEFAULTS
 from odradek.core.config.kafka import UNIMPLEMENTED
 from odradek.core.config.setting import ConfigError, read
 from odradek.core.config.topic import ACCEPTED, is_odradek_only
-from odradek.core.configs import BROKER
 from odradek.core.controller.describe import broker_setting_named
 from odradek.io.cli.commands import main
 from odradek.io.cli.shims import tools

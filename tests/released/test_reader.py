@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
+from odradek.core.config.broker import BROKER
 from odradek.core.config.kafka import UNIMPLEMENTED
 from odradek.core.config.topic import ACCEPTED
-from odradek.core.configs import BROKER
 from odradek.core.controller import level
 from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE
 from odradek.core.controller.records import Metadata, encode

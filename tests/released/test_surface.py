@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from odradek.core.configs import check_topic_settings, parse_broker
+from odradek.core.config.values import check_topic_settings, parse_broker
 from tests.released.surface import surface
 from tests.support.releases import running
 

@@ -9,7 +9,7 @@ import pytest
 from cryptography.hazmat.primitives.serialization import BestAvailableEncryption, Encoding, PrivateFormat, pkcs12
 
 from odradek.core.config.authentication import ListenerSettings
-from odradek.core.configs import ConfigError
+from odradek.core.config.setting import ConfigError
 from odradek.io.base.tls.stores import key_pair, trusted
 from odradek.io.broker.load_failures import NeedsRestart
 from odradek.io.broker.tls.certificates import Certificates

@@ -23,7 +23,7 @@ from odradek.core.config.authentication import (
     URLENCODE,
     ListenerSettings,
 )
-from odradek.core.configs import ConfigError
+from odradek.core.config.setting import ConfigError
 from odradek.core.limits import KIB, MIB
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.scram import AlterUserScramCredentialsRequest

@@ -3,7 +3,7 @@
 import attrs
 import pytest
 
-from odradek.core.configs import parse_broker
+from odradek.core.config.values import parse_broker
 from odradek.core.types import MS
 from odradek.sim.canaries import CANARIES
 from odradek.sim.plans.draw import SAFETY_MS_MIN, draw_plan

@@ -2,7 +2,7 @@
 
 from itertools import count
 
-from odradek.core.configs import parse_broker
+from odradek.core.config.values import parse_broker
 from odradek.core.controller import records as r
 from odradek.core.controller.image import GROUP_RESOURCE, Image
 from odradek.core.features.groups.context.cluster_view import ClusterView

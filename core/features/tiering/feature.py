@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
 from odradek.core.base.machine import Out
-from odradek.core.configs import TopicConfig
+from odradek.core.config.values import TopicConfig
 from odradek.core.controller.records import Metadata
 from odradek.core.controller.tier_records import TieringRecord, TierRecord
 from odradek.core.features.feature import Feature

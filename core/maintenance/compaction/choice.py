@@ -7,7 +7,7 @@ Invariant: a pass covers only closed segments below the last stable offset (KAFK
 
 from typing import Final, NamedTuple
 
-from odradek.core.configs import BrokerConfig
+from odradek.core.config.values import BrokerConfig
 from odradek.core.log.config import NEVER, CompactionConfig
 from odradek.core.log.segments.segment import Segment
 from odradek.core.maintenance.compaction.job import CleaningJob

@@ -10,9 +10,10 @@ from typing import NamedTuple
 
 from odradek.core.config.address import Address
 from odradek.core.config.broker import SINGLE_NODE_DEFAULTS
-from odradek.core.config.node import BROKER_ROLE, WILDCARD_HOSTS
+from odradek.core.config.node import BROKER_ROLE, WILDCARD_HOSTS, Listener
 from odradek.core.config.operating import http_address
-from odradek.core.configs import BrokerConfig, ConfigError, Listener, parse_broker
+from odradek.core.config.setting import ConfigError
+from odradek.core.config.values import BrokerConfig, parse_broker
 from odradek.io.broker.addresses import reachable
 from odradek.io.broker.files import NODES
 

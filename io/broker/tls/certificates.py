@@ -12,7 +12,7 @@ from time import monotonic
 from cryptography import x509
 
 from odradek.core.config.authentication import ListenerSettings
-from odradek.core.configs import ConfigError
+from odradek.core.config.setting import ConfigError
 from odradek.core.events import CertificateLoaded
 from odradek.io.base.reloading import RETRY_S, file_stamps
 from odradek.io.base.tls.chains import path_of_trust

@@ -18,7 +18,7 @@ from random import Random
 
 from odradek.core.config.address import parse_address, why_invalid_host
 from odradek.core.config.node import CONTROLLER_ROLE
-from odradek.core.configs import BrokerConfig
+from odradek.core.config.values import BrokerConfig
 from odradek.core.controller import features
 from odradek.core.controller.identity import Identity, id_bytes, new_identity
 from odradek.core.metadata.snapshots import encode, file_of

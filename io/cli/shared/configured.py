@@ -10,9 +10,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import NamedTuple
 
+from odradek.core.config.broker import BROKER
 from odradek.core.config.node import CONTROLLER_ROLE, controller_listeners
 from odradek.core.config.setting import ConfigError, similar
-from odradek.core.configs import BROKER, BrokerConfig, parse_broker, parse_some
+from odradek.core.config.values import BrokerConfig, parse_broker, parse_some
 from odradek.core.raft.voters import Endpoints
 from odradek.io.base.errors import Failed
 from odradek.io.broker.addresses import endpoints_of

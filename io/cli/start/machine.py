@@ -12,7 +12,8 @@ from contextlib import ExitStack, suppress
 
 import trio
 
-from odradek.core.configs import ConfigError, parse_broker
+from odradek.core.config.setting import ConfigError
+from odradek.core.config.values import parse_broker
 from odradek.core.types import VERSION
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.parent import end_with_parent

@@ -4,10 +4,10 @@ parts. It never contacts the new cluster."""
 from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
 
-from odradek.core.config.setting import CopyRule, as_text
+from odradek.core.config.setting import ConfigError, CopyRule, as_text
 from odradek.core.config.tiering import ENABLE
 from odradek.core.config.topic import names_copied
-from odradek.core.configs import ConfigError, parse_stored, topic_config, with_dynamic
+from odradek.core.config.values import parse_stored, topic_config, with_dynamic
 from odradek.core.controller.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE, Image, is_true
 from odradek.core.controller.names import INTERNAL_TOPICS, OFFSETS_TOPIC, SHARE_STATE_TOPIC
 from odradek.core.errors import Refused

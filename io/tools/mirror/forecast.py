@@ -18,7 +18,7 @@ from odradek.core.config.groups import assignor_warnings
 from odradek.core.config.setting import LONG_MAX, ConfigError
 from odradek.core.config.topic import DECOMPRESSED_MAX
 from odradek.core.config.totals import DECOMPRESSED_BATCH
-from odradek.core.configs import parse_broker
+from odradek.core.config.values import parse_broker
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.records.batch import LOG_APPEND_TIME, parse
 from odradek.core.records.read import DECOMPRESSED_BYTES_DEFAULT

@@ -16,7 +16,7 @@ from typing import NamedTuple, Protocol
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.configs import BrokerConfig, with_dynamic
+from odradek.core.config.values import BrokerConfig, with_dynamic
 from odradek.core.controller import records as r
 from odradek.core.controller.controller import Controller
 from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image, PartitionImage, TopicImage

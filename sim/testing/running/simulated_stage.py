@@ -14,7 +14,7 @@ from typing import Any, Final
 import attrs
 
 from odradek.core.config.setting import ConfigError
-from odradek.core.configs import parse_broker
+from odradek.core.config.values import parse_broker
 from odradek.core.controller.defaults import violations
 from odradek.core.types import MS
 from odradek.sim.plans.draw import draw_deaths

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from odradek.core.configs import BrokerConfig, parse_broker
+from odradek.core.config.values import BrokerConfig, parse_broker
 from odradek.core.controller.names import METADATA_TOPIC
 from odradek.core.errors import Unusable
 from odradek.core.metadata.metadata_log import METADATA_LOG

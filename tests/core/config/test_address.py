@@ -5,7 +5,8 @@ from random import Random
 import pytest
 
 from odradek.core.config.address import Address, parse_address, without_protocol
-from odradek.core.configs import ConfigError, parse_broker
+from odradek.core.config.setting import ConfigError
+from odradek.core.config.values import parse_broker
 
 
 @pytest.mark.parametrize(

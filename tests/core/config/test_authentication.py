@@ -3,7 +3,8 @@
 import pytest
 
 from odradek.core.config.authentication import AUTHENTICATION, ListenerSettings
-from odradek.core.configs import ConfigError, check_broker_settings, parse_broker
+from odradek.core.config.setting import ConfigError
+from odradek.core.config.values import check_broker_settings, parse_broker
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource
 from tests.support.logins import guarded, log_in
 

@@ -3,7 +3,8 @@
 import pytest
 
 from odradek.core.config.connections import OVERRIDES, limits_by_address
-from odradek.core.configs import ConfigError, parse_broker
+from odradek.core.config.setting import ConfigError
+from odradek.core.config.values import parse_broker
 
 
 def test_addresses_are_read_as_kafka_reads_a_map():

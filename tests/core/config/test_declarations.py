@@ -3,11 +3,12 @@
 import pytest
 
 from odradek.core.cluster.advice import NOT_READ, WEAKENED
+from odradek.core.config.broker import BROKER
 from odradek.core.config.groups import GROUP
 from odradek.core.config.released import level_needed
-from odradek.core.config.setting import ReadBy, Scope
+from odradek.core.config.setting import ConfigError, ReadBy, Scope
 from odradek.core.config.topic import ACCEPTED
-from odradek.core.configs import BROKER, ConfigError, parse_broker
+from odradek.core.config.values import parse_broker
 from odradek.core.controller import level
 from odradek.core.controller.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode

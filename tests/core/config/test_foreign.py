@@ -3,9 +3,10 @@
 import pytest
 
 from odradek.core.config import foreign
+from odradek.core.config.broker import BROKER
 from odradek.core.config.kafka import UNIMPLEMENTED
 from odradek.core.config.setting import ConfigError
-from odradek.core.configs import BROKER, check_broker_settings, parse_broker
+from odradek.core.config.values import check_broker_settings, parse_broker
 
 DEFAULTS = """
 background.threads=10

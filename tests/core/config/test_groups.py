@@ -1,6 +1,6 @@
 import pytest
 
-from odradek.core.configs import parse_broker
+from odradek.core.config.values import parse_broker
 from odradek.core.features.groups.context.settings import CONSUMER_SETTINGS
 from tests.support.clusters import FakeCluster
 

@@ -7,8 +7,10 @@ import pytest
 
 import odradek.core
 from odradek.core.config.authentication import AUTHENTICATION, ListenerSettings
+from odradek.core.config.broker import BROKER
 from odradek.core.config.setting import ConfigError, ConfigType, default, read
-from odradek.core.configs import BROKER, TOPIC, parse_broker
+from odradek.core.config.topic import TOPIC
+from odradek.core.config.values import parse_broker
 from odradek.core.controller.image import BROKER_RESOURCE
 from odradek.core.kernel.machine_settings import REPLACED_LIMITS, bounded_by
 from odradek.core.limits import Limits

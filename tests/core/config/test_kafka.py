@@ -3,9 +3,9 @@
 import subprocess
 import sys
 
+from odradek.core.config.broker import BROKER
 from odradek.core.config.kafka import DESCRIBED_AS, UNIMPLEMENTED
 from odradek.core.config.setting import ConfigType, canonical, default
-from odradek.core.configs import BROKER
 
 
 def test_every_default_is_in_range_and_written_as_it_is_shown():

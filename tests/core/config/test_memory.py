@@ -4,7 +4,7 @@ import attrs
 import pytest
 
 from odradek.core.base.observations import FAULT_OBSERVED
-from odradek.core.configs import parse_broker, with_dynamic
+from odradek.core.config.values import parse_broker, with_dynamic
 from odradek.core.events import MemoryMeasured
 from odradek.core.kernel.machine_settings import bounded_by
 from odradek.core.limits import MIB, Limits

@@ -4,7 +4,7 @@ import pytest
 
 from odradek.core.config.node import Listener, QuorumVoter
 from odradek.core.config.setting import ConfigError
-from odradek.core.configs import BrokerConfig, parse_broker
+from odradek.core.config.values import BrokerConfig, parse_broker
 
 VOTERS = "1@a:9093,2@b:9093,3@c:9093"
 BOTH = {

@@ -5,7 +5,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from odradek.core.config.operating import http_address
-from odradek.core.configs import ConfigError, parse_broker
+from odradek.core.config.setting import ConfigError
+from odradek.core.config.values import parse_broker
 
 
 def test_the_listener_is_off_by_default_and_on_loopback_unless_a_host_is_named() -> None:

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from odradek.core.config.authentication import ListenerSettings
 from odradek.core.config.principal_rules import RULES, rules_of, user_of
-from odradek.core.configs import ConfigError
+from odradek.core.config.setting import ConfigError
 
 SUBJECT = "CN=Billing,OU=Apps,O=A/B"
 

@@ -3,7 +3,8 @@
 import pytest
 
 from odradek.core.config.remote import BucketAddress, bucket_address
-from odradek.core.configs import ConfigError, parse_broker
+from odradek.core.config.setting import ConfigError
+from odradek.core.config.values import parse_broker
 
 KEYS = {"remote.storage.key.id": "someone", "remote.storage.key.secret": "hush"}
 

@@ -4,7 +4,8 @@ import pytest
 
 from odradek.core.config.authentication import KEYS_URL, UNSIGNED
 from odradek.core.config.node import first_beside_secured
-from odradek.core.configs import ConfigError, parse_broker
+from odradek.core.config.setting import ConfigError
+from odradek.core.config.values import parse_broker
 
 ONE = {"listeners": "SASL_SSL://:9092"}
 OF_THREE = {

@@ -9,7 +9,8 @@ from typing import Final
 import pytest
 
 from odradek.core.config.access import STANDARD_AUTHORIZER
-from odradek.core.configs import ConfigError, parse_broker
+from odradek.core.config.setting import ConfigError
+from odradek.core.config.values import parse_broker
 from odradek.sim.walkthroughs.operating.cases import cases_in
 
 VALUES: Final = f"""

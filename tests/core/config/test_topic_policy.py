@@ -2,8 +2,9 @@
 
 import pytest
 
+from odradek.core.config.setting import ConfigError
 from odradek.core.config.topic_policy import MIN_FACTOR_RULE, NAME_RULE
-from odradek.core.configs import ConfigError, parse_broker
+from odradek.core.config.values import parse_broker
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ import pytest
 
 from odradek.core.config.setting import Setting
 from odradek.core.config.totals import TOTALS
-from odradek.core.configs import parse_broker
+from odradek.core.config.values import parse_broker
 from odradek.core.kernel.machine_settings import bounded_by
 from odradek.core.limits import SETTINGS, Limits
 

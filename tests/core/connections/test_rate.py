@@ -2,7 +2,8 @@
 
 import pytest
 
-from odradek.core.configs import ConfigError, parse_broker
+from odradek.core.config.setting import ConfigError
+from odradek.core.config.values import parse_broker
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource

@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from random import Random
 from typing import Any
 
-from odradek.core.configs import BrokerConfig, parse_broker
+from odradek.core.config.values import BrokerConfig, parse_broker
 from odradek.core.controller.controller import Controller
 from odradek.core.controller.image import NO_LEADER, Image, PartitionImage
 from odradek.core.controller.view import Decision

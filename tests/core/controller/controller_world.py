@@ -12,7 +12,7 @@ from collections.abc import Callable, Container, Iterable, Iterator
 from random import Random
 from typing import Any
 
-from odradek.core.configs import parse_broker
+from odradek.core.config.values import parse_broker
 from odradek.core.controller import records as r
 from odradek.core.controller.controller import Controller
 from odradek.core.controller.image import Image, PartitionImage

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from odradek.core.configs import parse_broker
+from odradek.core.config.values import parse_broker
 from odradek.core.errors import ErrorCode
 from odradek.core.wire import configs as wire
 

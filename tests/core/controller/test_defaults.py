@@ -5,7 +5,7 @@ import json
 import pytest
 
 from odradek.core.cluster.advice import INVALID_DEFAULTS
-from odradek.core.configs import parse_broker, parse_stored
+from odradek.core.config.values import parse_broker, parse_stored
 from odradek.core.controller import level
 from odradek.core.controller.defaults import CLUSTER, violations, violations_in_force
 from odradek.core.controller.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE

@@ -7,10 +7,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from odradek.core.config.broker import BROKER
 from odradek.core.config.kafka import UNIMPLEMENTED
 from odradek.core.config.setting import ConfigType, Setting
-from odradek.core.config.topic import ACCEPTED, DEAD_LETTER_TARGET
-from odradek.core.configs import BROKER, TOPIC, check_broker_setting, parse_broker, topic_config
+from odradek.core.config.topic import ACCEPTED, DEAD_LETTER_TARGET, TOPIC
+from odradek.core.config.values import check_broker_setting, parse_broker, topic_config
 from odradek.core.controller import describe, level
 from odradek.core.controller.records import FeatureLevelRecord
 from odradek.core.controller.settings import APPEND, DELETE, SET, SUBTRACT

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from odradek.core.config.topic import DEAD_LETTER_TARGET
-from odradek.core.configs import TOPIC, parse_broker
+from odradek.core.config.topic import DEAD_LETTER_TARGET, TOPIC
+from odradek.core.config.values import parse_broker
 from odradek.core.controller import level
 from odradek.core.controller.era import Era
 from odradek.core.errors import ErrorCode

@@ -6,7 +6,7 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.configs import parse_broker
+from odradek.core.config.values import parse_broker
 from odradek.core.kernel.discards import FORGOTTEN
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.limits import Limits

@@ -1,6 +1,6 @@
 """The machines get their settings from the configuration, and the defaults are Kafka's."""
 
-from odradek.core.configs import parse_broker, topic_config
+from odradek.core.config.values import parse_broker, topic_config
 from odradek.core.features.groups.context.config import GroupConfig, group_config
 from odradek.core.kernel.machine_settings import (
     first_voters,

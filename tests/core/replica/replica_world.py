@@ -20,7 +20,7 @@ from odradek.core.base.facts import IsrProposed
 from odradek.core.base.machine import FileToken, Out
 from odradek.core.base.observations import Observed
 from odradek.core.base.traffic import Traffic
-from odradek.core.configs import parse_broker
+from odradek.core.config.values import parse_broker
 from odradek.core.connections.fetch_sessions import Key
 from odradek.core.connections.session import Call, Session
 from odradek.core.controller.image import PartitionImage

@@ -4,7 +4,8 @@ from itertools import product
 
 import pytest
 
-from odradek.core.configs import ConfigError, parse_broker
+from odradek.core.config.setting import ConfigError
+from odradek.core.config.values import parse_broker
 from odradek.core.limits import Limits
 from odradek.core.security.acl import FILTER, Acl, AclFilter, as_fields
 from odradek.core.wire.acls import DescribeAclsRequest

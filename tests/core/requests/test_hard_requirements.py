@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from odradek.core import effects as ef
-from odradek.core.configs import topic_config
+from odradek.core.config.values import topic_config
 from odradek.core.errors import ErrorCode
 from odradek.core.records.batch import GZIP, LZ4, SNAPPY, ZSTD, parse
 from odradek.core.wire.membership import LeaveGroupRequest, MemberIdentity

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.core.configs import parse_broker
+from odradek.core.config.values import parse_broker
 from odradek.core.limits import Limits
 from odradek.core.security.access import AccessRules, acl_record
 from odradek.core.security.acl import Operation, PatternType, Permission, ResourceType

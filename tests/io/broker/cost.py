@@ -21,7 +21,7 @@ from types import FrameType
 from typing import Any, NamedTuple
 from unittest.mock import patch
 
-from odradek.core.configs import parse_broker
+from odradek.core.config.values import parse_broker
 from odradek.core.controller.identity import new_identity
 from odradek.core.events import Started
 from odradek.core.limits import Limits

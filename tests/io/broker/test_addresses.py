@@ -4,7 +4,8 @@ import socket
 
 import pytest
 
-from odradek.core.configs import Listener, parse_broker
+from odradek.core.config.node import Listener
+from odradek.core.config.values import parse_broker
 from odradek.core.raft.voters import Endpoint
 from odradek.io.broker.addresses import canonical_name, controller_endpoints, introduction, placed
 from odradek.io.broker.supervisor.layout import layout

@@ -5,7 +5,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from odradek.core.configs import ConfigError
+from odradek.core.config.setting import ConfigError
 from odradek.core.effects import GetObject, PutObject
 from odradek.core.events import DAMAGED, UNAVAILABLE
 from odradek.io.broker.files import temporary

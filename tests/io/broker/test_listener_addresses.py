@@ -4,7 +4,7 @@ import io
 import socket
 
 from odradek.core import events
-from odradek.core.configs import Listener
+from odradek.core.config.node import Listener
 from odradek.io.broker import serve
 from odradek.io.broker.notes import Notes
 from tests.support.lab import Lab

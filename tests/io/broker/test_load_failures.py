@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.configs import ConfigError
+from odradek.core.config.setting import ConfigError
 from odradek.core.events import LoadsFailing
 from odradek.io.base.oauth import ProviderUnavailable
 from odradek.io.broker.load_failures import SETTLE_S, LoadFailures, NeedsRestart

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from odradek.core.configs import parse_broker
+from odradek.core.config.values import parse_broker
 from odradek.io import main as entry
 from odradek.io.broker import serve as command
 from odradek.io.testing import Broker, held_port

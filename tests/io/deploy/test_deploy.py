@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from odradek.core.config.setting import ConfigError
-from odradek.core.configs import parse_broker
+from odradek.core.config.values import parse_broker
 from odradek.io.base.properties import read_properties
 from odradek.io.broker import environment
 from odradek.io.broker.environment import variables, with_environment

@@ -5,7 +5,7 @@ import json
 import attrs
 import pytest
 
-from odradek.core.configs import parse_broker
+from odradek.core.config.values import parse_broker
 from odradek.sim.plans.draw import NEVER_OFF, draw_fixed, draw_plan
 from odradek.sim.plans.plan import described, from_json, to_json
 from odradek.sim.report.overview import overview

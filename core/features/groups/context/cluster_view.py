@@ -9,7 +9,7 @@ from hashlib import blake2b
 from typing import Any, Final, NamedTuple
 
 from odradek.core.config.groups import STANDBY_TAGS
-from odradek.core.configs import BrokerConfig, parse_broker
+from odradek.core.config.values import BrokerConfig, parse_broker
 from odradek.core.controller import level
 from odradek.core.controller.image import GROUP_RESOURCE, Image
 from odradek.core.features.groups.context.settings import GroupSetting

@@ -2,7 +2,7 @@
 
 import attrs
 
-from odradek.core.configs import BrokerConfig
+from odradek.core.config.values import BrokerConfig
 
 BATCH_BYTES_DEFAULT = 1_048_588
 """Kafka's default of `max.message.bytes`."""

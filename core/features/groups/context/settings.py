@@ -7,7 +7,7 @@ defaults and the meanings.
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from odradek.core.configs import BrokerConfig
+from odradek.core.config.values import BrokerConfig
 
 FromBroker = Callable[[BrokerConfig], int]
 """Reads one setting of the broker."""

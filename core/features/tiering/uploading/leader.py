@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.base.traffic import TierTraffic
-from odradek.core.configs import TopicConfig
+from odradek.core.config.values import TopicConfig
 from odradek.core.features.tiering.bucket.store_requests import StoreCalls
 from odradek.core.features.tiering.caching.pages import TierPages
 from odradek.core.features.tiering.layout.formats import ManifestEntry

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from odradek.core.config.authentication import AUTHENTICATION
-from odradek.core.configs import BROKER
+from odradek.core.config.broker import BROKER
 from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE
 from odradek.core.controller.settings import APPEND
 from odradek.core.features.audit.descriptions import DESCRIPTIONS

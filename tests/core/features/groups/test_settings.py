@@ -3,7 +3,7 @@ from types import SimpleNamespace
 import pytest
 
 from odradek.core.config.groups import GROUP, bound_of
-from odradek.core.configs import BrokerConfig
+from odradek.core.config.values import BrokerConfig
 from odradek.core.features.groups.context import settings
 from odradek.core.features.groups.context.settings import EpochSettings, GroupSetting
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from odradek.core import effects as ef
-from odradek.core.configs import parse_broker
+from odradek.core.config.values import parse_broker
 from odradek.core.controller.identity import Identity
 from odradek.core.controller.image import TOPIC_RESOURCE
 from odradek.core.events import UNAVAILABLE

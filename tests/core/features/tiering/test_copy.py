@@ -4,7 +4,7 @@ from copy import deepcopy
 
 import pytest
 
-from odradek.core.configs import parse_broker
+from odradek.core.config.values import parse_broker
 from odradek.core.offline.fork import Fork
 from odradek.core.records.batch import scan
 from odradek.core.records.build import records

@@ -4,7 +4,7 @@ from itertools import count
 
 import pytest
 
-from odradek.core.configs import ConfigError
+from odradek.core.config.setting import ConfigError
 from odradek.io.broker.supervisor.layout import layout
 
 ONE_OF_THREE = {

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from odradek.core.configs import parse_broker
+from odradek.core.config.values import parse_broker
 from odradek.core.controller.identity import id_text
 from odradek.core.controller.names import METADATA_TOPIC
 from odradek.core.errors import Unusable

@@ -5,7 +5,7 @@ from copy import deepcopy
 import pytest
 
 from odradek.core.config.node import parse_voters
-from odradek.core.configs import parse_broker
+from odradek.core.config.values import parse_broker
 from odradek.core.controller.era import Era
 from odradek.core.controller.image import NO_LEADER, Image
 from odradek.core.controller.leaders import UNCLEAN

@@ -4,7 +4,7 @@ from copy import deepcopy
 
 import pytest
 
-from odradek.core.configs import parse_broker
+from odradek.core.config.values import parse_broker
 from odradek.core.controller.identity import id_text
 from odradek.core.kernel.catalog import PARTITION_FORGOTTEN
 from odradek.core.offline.quorum import QuorumRecovery

@@ -21,7 +21,6 @@ from odradek.core.config.remote import DRIVER_SETTINGS, check_store
 from odradek.core.config.schemas import REGISTRY, TOPIC_SCHEMAS
 from odradek.core.config.setting import (
     ConfigError,
-    ConfigType,
     Setting,
     Value,
     Violation,
@@ -33,31 +32,10 @@ from odradek.core.config.setting import (
     strongest,
 )
 from odradek.core.config.tiering import check_tiered, tiered_violations
-from odradek.core.config.topic import ACCEPTED, DECOMPRESSED_MAX, SEGMENT_BYTES_MIN, SMALL_SEGMENTS, TOPIC
+from odradek.core.config.topic import ACCEPTED, DECOMPRESSED_MAX, SEGMENT_BYTES_MIN, SMALL_SEGMENTS
 from odradek.core.config.topic import REFUSED as TOPIC_REFUSED
 from odradek.core.config.topic_policy import check_name_rule
 from odradek.core.config.totals import DECOMPRESSED_BATCH
-
-__all__ = [
-    "BROKER",
-    "TOPIC",
-    "BrokerConfig",
-    "ConfigError",
-    "ConfigType",
-    "Listener",
-    "QuorumVoter",
-    "Setting",
-    "TopicConfig",
-    "adjust",
-    "apply_dynamic",
-    "check_broker_setting",
-    "check_broker_settings",
-    "check_dynamic",
-    "check_topic_settings",
-    "parse_broker",
-    "topic_config",
-    "with_dynamic",
-]
 
 
 class BrokerConfig(NamedTuple):

@@ -8,16 +8,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from odradek.core import configs
+from odradek.core.config import values as configs
+from odradek.core.config.broker import BROKER
+from odradek.core.config.node import Listener
 from odradek.core.config.remote import DRIVER_SETTINGS
 from odradek.core.config.setting import INT_MAX, LONG_MAX, ConfigError, ConfigType, Setting, default, read
-from odradek.core.config.topic import ACCEPTED, DEAD_LETTER_TARGET
+from odradek.core.config.topic import ACCEPTED, DEAD_LETTER_TARGET, TOPIC
 from odradek.core.config.topic import REFUSED as TOPIC_REFUSED
-from odradek.core.configs import (
-    BROKER,
-    TOPIC,
+from odradek.core.config.values import (
     BrokerConfig,
-    Listener,
     TopicConfig,
     apply_dynamic,
     check_broker_setting,
@@ -409,7 +408,7 @@ def test_a_value_without_effect_is_checked_where_a_client_changes_it() -> None:
 
 
 def test_importing_the_settings_imports_nothing_heavy() -> None:
-    source = Path(sys.modules["odradek.core.configs"].__file__ or "").read_text()
+    source = Path(sys.modules["odradek.core.config.values"].__file__ or "").read_text()
     top = [line for line in source.splitlines() if line.startswith(("import ", "from "))]
     assert [line.split()[1] for line in top if "odradek" not in line] == ["collections.abc", "typing"]
 
