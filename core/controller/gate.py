@@ -1,4 +1,5 @@
-"""This module has the part of the gate (`log/partition/gate.py`) that the controller applies: when a reassignment must wait.
+"""This module has the part of the gate (`log/partition/gate.py`) that the controller applies: when a reassignment must
+wait.
 
 A new replica in the ISR does not prove that every record has a new copy. It begins at the tiered end, and it copies the
 gaps of its leader. So a reassignment ends only when the replicas that stay have reported that they can read what the

@@ -1,8 +1,8 @@
 """This module defines what the metadata knows about the copies of a partition's records, and the record that stores it.
 
-The gate (`log/partition/gate.py`) needs this evidence before a node removes records. It is in the metadata so that neither a
-restart nor an election forgets it. Brokers supply it in ReportCopies requests (`features/gate/`). Most partitions have
-none.
+The gate (`log/partition/gate.py`) needs this evidence before a node removes records. It is in the metadata so that
+neither a restart nor an election forgets it. Brokers supply it in ReportCopies requests (`features/gate/`). Most
+partitions have none.
 """
 
 from collections.abc import Container, Iterable, Mapping

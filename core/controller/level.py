@@ -117,8 +117,8 @@ LISTENER_CONNECTIONS: Final = 8
 """The level that allows a dynamic `max.connections` for one listener."""
 
 GATE: Final = 8
-"""The level that allows the evidence for the gate (`log/partition/gate.py`): its metadata record, and the marked batches and the
-files with which a repair announces a gap. Below it, a reassignment waits for no evidence."""
+"""The level that allows the evidence for the gate (`log/partition/gate.py`): its metadata record, and the marked
+batches and the files with which a repair announces a gap. Below it, a reassignment waits for no evidence."""
 
 OFFSET_TOPIC_IDS: Final = 8
 """The level from which a committed offset has the id of its topic. A node of level 7 keeps the id, but does not check

@@ -1,8 +1,8 @@
 """The scrub reads every replica's log in the background, to find damage before a second replica is damaged too.
 
 One pass over all logs runs in each `log.scrub.interval.ms`.  Its reads are paced, and its position is saved in a file,
-so that a restart continues the pass.  The bytes are checked by `log.partition.checked`, and a quarantined log is copied again by
-`replica`.
+so that a restart continues the pass.  The bytes are checked by `log.partition.checked`, and a quarantined log is copied
+again by `replica`.
 
 Invariant: a pass checks every record that was in a log when the pass began and is still there, across restarts too.  At
 most one read is in flight.

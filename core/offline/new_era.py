@@ -1,7 +1,8 @@
 """This module writes the metadata with which a stopped node begins a new era, for a recovery or a copy.
 
 The metadata has gone back in time, so the parent era may have used the next offsets, epochs and producer ids. They all
-jump ahead. Every broker is fenced, and no partition has a leader until the inventory (`controller.inventory`) is complete.
+jump ahead. Every broker is fenced, and no partition has a leader until the inventory (`controller.inventory`) is
+complete.
 
 Invariant: the change is one new snapshot, so it is made wholly or not at all.
 """

@@ -1,7 +1,7 @@
 """This module checks the CRCs of the records that a reader will fetch next, while it is busy with its last response.
 
-Stored bytes must be checked before they are sent (`log.partition.checked`). For readers of large slices, doing that in advance
-saves the next fetch the wait.
+Stored bytes must be checked before they are sent (`log.partition.checked`). For readers of large slices, doing that in
+advance saves the next fetch the wait.
 
 Invariant: reading ahead never decides what is sent. One read is in flight, and other requests are served between two
 reads.

@@ -1,8 +1,8 @@
 """This module handles ListOffsets and OffsetForLeaderEpoch, which return the ends of logs and the offsets for
 timestamps and epochs.
 
-The start and the end of a log are known in memory.  A lookup by time reads files or the object store (`log.partition.lookup`), so
-ListOffsets runs as a task that can wait for reads and span several turns.
+The start and the end of a log are known in memory.  A lookup by time reads files or the object store
+(`log.partition.lookup`), so ListOffsets runs as a task that can wait for reads and span several turns.
 
 Invariant: no offset above the high watermark is returned, and no end below one that an earlier leader returned
 (KIP-207).  With read_committed the end is the last stable offset, for timestamps too (KAFKA-5522).

@@ -7,8 +7,8 @@ and duplicate messages freely:
 
 * Q9 (`tests/core/raft`): a request reaches a new leader just before its first commit.
 * Q18 (`tests/core/raft`): a stale log is longer than the new leader's.
-* R13 and R15 (`tests/core/controller`): a leader's ISR change is in flight while the partition changes, or while a replica
-  dies and registers again. Other checks nearly always reject such a change.
+* R13 and R15 (`tests/core/controller`): a leader's ISR change is in flight while the partition changes, or while a
+  replica dies and registers again. Other checks nearly always reject such a change.
 
 Invariant: nothing here is reachable from production code.
 """

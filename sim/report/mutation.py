@@ -72,8 +72,8 @@ class Baseline(NamedTuple):
 
 
 def target_of(text: str) -> MutationSite:
-    """Parse a folder, file or line of the core, named as `log`, `log/partition/retention.py` or `log/partition/retention.py:40`. `core`
-    is all of it. Raises ValueError if there is none."""
+    """Parse a folder, file or line of the core, named as `log`, `log/store.py` or `log/store.py:40`. `core` is all of
+    it. Raises ValueError if there is none."""
     path, colon, line = text.partition(":")
     name = ".".join([CORE, *path.removeprefix("core/").removesuffix(".py").strip("/").split("/")])
     if path.rstrip("/") == "core":

@@ -30,8 +30,8 @@ HOLDS_MAX: Final = 1000
 
 
 class GateFeature(Feature["EvidenceExchange"], ReplicaHooks):
-    """The evidence that the gate (`log/partition/gate.py`) needs from other brokers. The feature is loaded when a partition has a
-    gap from a repair, when a tiered partition moves, and when a leader cannot reach its bucket."""
+    """The evidence that the gate (`log/partition/gate.py`) needs from other brokers. The feature is loaded when a
+    partition has a gap from a repair, when a tiered partition moves, and when a leader cannot reach its bucket."""
 
     name = "gate"
     apis = APIS

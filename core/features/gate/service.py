@@ -30,7 +30,8 @@ SCANS_MAX: Final = 8
 
 
 class EvidenceExchange:
-    """The part of the gate (`log/partition/gate.py`) that exchanges evidence with the other brokers, through the metadata."""
+    """The part of the gate (`log/partition/gate.py`) that exchanges evidence with the other brokers, through the
+    metadata."""
 
     def __init__(self, broker: GateServices) -> None:
         self._broker = broker

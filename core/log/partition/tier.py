@@ -60,7 +60,8 @@ class ObjectWaiter(Protocol):
 
 
 class AwaitedRange(Protocol):
-    """The part of `tiering.caching.downloads.ChunkDownload` that the log layer needs in order to wait for a download."""
+    """The part of `tiering.caching.downloads.ChunkDownload` that the log layer needs in order to wait for a
+    download."""
 
     failure: str
     broken: str

@@ -86,7 +86,8 @@ def newest_batches(
 ) -> FileSlice | None:
     """Return the records from the requested offset up to the larger offset `end`. The result is None unless they are
     among the last batches of the active segment, fit into the requested size, and were written at `since` or later, so
-    that their CRCs need no check (see `log/partition/checked.py`). With `reads_committed`, none of them may be aborted."""
+    that their CRCs need no check (see `log/partition/checked.py`). With `reads_committed`, none of them may be
+    aborted."""
     segment, offset = log.active, requested.fetch_offset
     if segment is None or offset < log.checked.written_since(since) or offset < log.cleaned.thinned_end:
         return None

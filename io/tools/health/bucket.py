@@ -27,7 +27,8 @@ WAITING_WORK = {
     "moved-away": "the removal of the old replica of {}",
     "emptying": "the recovery of the replica of {}",
 }
-"""What waits for a broker to read records back, by the values of `core.features.tiering.evidence.read_backs.Purpose`."""
+"""What waits for a broker to read records back, by the values of
+`core.features.tiering.evidence.read_backs.Purpose`."""
 
 
 def unreadable_records(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:

@@ -96,10 +96,10 @@ def test_a_shortened_duration_reaches_each_module_that_uses_it():
 @pytest.mark.parametrize(
     ("module", "name"),
     [
-        ("log.commit.watermarks", "log.commit.watermarks"),
-        ("features.tiering.evidence.evidence", "features.tiering.evidence.evidence"),
+        ("log.commit.watermarks", "log.watermarks"),
+        ("features.tiering.evidence.evidence", "features.tiering.evidence"),
         ("features.tiering.service", "features.tiering.service"),
-        ("features.groups.modern.streams.creation", "features.groups.modern.streams.creation"),
+        ("features.groups.modern.streams.creation", "features.groups.streams.creation"),
         ("features.groups.classic.rebalance", "features.groups.classic.rebalance"),
         ("requests.fetch.tail", "requests.fetch.tail"),
     ],
@@ -180,7 +180,7 @@ def test_no_module_copies_a_duration_while_it_is_imported():
         constant = name.rpartition(".")[2]
         for holder in duration.holders if not name.startswith("config.") and duration.production_ms < 10**12 else ():
             for statement in trees()[holder].body:
-                if duration_name(holder, assigned_name(statement) or "") not in all_durations():
+                if duration_name(holder, assigned_name(statement)) not in all_durations():
                     reads = [node for node in evaluated_at_import(statement) if getattr(node, "id", "") == constant]
                     copies += [f"{holder}:{node.lineno}" for node in reads if isinstance(node.ctx, ast.Load)]
 

@@ -1,7 +1,7 @@
 """This module encodes and decodes the objects of a tier: manifests, their pages, and the indexes of segments.
 
-An uploaded segment consists of an index, a snapshot of the producers at its end (`log.producers.producer_table`), and parts. A
-part holds batches as they are in a log, in chunks of whole batches; the index has a checksum of each chunk.
+An uploaded segment consists of an index, a snapshot of the producers at its end (`log.producers.producer_table`), and
+parts. A part holds batches as they are in a log, in chunks of whole batches; the index has a checksum of each chunk.
 
 Invariant: `decode(encode(x)) == x`, and bytes that were changed or cut raise `DamagedObject`.
 """

@@ -3,7 +3,8 @@
 The search narrows by page, segment, chunk and batch, using the largest timestamp of each. It does no reading itself:
 the caller reads the files and waits for the objects.
 
-The invariant of `log.partition.lookup` holds here too. The store is searched only for records that the local log does not have.
+The invariant of `log.partition.lookup` holds here too. The store is searched only for records that the local log does
+not have.
 """
 
 from __future__ import annotations

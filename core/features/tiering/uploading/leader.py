@@ -224,8 +224,8 @@ class LedTier:
 
     def _retained_from(self, tier: Tier, now: Now) -> Offset:
         """Return the log start offset that retention requires for the remote and local data together, by the rules of
-        `log.partition.retention`. Each record counts once, and counts as remote only once the controller has accepted its upload
-        (KAFKA-15479, KAFKA-17062). Raises `Awaited` if a manifest must be downloaded first."""
+        `log.partition.retention`. Each record counts once, and counts as remote only once the controller has accepted
+        its upload (KAFKA-15479, KAFKA-17062). Raises `Awaited` if a manifest must be downloaded first."""
         log, config, pages = self.log, self.log.config, self.tiering.pages
         retention_ms = config.retention_ms if now.may_expire else -1
         if log.mirrored or not config.deletes or (retention_ms < 0 and config.retention_bytes < 0):
