@@ -15,9 +15,9 @@ import attrs
 
 from odradek.core.effects import Replace
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.classic import joining, rebalance, syncing
+from odradek.core.features.groups.classic import commits, joining, rebalance, syncing
 from odradek.core.features.groups.context.shard_context import SESSION, Timer
-from odradek.core.features.groups.shard import commits, expiry
+from odradek.core.features.groups.shard import expiry
 from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.log import store
 from odradek.core.log.commit.commit import Committer

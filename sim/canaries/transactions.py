@@ -13,6 +13,7 @@ import attrs
 from odradek.core.connections.newest import NewestConnections
 from odradek.core.coordinator.host import ShardHost
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups.classic import commits as classic_commits
 from odradek.core.features.groups.shard import commits
 from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.features.transactions import marker_sender, markers, rules
@@ -91,7 +92,7 @@ def _read_beyond_the_stable_offset() -> list[Patch]:
 
 
 def _offsets_of_any_generation() -> list[Patch]:
-    return [Patch(commits, "check_txn_commit", lambda *_: None)]
+    return [Patch(classic_commits, "check_txn_commit", lambda *_: None)]
 
 
 def _offsets_applied_late() -> list[Patch]:
