@@ -9,10 +9,10 @@ replicas those are follows from the files that the repair has left, and never fr
 from collections.abc import Iterator
 
 from odradek.core.base.offset_ranges import OffsetInterval, OffsetSet, between, union
-from odradek.core.log.gap_files import GAP_SUFFIX, announced_gap
-from odradek.core.log.log import Log
-from odradek.core.quorum import level
-from odradek.core.quorum.image import PartitionImage
+from odradek.core.controller import level
+from odradek.core.controller.image import PartitionImage
+from odradek.core.log.files.gap_files import GAP_SUFFIX, announced_gap
+from odradek.core.log.partition.log import Log
 from odradek.core.replica.follower import Follower
 from odradek.sim.checkers.account import stored
 from odradek.sim.checkers.excuses import has_damage
