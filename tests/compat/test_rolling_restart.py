@@ -7,7 +7,7 @@ from confluent_kafka import Consumer, ElectionType, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from odradek.io.testing import Cluster
-from tests.support.waiting import wait_until
+from tests.support.waiting import BOUND_S, wait_until
 
 PARTITIONS = 3
 RECORDS_MAX = 30_000
@@ -42,7 +42,7 @@ def wait_until_steady(admin, acked):
 def unread(settings, acked):
     consumer = Consumer(settings | {"group.id": "g", "enable.auto.commit": False})
     consumer.assign([TopicPartition("t", index, 0) for index in range(PARTITIONS)])
-    missing, end = set(acked), time.monotonic() + 30
+    missing, end = set(acked), time.monotonic() + BOUND_S
     while missing and time.monotonic() < end:
         missing -= {(record.partition(), record.offset(), record.value()) for record in consumer.consume(1000, 0.2)}
     consumer.close()

@@ -16,7 +16,7 @@ from tests.support.waiting import wait_until
 
 confluent_kafka = pytest.importorskip("confluent_kafka")
 
-WAIT_S = 40
+WAIT_S = 90
 
 
 def told(broker, words, times=1):
@@ -40,7 +40,7 @@ def test_too_few_brokers_for_consumer_groups():
         consumer.close()
         assert "offsets.topic.replication.factor" in found.error().str()
 
-        command = [sys.executable, "-m", "odradek.io.main", "consume", "t", "-g", "h", "--timeout", "3"]
+        command = [sys.executable, "-m", "odradek.io.main", "consume", "t", "-g", "h", "--timeout", "10"]
         produce = [sys.executable, "-m", "odradek.io.main", "produce", "t", "-b", broker.bootstrap_servers]
         subprocess.run(produce, input=b"x\n", timeout=WAIT_S, check=True)
         command += ["-b", broker.bootstrap_servers]

@@ -15,14 +15,14 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.offsets import LATEST, offsets_on
 from odradek.io.client.admin.topics import create_topics
 from odradek.io.testing import Broker, BrokerFailed, Cluster, held_port
-from tests.support.waiting import wait_until
+from tests.support.waiting import BOUND_S, wait_until
 
 HERE = Path(__file__).parent
 TOY = (sys.executable, str(HERE / "broker" / "toy_serve.py"))
 
 
 def ask(broker, frame):
-    with socket.create_connection((broker.host, broker.port), timeout=20) as sock:
+    with socket.create_connection((broker.host, broker.port), timeout=BOUND_S) as sock:
         sock.sendall(len(frame).to_bytes(4, "big") + frame)
         size = int.from_bytes(sock.recv(4), "big")
         return sock.recv(size)
@@ -67,7 +67,7 @@ def test_brokers_at_the_same_time_do_not_meet():
 
 
 def test_a_paused_broker_answers_when_it_is_resumed():
-    with Broker(command=TOY) as broker, socket.create_connection((broker.host, broker.port), timeout=20) as sock:
+    with Broker(command=TOY) as broker, socket.create_connection((broker.host, broker.port), timeout=BOUND_S) as sock:
         broker.pause()
         assert os.WIFSTOPPED(os.waitpid(broker.pid, os.WUNTRACED)[1])
         sock.sendall(b"\0\0\0\x09echo    x")
@@ -134,7 +134,7 @@ def test_a_node_that_ends_by_itself_fails_the_block():
     with pytest.raises(BrokerFailed, match=r"1 of 2 nodes ended by themselves; node 2: .*stopped: of boredom"):  # noqa: SIM117
         with Cluster(2, command=TOY) as cluster:
             node = cluster.nodes[1]
-            with socket.create_connection((node.host, node.port), timeout=20) as sock:
+            with socket.create_connection((node.host, node.port), timeout=BOUND_S) as sock:
                 sock.sendall(b"\0\0\0\x12halt    of boredom")
                 wait_until(lambda: node.exit_code is not None, "the end of the node")
 

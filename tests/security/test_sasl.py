@@ -40,6 +40,7 @@ from tests.security.outside import PATIENCE_S, Peer, resident
 from tests.support.exchanges import batch, creation, produced, production
 from tests.support.logins import ADD_SCRAM, PLAIN_USERS, SCRAM, Issuer
 from tests.support.pki import Authority
+from tests.support.waiting import wait_until
 
 
 def basic(pair):
@@ -168,9 +169,7 @@ def test_new_keys_of_the_issuer_replace_the_old_ones(broker, provider, tmp_path)
     connect(broker, "", old).any().close()
     provider.issuer = Issuer("two")
     with pytest.raises(NotAuthenticated, match="not one of the issuer's keys"):
-        for _ in range(10 * PATIENCE_S):
-            connect(broker, "", old).any().close()
-            time.sleep(0.1)
+        wait_until(lambda: connect(broker, "", old).any().close(), "the refusal of the old token")
     connect(broker, "", of_alice(provider)).any().close()
 
 

@@ -10,13 +10,14 @@ from odradek.core.limits import Limits
 from odradek.io.broker.driver import Hub
 from odradek.io.broker.net import bind
 from tests.io.broker.toy_node import ToyNode
+from tests.support.waiting import BOUND_S, wait_until
 
 
 class Client:
     """A connection that sends frames and waits for answers."""
 
     def __init__(self, address):
-        self.sock = socket.create_connection(address, timeout=20)
+        self.sock = socket.create_connection(address, timeout=BOUND_S)
 
     def send(self, *frames):
         self.sock.sendall(b"".join(len(frame).to_bytes(4, "big") + frame for frame in frames))
@@ -66,7 +67,7 @@ class Running:
         self.live = threading.Event()
         self.thread = threading.Thread(target=self.run, daemon=True)
         self.thread.start()
-        assert self.live.wait(20)
+        assert self.live.wait(BOUND_S)
 
     def run(self):
         async def live():
@@ -88,7 +89,7 @@ class Running:
         return trio.from_thread.run_sync(function, trio_token=self.token)
 
     def join(self):
-        self.thread.join(20)
+        self.thread.join(BOUND_S)
         assert not self.thread.is_alive()
         return self.result
 
@@ -99,10 +100,16 @@ class Running:
     def close(self):
         for client in self.clients:
             client.sock.close()
+        wait_until(self._has_halted, "the end of the hub")
+
+    def _has_halted(self):
+        """A hub at its limit of connections refuses the order to halt, until it notices that its clients are gone."""
         if self.thread.is_alive():
-            self.client().send(b"halt    ")
-            self.thread.join(20)
-            self.clients[-1].sock.close()
+            client = Client(self.address)
+            with client.sock:
+                client.send(b"halt    ")
+                self.thread.join(1)
+        return not self.thread.is_alive()
 
 
 @pytest.fixture

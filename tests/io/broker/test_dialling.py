@@ -9,6 +9,7 @@ import pytest
 from odradek.core import events as ev
 from odradek.io.broker import dialling
 from odradek.io.broker.net import bind
+from tests.support.waiting import BOUND_S
 
 MIB = 1 << 20
 KINDS = (ev.Opened, ev.Closed, ev.Received)
@@ -41,7 +42,7 @@ class Dialled:
 def listening(host="127.0.0.1"):
     with closing(bind(host, 0)) as sock:
         sock.setblocking(True)
-        sock.settimeout(20)
+        sock.settimeout(BOUND_S)
         yield sock, sock.getsockname()[1]
 
 

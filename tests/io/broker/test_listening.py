@@ -10,6 +10,7 @@ from odradek.core.types import MS
 from odradek.io.base.system import system
 from odradek.io.broker.listening import RETRY_MS, Listeners
 from odradek.io.broker.net import bind
+from tests.support.waiting import BOUND_S
 
 
 @pytest.fixture
@@ -97,8 +98,8 @@ def test_a_node_that_finds_peers_refuses_clients_until_it_is_ready_and_keeps_its
 
         listeners.refuse_until_ready()
         with pytest.raises(ConnectionRefusedError):
-            socket.create_connection(address, timeout=10)
+            socket.create_connection(address, timeout=BOUND_S)
 
         listeners.serve()
         listeners.refuse_until_ready()
-        socket.create_connection(address, timeout=10).close()
+        socket.create_connection(address, timeout=BOUND_S).close()

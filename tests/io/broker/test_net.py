@@ -13,6 +13,7 @@ from odradek.core.base.notes import CLOSED_FOR_BOUND, TLS_ON_PLAIN_LISTENER
 from odradek.core.effects import Remove
 from odradek.io.base.system import system
 from odradek.io.broker.net import CLOSED_FOR_MEMORY
+from tests.support.waiting import BOUND_S
 
 MIB = 1 << 20
 
@@ -138,7 +139,7 @@ def test_unfinished_frames_beyond_the_bound_wait_and_all_arrive(serve):
                 continue
         assert hungry(hub)[0] <= 100_000 + 2 * MIB
     for client in clients:
-        client.sock.settimeout(20)
+        client.sock.settimeout(BOUND_S)
 
     assert [client.answer() == frame for client in clients] == [True] * 4
     assert hungry(hub) == (0, 0)

@@ -16,6 +16,7 @@ from odradek.core.config.values import parse_broker
 from odradek.io import main as entry
 from odradek.io.broker import serve as command
 from odradek.io.testing import Broker, held_port
+from tests.support.waiting import BOUND_S
 
 IMPORT_SERVE = "import sys, odradek.io.broker.serve"
 TOY = [sys.executable, str(Path(__file__).parent / "toy_serve.py")]
@@ -53,7 +54,7 @@ class Serving:
         return Path(re.search(r", data in (.*), durability ", self.ready)[1])
 
     def ask(self, frame):
-        with socket.create_connection(self.address, timeout=20) as sock:
+        with socket.create_connection(self.address, timeout=BOUND_S) as sock:
             sock.sendall(len(frame).to_bytes(4, "big") + frame)
             size = int.from_bytes(sock.recv(4), "big")
             return sock.recv(size) if size else b""
@@ -118,7 +119,7 @@ def test_localhost_is_served_over_ipv4_and_ipv6(serving, tmp_path):
     frame = (10).to_bytes(4, "big") + b"echo    hi"
 
     for host in ("127.0.0.1", "::1"):
-        with socket.create_connection((host, server.address[1]), timeout=20) as sock:
+        with socket.create_connection((host, server.address[1]), timeout=BOUND_S) as sock:
             sock.sendall(frame)
             assert sock.recv(len(frame), socket.MSG_WAITALL) == frame
 
@@ -148,7 +149,7 @@ def test_a_second_signal_does_not_wait_for_the_node(serving, number, code):
 
 def is_listening(address):
     try:
-        socket.create_connection(address, timeout=20).close()
+        socket.create_connection(address, timeout=BOUND_S).close()
     except OSError:
         return False
     return True

@@ -7,6 +7,7 @@ from odradek.io.testing import held_port
 from tests.support.lab_cluster import BROKERS, CONTROLLERS, LabCluster
 from tests.support.lab_sockets import connect
 from tests.support.proxied import broker_behind
+from tests.support.retries import few_retries
 
 
 @pytest.mark.parametrize("kip_1242", [True, False], ids=["by ApiVersions", "by DescribeConfigs"])
@@ -39,8 +40,8 @@ def test_a_node_of_another_cluster_with_the_same_id_is_named(odradek, cli_broker
 def test_an_address_without_a_node_is_named(odradek, command):
     with held_port() as held:
         address = f"127.0.0.1:{held.getsockname()[1]}"
-        with broker_behind(address) as broker:
-            ran = odradek(*command, "-b", broker.bootstrap_servers, "--timeout", 2)
+        with broker_behind(address) as broker, few_retries():
+            ran = odradek(*command, "-b", broker.bootstrap_servers)
 
     assert ran.code != 0
     assert f"cannot connect to {address}" in ran.out + ran.err

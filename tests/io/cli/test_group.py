@@ -5,6 +5,8 @@ import signal
 
 import pytest
 
+from tests.support.waiting import BOUND_S
+
 pytestmark = pytest.mark.usefixtures("at_broker")
 numbers = itertools.count()
 
@@ -81,11 +83,11 @@ def test_two_members_share_the_partitions_and_one_takes_over_when_the_other_leav
     while shares() != [1, 1]:
         assert two.poll() is None
     two.terminate()
-    assert two.wait(20) == 143
+    assert two.wait(BOUND_S) == 143
     while shares() != [2]:
         assert one.poll() is None
     one.send_signal(signal.SIGINT)
-    assert one.wait(20) == 130
+    assert one.wait(BOUND_S) == 130
     rows = odradek.ok("group", "describe", group, "-o", "json").objects
     assert sum(row["current_offset"] for row in rows if row["current_offset"] is not None) == 10
 

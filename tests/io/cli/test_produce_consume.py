@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 from odradek.core.records.read import Record
 from odradek.io.client import Place
 from odradek.io.tools.formats.jsonlines import record_line
+from tests.support.waiting import BOUND_S
 
 pytestmark = pytest.mark.usefixtures("at_broker")
 numbers = itertools.count()
@@ -254,7 +255,7 @@ def test_a_consumer_whose_reader_goes_away_ends_quietly(odradek, spawned, topic)
     assert process.stdout.readline() == b"line\n"
     process.stdout.close()
     process.stdout = None
-    assert process.wait(20) == 0
+    assert process.wait(BOUND_S) == 0
     assert process.stderr.read() == b""
 
 
@@ -264,7 +265,7 @@ def test_a_consumer_that_waits_ends_quietly_at_an_interrupt(odradek, spawned, to
 
     assert process.stdout.readline() == b"line\n"
     process.send_signal(signal.SIGINT)
-    assert process.wait(20) == 130
+    assert process.wait(BOUND_S) == 130
     assert process.stderr.read() == b""
 
 

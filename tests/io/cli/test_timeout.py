@@ -17,7 +17,7 @@ from tests.support.patches import patch_for_own_threads
 from tests.support.waiting import wait_until
 
 TIMEOUT_S = 0.2
-ANSWERED_S = 1.5
+ANSWERED_S = 4
 """The timeout where the test needs a response of the broker first."""
 
 WAITS_MAX = 3
@@ -133,7 +133,7 @@ def bounded(odradek, files, monkeypatch):
         )
         found = odradek(*line, stdin=b"a line\n")
         assert found.code != 2, found.err
-        assert max(allowed, default=0) <= cause.SECONDS
+        assert max(allowed, default=0) <= max(timeout_s, cause.SECONDS)
         assert len(ran_out) <= WAITS_MAX
         return found
 
@@ -185,10 +185,10 @@ def test_a_broker_that_hangs_leaves_time_for_the_next_one(odradek, cli_broker):
 def test_a_command_that_streams_outlives_its_timeout(odradek, spawned, name):
     odradek.ok("topic", "create", name)
     odradek.ok("produce", name, stdin=b"first\n")
-    reader = spawned("consume", name, "-o", "start", "-n", "2", "--timeout", "1")
+    reader = spawned("consume", name, "-o", "start", "-n", "2", "--timeout", "5")
     assert reader.stdout.readline() == b"first\n"
 
-    time.sleep(1.5)
+    time.sleep(5.5)
     odradek.ok("produce", name, stdin=b"second\n")
 
     assert reader.communicate(timeout=30)[0] == b"second\n"

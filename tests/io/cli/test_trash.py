@@ -2,7 +2,6 @@
 
 import json
 import subprocess
-import time
 
 from odradek.io.client import Client, TopicPartition
 from odradek.io.testing import Broker, Cluster
@@ -59,9 +58,14 @@ def test_a_transactional_topic_comes_back_after_a_kill_and_its_group_goes_on():
         consumer = Consumer(servers | {"group.id": "billing", "enable.auto.commit": False})
         consumer.subscribe(["orders"])
         read = []
-        deadline = time.monotonic() + 60
-        while len(read) < 2 and time.monotonic() < deadline:
-            read += [(message.offset(), message.value()) for message in consumer.consume(2, 0.5) if not message.error()]
+
+        def has_read_both():
+            read.extend(
+                (message.offset(), message.value()) for message in consumer.consume(2, 0.5) if not message.error()
+            )
+            return len(read) >= 2
+
+        wait_until(has_read_both, "two records", details=lambda: read)
         consumer.close()
         assert read == [(4, b"unread"), (8, b"new")]
 
@@ -77,12 +81,14 @@ def test_a_restore_waits_for_a_running_consumer_and_an_erasure_leaves_no_byte(tm
         servers = {"bootstrap.servers": broker.bootstrap_servers}
         odradek(broker, "topic create customers --partitions 8")
         producer = Producer(servers | {"linger.ms": 100})
-        deadline = time.monotonic() + 60
-        while not any("journal" in file for file in files_with_records()):  # Only a wide commit uses the journal.
-            assert time.monotonic() < deadline
+
+        def write_to_all_partitions():  # Only a wide commit uses the journal.
             for partition in range(8):
                 producer.produce("customers", "jane@example.org", partition=partition)
             assert producer.flush(60) == 0
+            return any("journal" in file for file in files_with_records())
+
+        wait_until(write_to_all_partitions, "records in the journal")
         consumer = Consumer(servers | {"group.id": "billing", "auto.offset.reset": "earliest"})
         consumer.subscribe(["customers"])
         assert consumer.poll(60).error() is None

@@ -11,19 +11,20 @@ from odradek.core.wire.metadata import MetadataRequest, MetadataResponse
 from odradek.core.wire.versions import ApiVersion, ApiVersionsResponse
 from odradek.io.client.errors import Garbled, Unreachable, Unsupported
 from odradek.io.client.link import Address, Link
+from tests.support.waiting import BOUND_S
 
 
 @contextmanager
 def peer(*answers):
     """A listener that takes one frame for each answer; an answer is bytes, or a function of the request's frame."""
     listener = socket.create_server(("127.0.0.1", 0))
-    listener.settimeout(10)
+    listener.settimeout(BOUND_S)
     requests = []
 
     def serve():
         connection, _ = listener.accept()
         with connection:
-            connection.settimeout(10)
+            connection.settimeout(BOUND_S)
             for answer in answers:
                 size = int.from_bytes(connection.recv(4, socket.MSG_WAITALL), "big")
                 requests.append(connection.recv(size, socket.MSG_WAITALL))
@@ -128,7 +129,7 @@ def test_an_answer_that_does_not_come_is_not_waited_for_longer_than_asked():
     release = threading.Event()
 
     def late(request):
-        release.wait(10)
+        release.wait(BOUND_S)
         return b""
 
     with peer(answer(18, 4, ranges((3, 0, 1))), late) as (address, _):

@@ -20,6 +20,7 @@ from odradek.io.testing import Broker, Cluster
 from odradek.io.tools.backup import appending, copying, renumbering
 from odradek.io.tools.backup.archive import SavedPart, read_manifest
 from odradek.io.tools.backup.rules import SavedRules, as_rows
+from tests.support.retries import few_retries
 from tests.support.stored_offsets import stored_topic_ids
 from tests.support.waiting import wait_until
 
@@ -326,11 +327,12 @@ def test_a_backup_saves_what_is_served_and_names_the_rest(odradek, tmp_path):
         for path in Path(broker.data_dir).glob("*/*.log"):
             path.write_bytes(path.read_bytes().replace(b"damaged", b"DAMAGED").replace(b"of a", b"OF A"))
         broker.start()
-        with Client(broker.bootstrap_servers) as client:  # The backup's time is too short to wait for a coordinator.
+        with Client(broker.bootstrap_servers) as client:  # The backup has too few retries to wait for a coordinator.
             assert committed_offsets(client, "b")
 
         for home in ("found", "known"):  # The first backup comes upon the damage, the second finds a quarantine.
-            done = odradek("backup", tmp_path / home, "--timeout", 0.5, *at)
+            with few_retries():
+                done = odradek("backup", tmp_path / home, *at)
             assert (done.code, "partition t-0" in done.err, "__consumer_offsets" in done.err) == (1, True, True)
 
             assert "t-0" in odradek.ok("restore", tmp_path / home, "--prefix", home, "--no-groups", *at).err

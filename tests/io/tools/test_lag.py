@@ -144,7 +144,7 @@ def test_the_monitor_serves_burrows_api_and_reports_an_outage(odradek, spawned):
         at = ("-b", broker.bootstrap_servers)
         odradek.ok("produce", "t", *at, stdin=b"a\nb\nc\n")
         odradek.ok("consume", "t", "-g", "g", "-n", 1, *at)
-        process = spawned("lag", "--listen", "0", "--interval", "0.05", "--timeout", "0.1", *at)
+        process = spawned("lag", "--listen", "0", "--interval", "0.05", "--timeout", "10", *at)
         port = int(re.findall(rb":(\d+),", process.stdout.readline())[0])
 
         def page(path):

@@ -19,6 +19,7 @@ from odradek.io.client.security import ClientSecurity
 from odradek.io.web import extras, guard, server
 from odradek.io.web.users import credentials, read_users
 from tests.support.pki import Authority
+from tests.support.waiting import BOUND_S
 
 
 async def echo(request):
@@ -74,7 +75,7 @@ def test_a_body_above_the_limit_is_rejected_whether_announced_or_not(port):
 )
 def test_an_unfinished_request_does_not_hold_its_connection(port, monkeypatch, sent, answer):
     monkeypatch.setattr(*((guard, "BODY_WAIT_S") if sent else (server, "HEAD_WAIT_S")), 0.05)
-    with socket.create_connection(("127.0.0.1", port), timeout=20) as sock:
+    with socket.create_connection(("127.0.0.1", port), timeout=BOUND_S) as sock:
         sock.sendall(sent)
         assert sock.recv(12) == answer
 

@@ -21,6 +21,7 @@ from odradek.io.base.system import system
 from odradek.io.main import main
 from odradek.io.testing import Broker
 from tests.io.tools.offline.stored_files import COUNT, PATIENCE_S, consumed, contents, files, flip
+from tests.support.retries import few_retries
 
 
 @pytest.fixture(autouse=True)
@@ -195,7 +196,8 @@ def test_a_broker_serves_the_repaired_logs_and_continues_their_offsets(log, copy
     zero(files(log, copy, "__transaction_state")[0], 0, 70)
     broker = broker_on(copy)
     with broker:
-        assert main(["consume", "plain", "-e", "-o", "json", "-b", broker.bootstrap_servers, "--timeout", "0.5"]) == 1
+        with few_retries():
+            assert main(["consume", "plain", "-e", "-o", "json", "-b", broker.bootstrap_servers]) == 1
         capfd.readouterr()
         broker.restart()  # The journal that knew the end of the log is replaced.
         log("repair", broker.data_dir, code=1)

@@ -19,6 +19,7 @@ from odradek.io.web.registry.formats.json_schema import JsonSchema
 from odradek.io.web.registry.service import SchemaRegistry
 from odradek.io.web.registry.source import Source, pretty
 from tests.io.web.registry.schema_kit import Machine, client_of, field, numbered, record
+from tests.support.waiting import BOUND_S
 
 
 def wide(kind, count):
@@ -120,17 +121,17 @@ def test_other_requests_are_served_while_a_heavy_one_runs_and_it_sees_their_chan
     def heavy(self, *flags):
         spend(100_000)
         running.set()
-        assert served.wait(20)
+        assert served.wait(BOUND_S)
 
     monkeypatch.setattr(JsonSchema, "validate", heavy)
     with ThreadPoolExecutor(1) as pool:
         pending = pool.submit(client.register, "contested", Source("JSON", "{}"))
-        assert running.wait(20)
+        assert running.wait(BOUND_S)
         assert client.find("first", numbered(0)).version == 1
         client.register("large", Source("AVRO", wide("AVRO", 2000)))
         client.register("contested", numbered(1))
         served.set()
-        assert pending.exception(20).code == 40901
+        assert pending.exception(BOUND_S).code == 40901
 
 
 def test_a_job_ends_when_its_request_has_timed_out(client, monkeypatch):
@@ -152,7 +153,7 @@ def test_a_job_ends_when_its_request_has_timed_out(client, monkeypatch):
     with pytest.raises(RegistryError) as raised:
         client.register("endless", Source("JSON", "true"))
     assert raised.value.code == 50002
-    assert ended.wait(20)
+    assert ended.wait(BOUND_S)
 
 
 def test_a_request_beyond_its_budget_is_refused_and_stores_nothing(client, monkeypatch):

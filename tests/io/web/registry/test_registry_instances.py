@@ -3,7 +3,6 @@
 import json
 import socket
 import threading
-import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from uuid import uuid4
@@ -166,7 +165,6 @@ def test_the_eligible_member_with_the_lowest_url_leads():
 
 def test_an_id_stays_taken_when_the_cleaner_has_removed_every_record_of_its_schema(instance, topic, admin):
     def cleaned():
-        time.sleep(0.1)
         registry.ask(dict, "PUT", "/config", {"compatibility": "FULL"})
         return [key["subject"] for key, _ in stored(admin, topic)] == ["kept"]
 
