@@ -37,7 +37,8 @@ def test_a_library_runs_the_pinned_commit_and_a_broker_behind_uvx_ends_with_its_
     assert json.loads(shell(shlex.join([npm.command()[0], "-e", PROGRAM, str(ROOT / "io/libraries/node")]))) == []
 
     command = shlex.split(f"{shell('cat .odradek-command')} {SERVE}")
-    with subprocess.Popen([sys.executable, "-c", STARTER, *command], env=variables, stdout=subprocess.PIPE) as starter:
+    offline = variables | {"UV_OFFLINE": "1"}
+    with subprocess.Popen([sys.executable, "-c", STARTER, *command], env=offline, stdout=subprocess.PIPE) as starter:
         ready = json.loads(starter.stdout.readline())
         processes = descendants(starter.pid)
         starter.kill()
