@@ -1,10 +1,10 @@
-"""Measures the ratios to Apache Kafka, and writes them into docs/reference/benchmarks.md, with the commit and the
-machine. The section "Figures" of README.md gets a few of them.
+"""Measures every figure of docs/reference/benchmarks.md, beside the last release and Apache Kafka, and writes them
+there with the commit and the machine. Only the OpenMessaging Benchmark is left out. README.md gets a few of the ratios.
 
-It takes about 25 minutes, and needs Java, Maven, Go and a machine on which nothing else runs. After each load it prints
-the other tables of that page, and the comparison with the last release.
+Each run takes about half an hour, and needs Java, Maven, Go and a machine on which nothing else runs. At its end, the
+command names the figures that have become worse than those of the last release.
 
-Invariant: the section names the commit that was measured. So the checkout must have no changes, and the files of the
+Invariant: the page names the commit that was measured. So the checkout must have no changes, and the files of the
 installed package must equal those of the checkout.
 """
 
@@ -19,104 +19,35 @@ import subprocess
 import tempfile
 from pathlib import Path
 from statistics import median
-from typing import NamedTuple
 
 from odradek.core.records.fields import COMPILED
 from odradek.io.broker.compiled import ROOT, chosen_build
-from tests.bench import terms
+from tests.bench import figures, terms
 from tests.bench.command_line import listed
 from tests.bench.sides import CHECKOUT, scratch
-from tests.bench.table import markdown, ratio_with_range
-from tests.bench.versus import builds, idle, published, windows
+from tests.bench.versus import published
 from tests.docs.markdown import wrapped
 from tests.support.jvm import jars
 from tests.support.releases import GIT_TIMEOUT_S
 
-COLUMNS = {
-    "`replicated` / Kafka": ("replicated", "kafka"),
-    "`sync` / Kafka that syncs": ("sync", "kafka-flush"),
-    "`sync` / Kafka": ("sync", "kafka"),
-}
-
-
-class Row(NamedTuple):
-    """The source of a row of the table: a key of `published.Result.trials`, and the field of these trials."""
-
-    key: str
-    field: str
-
-    @property
-    def load(self) -> str:
-        return self.key.split()[-1]
-
-
-ROWS = {
-    "production: records that reach the consumers": Row("full", "records_per_s"),
-    "producing records of 100 bytes": Row("produce 100b", "per_s"),
-    "producing records of 1 kB": Row("produce 1k", "per_s"),
-    "the same with `batch.size=500000` and `linger.ms=10`": Row("produce large-batches", "per_s"),
-    "consuming records of 1 kB": Row("consume 1k", "per_s"),
-    "producing, and waiting for each acknowledgement": Row("produce one-by-one", "per_s"),
-    "50 producers, twelve small batches in a request: processor time (lower is better)": Row("batches", "cpu_us"),
-    "50 readers, 100 records a second: median delay (lower is better)": Row("readers", "p50_ms"),
-    "1,000 partitions, 3,000 records a second: median delay (lower is better)": Row("partitions", "p50_ms"),
-}
-
-HEADLINE_COLUMNS = {
-    "without waiting for the disk, as Kafka does": "`replicated` / Kafka",
-    "with Odradek's default, which survives a power cut": "`sync` / Kafka",
-}
-HEADLINE_ROWS = {
-    "three nodes with TLS, ACLs and a consumer group": "production: records that reach the consumers",
-    "one node, producing records of 1 kB": "producing records of 1 kB",
-    "one node, consuming records of 1 kB": "consuming records of 1 kB",
-}
-"""The columns and rows that the README shows: their titles there, and those in `COLUMNS` and `ROWS`."""
-
 README = "README.md"
 BENCHMARKS = "docs/reference/benchmarks.md"
+RUNS = 3
 
-HEADLINES = """## Figures
-
+TABLE = r"^\|.*?\n(?!\|)"
+PARAGRAPH = r"^[^#\n].*?\n(?=\n)"
+HEADLINES = """\
 A node starts in {start_s:.1f} s, and takes {memory_mb:.0f} MB of memory. The table divides Odradek's throughput by \
-that of Apache Kafka {kafka} with its defaults, so **below 1, Kafka wins**.
-
-{headlines}
-
-All nodes and clients shared {cores} cores; more cores would favour Kafka. \
-[Benchmarks](docs/reference/benchmarks.md#ratios-to-apache-kafka) has the whole table, with its ranges and method.
-
+that of Apache Kafka {kafka} with its defaults, so **below 1, Kafka wins**. All nodes and clients shared {cores} cores.
 """
-RATIOS = """## Ratios to Apache Kafka
-
-A node starts in {start_s:.1f} s, and takes {memory_mb:.0f} MB of memory. The table divides Odradek's figures by \
-those of Apache Kafka {kafka}. *Production* means three nodes with three replicas, TLS, SASL, ACLs, record keys and \
-lz4, and a group that commits while the producers write as fast as they can. The other rows are of one node. The first \
-six rows compare the throughput of Java clients. In the last three, one program imitates many clients, which fetch as \
-librdkafka does. A cell has the median and the range of the ratios within pairs of measurements.
-
-With the [`durability`](../operating/durability.md) `replicated`, a node acknowledges a write without waiting for \
-the disk, as Kafka does by default. With Odradek's default, `sync`, every acknowledged record survives a power cut. \
-The Kafka that syncs has `flush.messages=1`, and the last column compares the two defaults.
-
-{table}
-
-`python -m tests.bench.readme` measured this section at commit {commit}. **All nodes and clients shared {cores} \
-cores** of the type {processor}, with {file_system} and CPython {python}. The \
-[record kernel](../operating/compiled.md) was {kernel}, and the request path {request_path}. In production and \
-with many clients, Kafka's JIT compilers still took up to {jit_percent:.0f} % of its processor time, which is not \
-counted.
-
+MEASUREMENT_HEADING = "The measurement"
+MEASUREMENT = """\
+`python -m tests.bench.readme` measured all figures except those of the OpenMessaging Benchmark at commit {commit}, \
+beside Apache Kafka {kafka}. A cell has the median of {runs} separate runs, and in brackets their range. **All nodes \
+and clients shared {cores} cores** of the type {processor}, with {file_system} and CPython {python}. The \
+[record kernel](../operating/compiled.md) was {kernel}, and the request path {request_path}. Kafka's JIT compilers \
+still took up to {jit_percent:.0f} % of its processor time, which is not counted.
 """
-
-
-class Measured(NamedTuple):
-    starts: list[idle.Start]
-    results: dict[str, published.Result]
-    """The result of each load."""
-
-    def column(self, row: Row, side: str) -> list[float]:
-        return windows.column(self.results[row.load].trials[row.key][side], row.field)
 
 
 def measured_commit(checkout: Path, package: Path) -> str:
@@ -135,7 +66,7 @@ def measured_commit(checkout: Path, package: Path) -> str:
     return git("rev-parse", "--short=8", "HEAD").strip()
 
 
-def results(loads: list[str], quick: bool, folder: Path) -> dict[str, published.Result]:
+def measured_run(loads: list[str], quick: bool, folder: Path) -> figures.Run:
     """Measure those of the loads that have no result in the folder yet, and return all results in it."""
     folder.mkdir(parents=True, exist_ok=True)
     files = {load: folder / f"{load}.pickle" for load in published.LOADS}
@@ -145,54 +76,47 @@ def results(loads: list[str], quick: bool, folder: Path) -> dict[str, published.
     return {load: pickle.loads(file.read_bytes()) for load, file in files.items() if file.exists()}
 
 
-def table(measured: Measured) -> str:
-    rows = [["load: median (range)", *COLUMNS]]
-    for title, row in ROWS.items():
-        pairs = ((measured.column(row, own), measured.column(row, other)) for own, other in COLUMNS.values())
-        rows.append([title, *(ratio_with_range(own, other) for own, other in pairs)])
-    return markdown(rows)
+def measurement(runs: list[figures.Run], commit: str, kafka_version: str) -> str:
+    """Return the paragraph that names the commit and the machine."""
+    by_sides = [by_side for run in runs for result in run.values() for by_side in result.trials.values()]
+    of_kafka = [by_side["kafka"] for by_side in by_sides if "kafka" in by_side]
+    jit_shares = [median(getattr(trial, "jit_percent", 0) for trial in trials) for trials in of_kafka]
+    text = MEASUREMENT.format(
+        commit=commit,
+        kafka=kafka_version,
+        runs=len(runs),
+        cores=os.cpu_count(),
+        processor=terms.processor(),
+        file_system=terms.file_system(tempfile.gettempdir()),
+        python=platform.python_version(),
+        kernel="compiled" if COMPILED else "interpreted",
+        request_path="compiled" if chosen_build() else "interpreted",
+        jit_percent=max(jit_shares),
+    )
+    return wrapped(text)
 
 
-def headline_table(whole_table: str) -> str:
-    """Return the README's table, which has some medians of the whole table."""
-    head, _, *rows = (line[2:-2].split(" | ") for line in whole_table.splitlines())
-    cells = {row[0]: dict(zip(head, row, strict=True)) for row in rows}
-    chosen = [["load", *HEADLINE_COLUMNS]]
-    for title, row in HEADLINE_ROWS.items():
-        chosen.append([title, *(cells[row][column].split()[0] for column in HEADLINE_COLUMNS.values())])
-    return markdown(chosen)
+def replaced(page: str, heading: str, part: str, text: str) -> str:
+    """Return the page with this text in place of the first `TABLE` or `PARAGRAPH` in the section with this heading."""
+    section = re.search(rf"(?ms)^#+ {re.escape(heading)}\n.*?(?=^#|\Z)", page)
+    found = section and re.compile(part, re.MULTILINE | re.DOTALL).search(page, section.start(), section.end())
+    if not found:
+        raise SystemExit(f'the page must have a section "{heading}" with the figures that this command replaces')
+    return f"{page[: found.start()]}{text.rstrip()}\n{page[found.end() :]}"
 
 
-def sections(measured: Measured, commit: str, kafka_version: str) -> dict[str, str]:
-    """Return the text of each section, by the name of its page."""
-    jit_shares = [Row(row.key, "jit_percent") for row in ROWS.values() if row.field in windows.COMPARED]
-    whole_table = table(measured)
-    values = {
-        "start_s": median(start.took_ms for start in measured.starts) / 1000,
-        "memory_mb": median(start.memory_mb for start in measured.starts),
-        "kafka": kafka_version,
-        "table": whole_table,
-        "headlines": headline_table(whole_table),
-        "commit": commit,
-        "cores": os.cpu_count(),
-        "processor": terms.processor(),
-        "file_system": terms.file_system(tempfile.gettempdir()),
-        "python": platform.python_version(),
-        "kernel": "compiled" if COMPILED else "interpreted",
-        "request_path": "compiled" if chosen_build() else "interpreted",
-        "jit_percent": max(median(measured.column(row, "kafka")) for row in jit_shares),
-    }
-    return {README: wrapped(HEADLINES.format(**values)), BENCHMARKS: wrapped(RATIOS.format(**values))}
-
-
-def write(page: Path, text: str) -> None:
-    """Replace the section of the page that has the same heading as this text."""
-    heading = text.partition("\n")[0]
-    section = re.compile(rf"^{re.escape(heading)}\n.*?(?=^## |\Z)", re.MULTILINE | re.DOTALL)
-    changed, count = section.subn(lambda _: text, page.read_text("utf-8"))
-    if count != 1:
-        raise SystemExit(f'{page} must have one section "{heading}", and has {count}')
-    page.write_text(changed, "utf-8")
+def pages(runs: list[figures.Run], commit: str, kafka_version: str) -> dict[str, str]:
+    """Return the new text of both pages, by their names. Their other paragraphs have no measured figure, and stay."""
+    tables = figures.tables(runs)
+    benchmarks = (CHECKOUT / BENCHMARKS).read_text("utf-8")
+    benchmarks = replaced(benchmarks, MEASUREMENT_HEADING, PARAGRAPH, measurement(runs, commit, kafka_version))
+    for heading, table in tables.items():
+        benchmarks = replaced(benchmarks, heading, TABLE, table)
+    headlines = figures.headline_table(tables[figures.RATIOS_HEADING])
+    readme = replaced((CHECKOUT / README).read_text("utf-8"), "Figures", TABLE, headlines)
+    start_ms, memory_mb = (median(row.medians(runs, "sync")) for row in figures.START.values())
+    text = HEADLINES.format(start_s=start_ms / 1000, memory_mb=memory_mb, kafka=kafka_version, cores=os.cpu_count())
+    return {README: replaced(readme, "Figures", PARAGRAPH, wrapped(text)), BENCHMARKS: benchmarks}
 
 
 def kafka_version() -> str:
@@ -200,35 +124,46 @@ def kafka_version() -> str:
     return jar.stem.removeprefix("kafka-clients-")
 
 
-def main() -> None:
+def chosen_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="python -m tests.bench.readme", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("--quick", action="store_true", help="tiny sizes: shows that it works, and writes nothing")
+    parser.add_argument("--runs", type=int, default=RUNS, help=f"separate runs, each with new brokers ({RUNS})")
     loads = tuple(published.LOADS)
     parser.add_argument("--loads", type=listed(loads), default=loads, help=f"measure only these: {', '.join(loads)}")
     parser.add_argument(
-        "--keep", metavar="DIR", type=Path, help="keep each result there, so that a later run of this commit uses it"
+        "--keep", metavar="DIR", type=Path, help="keep each result there, so that a later call for this commit uses it"
     )
     options = parser.parse_args()
+    if options.quick:
+        options.runs = 1
+    elif options.runs < 2:
+        parser.error(f"--runs {options.runs} gives no range: choose 2 or more")
+    return options
+
+
+def main() -> None:
+    options = chosen_options()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     commit = measured_commit(CHECKOUT, ROOT)
     version = kafka_version()
     with scratch() as temporary:
         folder = (options.keep or temporary) / (f"{commit}-quick" if options.quick else commit)
-        found = results(options.loads, options.quick, folder)
-    if absent := sorted({row.load for row in ROWS.values()} - found.keys()):
-        print(f"no page is changed: the table also needs the loads {','.join(absent)}")
+        runs = [measured_run(options.loads, options.quick, folder / str(run)) for run in range(options.runs)]
+    if absent := [load for load in published.LOADS if any(load not in run for run in runs)]:
+        print(f"no page is changed: the tables also need the loads {','.join(absent)}")
         return
-    starts = idle.starts({"present": builds.present()}, trials=1 if options.quick else 3)["present"]
-    texts = sections(Measured(starts, found), commit, version)
-    print(*texts.values(), sep="", end="", flush=True)
+    texts = pages(runs, commit, version)
+    print(*figures.tables(runs).values(), sep="\n\n", end="\n\n")
+    print("worse than the last release:", *list(figures.regressions(runs)) or ["nothing"], sep="\n  ", flush=True)
     if measured_commit(CHECKOUT, ROOT) != commit:
         raise SystemExit(f"the checkout has left commit {commit} during the measurement: no page is changed")
     if not options.quick:
         for name, text in texts.items():
-            write(CHECKOUT / name, text)
+            (CHECKOUT / name).write_text(text, "utf-8")
 
 
 if __name__ == "__main__":
+    os.environ["ODRADEK_PLAIN_START"] = "1"  # A forked node would distort the figures of time and memory.
     main()

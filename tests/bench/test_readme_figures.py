@@ -3,28 +3,49 @@
 These tests give it made-up trials.
 """
 
+import re
 import shutil
 import subprocess
 
 import pytest
 
-from tests.bench import readme
+from tests.bench import figures, readme
 from tests.bench.sides import CHECKOUT
-from tests.bench.versus import idle, published, rates, windows
+from tests.bench.versus import idle, listings, published, rates, windows
+from tests.bench.versus.__main__ import chosen_options
 from tests.docs.markdown import long_lines
 
-RATES = {"replicated": (300, 900, 800), "sync": (50, 150, 400), "kafka": (100, 200, 400), "kafka-flush": (10, 50, 100)}
+VALUES = {"replicated": (300, 900, 800), "sync": (50, 150, 400), "kafka": (100, 200, 400), "kafka-flush": (10, 50, 100)}
+VALUES[published.LAST_RELEASE] = VALUES["sync"]
+TRIALS = {"idle": idle.Start, "listings": listings.Trial, "rates": rates.Trial}
 
 
-def written_section(page=readme.BENCHMARKS):
-    blank = windows.Trial(*[3.0] * (len(windows.Trial._fields) - 1))
-    results = {row.load: published.Result({}, "") for row in readme.ROWS.values()}
-    for row in readme.ROWS.values():
-        trial = rates.Trial(1.0, 1.0) if published.LOADS[row.load].startswith("rates") else blank
-        by_side = {side: [trial._replace(**{row.field: rate}) for rate in found] for side, found in RATES.items()}
-        results[row.load].trials[row.key] = by_side
-    measured = readme.Measured([idle.Start(270, 250, 39.2)], results)
-    return readme.sections(measured, "0123abcd", "4.4.0")[page]
+def made_up_run(sync_factor=1):
+    """A run of the real loads and sides, in which each field of a trial has one of `VALUES`."""
+    run = {}
+    for load, arguments in published.LOADS.items():
+        options = chosen_options(arguments.split())
+        kind = TRIALS.get(options.measure, windows.Trial)
+        by_side = {}
+        for side in ("sync", published.LAST_RELEASE) if load == "start" else options.sides:
+            factor = sync_factor if side == "sync" else 1
+            by_side[side] = [kind(*[value * factor] * len(kind._fields)) for value in VALUES[side]]
+        keys = [f"produce {load}", f"consume {load}"] if options.measure == "rates" else [load]
+        run[load] = published.Result(dict.fromkeys(keys, by_side), "")
+    return run
+
+
+def written(page=readme.BENCHMARKS):
+    return readme.pages([made_up_run(), made_up_run(4), made_up_run(2)], "0123abcd", "4.4.0")[page]
+
+
+def table_of(page, heading):
+    section = page.partition(f"# {heading}\n")[2].partition("\n#")[0]
+    return "\n".join(line for line in section.splitlines() if line.startswith("|"))
+
+
+def cells(table):
+    return [line[2:-2].split(" | ") for line in table.splitlines() if not line.startswith("|---")]
 
 
 def git(checkout, *arguments):
@@ -43,12 +64,34 @@ def checkout(tmp_path):
     return folder
 
 
-def test_each_cell_has_the_median_and_the_range_of_the_ratios_within_turns():
-    head, _, *rows = (line[2:-2].split(" | ") for line in written_section().splitlines() if line.startswith("|"))
+def test_a_ratio_has_the_median_and_the_range_of_separate_runs():
+    head, *rows = cells(table_of(written(), figures.RATIOS_HEADING))
 
     assert head[1:] == ["`replicated` / Kafka", "`sync` / Kafka that syncs", "`sync` / Kafka"]
-    of_rates = ["3.00 (2.00 to 4.50)", "4.00 (3.00 to 5.00)", "0.75 (0.50 to 1.00)"]
-    assert [row[1:] for row in rows] == [of_rates] * 9
+    assert [row[1:] for row in rows] == [["3.00", "8.00 (4.00 to 16.00)", "1.50 (0.75 to 3.00)"]] * 9
+
+
+def test_a_figure_stands_beside_those_of_kafka_and_of_the_last_release():
+    head, first, *_ = cells(table_of(written(), "Small traffic"))
+
+    assert head[1:] == ["Kafka", "Odradek, `sync`", "release 0.8.0, `sync`"]
+    assert first[1:] == ["200", "300 (150 to 600)", "150"]
+
+
+def test_every_load_is_published_and_no_quantity_twice():
+    rows = [row for table in figures.TABLES.values() for row in table.values()]
+
+    assert {row.load for row in rows} == set(published.LOADS)
+    assert len(set(rows)) == len(rows)
+
+
+def test_a_figure_is_reported_only_if_it_is_worse_than_the_last_release_by_more_than_its_range():
+    doubled = list(figures.regressions([made_up_run(2), made_up_run(2.2)]))
+
+    assert "Small traffic, µs for a record: 2.10 (2.00 to 2.20) times that of 0.8.0" in doubled
+    assert [line for line in doubled if "records/s" in line] == []
+    assert any("records/s" in line for line in figures.regressions([made_up_run(0.5), made_up_run(0.6)]))
+    assert list(figures.regressions([made_up_run(0.9), made_up_run(1.5)])) == []
 
 
 def test_a_late_failure_loses_no_result_and_the_next_run_measures_only_the_rest(tmp_path, monkeypatch, capsys):
@@ -59,58 +102,61 @@ def test_a_late_failure_loses_no_result_and_the_next_run_measures_only_the_rest(
 
     monkeypatch.setattr(published, "measure", measure_only_the_first)
     with pytest.raises(SystemExit):
-        readme.results(["readers", "full"], False, tmp_path)
+        readme.measured_run(["readers", "full"], False, tmp_path)
     assert capsys.readouterr().out == "the tables of readers\n\n"
 
-    found = readme.results(["readers", "full"], False, tmp_path)
+    found = readme.measured_run(["readers", "full"], False, tmp_path)
 
     assert [result.tables for result in found.values()] == ["the tables of readers", "the tables of full"]
 
 
-def test_the_section_names_the_start_the_commit_and_the_machine():
-    text = written_section()
+def test_the_page_names_the_commit_the_runs_and_the_machine():
+    text = written()
 
     words = " ".join(text.split())
-    assert "starts in 0.3 s, and takes 39 MB" in words
     assert "at commit 0123abcd" in words
+    assert "the median of 3 separate runs" in words
     assert " ".join(readme.terms.processor().split()) in words
     assert long_lines(text) == []
 
 
-def table_of(section):
-    return "\n".join(line for line in section.splitlines() if line.startswith("|"))
+def test_the_command_replaces_every_figure_and_commit_but_those_of_the_openmessaging_benchmark():
+    before, kept = (CHECKOUT / readme.BENCHMARKS).read_text().split("## The OpenMessaging Benchmark\n")
+    after, still_kept = written().split("## The OpenMessaging Benchmark\n")
+
+    def figures_in(text):
+        return {line for line in text.splitlines() if re.match(r"\| [^|]+ \| [\dn]", line)}
+
+    assert kept == still_kept
+    assert len(figures_in(before)) > 30
+    assert figures_in(before) & figures_in(after) == set()
+    assert re.findall(r"commit\s+([0-9a-f]{8})", after) == ["0123abcd"]
+    assert re.findall(r"(?m)^#.*", after) == re.findall(r"(?m)^#.*", before)
 
 
 def test_the_readme_gets_the_medians_of_both_durabilities_against_the_default_of_kafka():
-    _, _, *rows = table_of(written_section(readme.README)).splitlines()
+    _, *rows = cells(table_of(written(readme.README), "Figures"))
 
-    assert rows == [f"| {title} | 3.00 | 0.75 |" for title in readme.HEADLINE_ROWS]
+    assert rows == [[title, "3.00", "1.50"] for title in figures.HEADLINE_ROWS]
+    assert "A node starts in 0.3 s, and takes 300 MB" in written(readme.README)
 
 
 def test_the_figures_of_the_readme_are_those_of_the_manual():
-    section = (CHECKOUT / readme.BENCHMARKS).read_text().split("## Ratios to Apache Kafka\n")[1].split("\n## ")[0]
+    ratios = table_of((CHECKOUT / readme.BENCHMARKS).read_text(), figures.RATIOS_HEADING)
 
-    assert readme.headline_table(table_of(section)) in (CHECKOUT / readme.README).read_text()
-
-
-@pytest.mark.parametrize("page", [readme.README, readme.BENCHMARKS])
-def test_only_the_section_of_the_figures_is_replaced(page, tmp_path):
-    file = shutil.copyfile(CHECKOUT / page, tmp_path / "page.md")
-    section = written_section(page)
-    before, rest = file.read_text().split(section.splitlines(keepends=True)[0])
-    after = rest[rest.index("\n## ") + 1 :]
-
-    readme.write(file, section)
-
-    assert file.read_text() == before + section + after
+    assert figures.headline_table(ratios) == table_of((CHECKOUT / readme.README).read_text(), "Figures")
 
 
-def test_a_readme_without_the_section_is_refused(tmp_path):
-    file = tmp_path / "README.md"
-    file.write_text("# Odradek\n")
+def test_only_the_table_of_the_section_is_replaced():
+    page = "## A\n\n| a |\n\n## B\n\nText.\n\n| b |\n| c |\n\nMore.\n"
 
-    with pytest.raises(SystemExit, match="must have one section"):
-        readme.write(file, written_section())
+    assert readme.replaced(page, "B", readme.TABLE, "| d |") == page.replace("| b |\n| c |", "| d |")
+
+
+@pytest.mark.parametrize("page", ["# Odradek\n", "## Figures\n\nText.\n\n## Next\n\n| a |\n"])
+def test_a_page_without_the_table_is_refused(page):
+    with pytest.raises(SystemExit, match='must have a section "Figures"'):
+        readme.replaced(page, "Figures", readme.TABLE, "| b |")
 
 
 def test_a_clean_checkout_gives_its_commit(checkout, tmp_path):

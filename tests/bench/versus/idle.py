@@ -7,6 +7,7 @@ starts only fill the caches.
 import time
 from argparse import Namespace
 from collections.abc import Mapping
+from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
@@ -41,16 +42,27 @@ def starts(pythons: Mapping[str, Command], trials: int) -> dict[str, list[Start]
     return {name: measured for name, (_, *measured) in found.items()}
 
 
-def measure(options: Namespace) -> str:
+def beside(earlier: str, trials: int, compiled: Path | None = None) -> dict[str, list[Start]]:
+    """Return the starts of the `present` installation, of a `compiled` build if one is given, and of an earlier
+    commit, under its name."""
     with sides.scratch() as home:
         (home / "odradek").symlink_to(ROOT)
         present = {"present": builds.present(f"PYTHONPATH={home}")}
-        if options.compiled:
-            present["compiled"] = builds.compiled(options.compiled, f"PYTHONPATH={home}")
-        found = starts(present | {options.earlier: builds.earlier(options.earlier)}, options.trials)
-    rows = [["", *found, *(f"{name} / {options.earlier}" for name in present)]]
+        if compiled:
+            present["compiled"] = builds.compiled(compiled, f"PYTHONPATH={home}")
+        return starts(present | {earlier: builds.earlier(earlier)}, trials)
+
+
+def measure(options: Namespace) -> str:
+    return table(beside(options.earlier, options.trials, options.compiled))
+
+
+def table(found: dict[str, list[Start]]) -> str:
+    """Return the medians of the result of `beside`, and their ratios to those of the earlier commit."""
+    *present, earlier = found
+    rows = [["", *found, *(f"{name} / {earlier}" for name in present)]]
     for heading, field in zip(HEADINGS, Start._fields, strict=True):
         values = {name: [getattr(start, field) for start in measured] for name, measured in found.items()}
-        ratios = [ratio_with_range(values[name], values[options.earlier]) for name in present]
+        ratios = [ratio_with_range(values[name], values[earlier]) for name in present]
         rows.append([heading, *(figure(median(column)) for column in values.values()), *ratios])
     return markdown(rows)

@@ -81,6 +81,10 @@ class Trial(NamedTuple):
     """The share of the broker's processor time that a JVM's compilers took."""
 
 
+Trials = dict[str, list[Trial]]
+"""The trials of one request on each side."""
+
+
 def exchange(connection: socket.socket, request: bytes) -> bytes:
     """Send a frame, and return that of the response without its size."""
     connection.sendall(request)
@@ -136,30 +140,39 @@ def create(broker: Running, names: list[str]) -> None:
             create_topics(client, some, partitions=PARTITIONS, replicas=1, configs=configs)
 
 
-def measure_row(brokers: Mapping[str, Running], row: str, names: list[str], options: Namespace) -> str:
-    """Return a table of each side's medians and, if any sides are compared, a table of their ratios."""
+def measure_row(brokers: Mapping[str, Running], row: str, names: list[str], options: Namespace) -> Trials:
+    """Warm Kafka on one request, and then let the sides take turns."""
     if "kafka" in brokers:
         warm(give_turn(brokers, "kafka"), ROWS[row], names, options.warm_s)
-    trials: dict[str, list[Trial]] = {side: [] for side in options.sides}
+    trials: Trials = {side: [] for side in options.sides}
     for number in range(options.trials):
         for side in turns(options.sides, number):
             trials[side].append(run_trial(give_turn(brokers, SIDES[side].broker), ROWS[row], names, options.seconds))
+    return trials
 
+
+def tables(row: str, trials: Trials) -> str:
+    """Return a table of each side's medians and, if any sides are compared, a table of their ratios."""
     medians = [[f"{row}: medians", "ms/request", "JIT %"]]
     for side, of_side in trials.items():
         medians.append([side, *(figure(median(column)) for column in zip(*of_side, strict=True))])
     cpu_ms = {side: [trial.cpu_ms for trial in of_side] for side, of_side in trials.items()}
     ratios = [[f"{row}: median ratio (range)", "ms/request"]]
-    for side, baseline in comparisons(options.sides):
+    for side, baseline in comparisons(list(trials)):
         ratios.append([f"{side} / {baseline}", ratio_with_range(cpu_ms[side], cpu_ms[baseline])])
     return "\n\n".join(markdown(rows) for rows in (medians, ratios) if len(rows) > 1)
 
 
-def measure(options: Namespace) -> Iterator[str]:
-    """Yield the tables of each request as soon as it is measured."""
+def measure_rows(options: Namespace) -> Iterator[tuple[str, Trials]]:
+    """Yield each of the chosen requests with its trials, as soon as it is measured."""
     names = [f"shop.events-{number}" for number in range(QUICK_TOPICS if options.quick else TOPICS)]
     with started(options.sides, quick=options.quick, compiled=options.compiled, settings=USUAL_CLEANER) as brokers:
         for name in brokers:
             create(give_turn(brokers, name), names)
         for row in options.rows:
-            yield measure_row(brokers, row, names, options)
+            yield row, measure_row(brokers, row, names, options)
+
+
+def measure(options: Namespace) -> Iterator[str]:
+    """Yield the tables of each request as soon as it is measured."""
+    return (tables(row, trials) for row, trials in measure_rows(options))

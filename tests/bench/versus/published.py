@@ -5,11 +5,11 @@ clusters, and the loads that warm a JVM fastest come first.
 """
 
 from argparse import Namespace
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import closing
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
-from tests.bench.versus import builds, crowd, production, rates, windows
+from tests.bench.versus import builds, crowd, idle, listings, production, rates, windows
 from tests.bench.versus.__main__ import chosen_options
 from tests.bench.versus.brokers import USUAL_CLEANER, JavaClient, started
 
@@ -17,24 +17,29 @@ LAST_RELEASE = f"{builds.RELEASE}-sync"
 ALL_SIDES = f"{LAST_RELEASE},sync,replicated,kafka,kafka-flush"
 RATES = f"rates --sides {ALL_SIDES} --trials 3 --seconds 1.5 --warm-s 15"
 CROWD = f"crowd --sides {ALL_SIDES} --trials 3 --warm-s 40"
+LISTINGS = f"listings --sides {LAST_RELEASE},sync,kafka --warm-s 30"
 LOADS = {
+    "start": "idle",
     "1k": RATES,
     "large-batches": f"{RATES} --warm-s 6",  # The load `1k` has run the same code.
     "100b": RATES,
     "one-by-one": RATES,
-    "requests": f"{CROWD} --sides sync,replicated,kafka",
+    "requests": f"{CROWD} --sides {LAST_RELEASE},sync,replicated,kafka",
     "batches": f"{CROWD} --trials 5",
     "readers": CROWD,
     "real-readers": f"{CROWD} --sides {LAST_RELEASE},sync,kafka",
     "partitions": CROWD,
     "full": f"production --sides {ALL_SIDES} --trials 5 --seconds 4 --warm-s 240",
-    "fixed": "production --sides sync,kafka --trials 3 --seconds 3 --warm-s 60",
+    "fixed": f"production --sides {LAST_RELEASE},sync,kafka --trials 3 --seconds 3 --warm-s 60",
+    "metadata": LISTINGS,
+    "offsets": LISTINGS,
+    "configs": LISTINGS,
 }
 """For each load, the arguments of `python -m tests.bench.versus --rows LOAD`. Of two equal options, the last counts."""
 
 
 class Result(NamedTuple):
-    trials: rates.Results | dict[str, windows.Trials]
+    trials: Mapping[str, Mapping[str, Sequence[Any]]]
     """The trials of each side, under the name of the load. `rates.py` puts "produce" or "consume" before that name."""
     tables: str
 
@@ -43,11 +48,26 @@ def measure(loads: Collection[str], quick: bool) -> Iterator[tuple[str, Result]]
     """Yield each of these loads with its result, as soon as it is measured."""
     size = ["--quick"] if quick else []
     chosen = {load: chosen_options([*arguments.split(), *size]) for load, arguments in LOADS.items() if load in loads}
+
+    def of_measures(*measures: str) -> dict[str, Namespace]:
+        return {load: options for load, options in chosen.items() if options.measure in measures}
+
+    for load, options in of_measures("idle").items():
+        yield load, _starts(load, options)
     with closing(JavaClient(quick)) as java:
-        if one_node := {load: options for load, options in chosen.items() if options.measure != "production"}:
+        if one_node := of_measures("rates", "crowd"):
             yield from _on_one_node(java, one_node)
-        if three_nodes := {load: options for load, options in chosen.items() if options.measure == "production"}:
+        if three_nodes := of_measures("production"):
             yield from _in_production(java, three_nodes)
+    if requests := of_measures("listings"):
+        options = Namespace(**vars(_with_all_sides(requests)) | {"rows": list(requests)})
+        for load, trials in listings.measure_rows(options):
+            yield load, Result({load: trials}, listings.tables(load, trials))
+
+
+def _starts(load: str, options: Namespace) -> Result:
+    found = idle.beside(builds.RELEASE, options.trials)
+    return Result({load: {"sync": found["present"], LAST_RELEASE: found[builds.RELEASE]}}, idle.table(found))
 
 
 def _with_all_sides(loads: dict[str, Namespace]) -> Namespace:
