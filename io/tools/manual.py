@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from odradek.io.base.errors import Failed
+from odradek.io.tools.removed_sections import REMOVED_SECTIONS
 
 ROOT = Path(__file__).parents[2]
 """The folder of the package `odradek`, or the root of a checkout."""
@@ -34,8 +35,12 @@ MOVED = {
     "docs/operating/topic-rules.md": "docs/operating/topic-policies.md",
     "docs/operating/totals.md": "docs/operating/resource-limits.md",
     "docs/operating/web-servers.md": "docs/operating/https.md",
+    "docs/reference/client-libraries.md": "docs/using/clients.md",
+    "docs/reference/client-settings.md": "docs/using/clients.md",
     "docs/reference/figures.md": "docs/reference/benchmarks.md",
+    "docs/reference/librdkafka-bindings.md": "docs/using/clients.md",
     "docs/reference/rights.md": "docs/reference/permissions.md",
+    "docs/using/client-connections.md": "docs/using/clients.md",
     "docs/using/database-changes.md": "docs/using/change-data-capture.md",
     "docs/using/dead-letters.md": "docs/using/dead-letter-queues.md",
     "docs/using/faults.md": "docs/using/fault-injection.md",
@@ -45,7 +50,7 @@ MOVED = {
     "docs/using/tests.md": "docs/using/integration-tests.md",
     "docs/using/values.md": "docs/using/serialization.md",
 }
-"""The present path of each page that has been renamed, by its earlier path.
+"""The present path of each page that has been renamed or merged into another, by its earlier path.
 
 The redirects of the site follow from this table. If a release has printed an earlier path, a short page also stays
 there, and links to the present one; `python -m tests.docs` writes those pages. A page or heading that a health finding
@@ -83,13 +88,14 @@ def titles() -> dict[str, str]:
 def read(address: str) -> str:
     """Return the Markdown of a page or, if the address has an anchor, of that section with its subsections.
 
-    The address may lack its first folders and `.md`, so the target of a link on another page works too. Raises `Failed`
-    with the nearest matches if it names no page, several pages, or no heading.
+    The address may lack its first folders and `.md`, so the target of a link on another page works too. The anchor of a
+    removed section selects its whole page. Raises `Failed` with the nearest matches if the address names no page,
+    several pages, or no heading.
     """
     name, _, anchor = address[:ADDRESS_CHARACTERS_MAX].strip().partition("#")
     path = _path_of(name)
     text = _text(path)
-    if not anchor:
+    if not anchor or anchor.lower() in REMOVED_SECTIONS.get(path, ()):
         return text
     by_anchor = {heading.anchor: heading for heading in headings(text)}
     first = by_anchor.get(anchor.lower())

@@ -4,11 +4,13 @@
 """
 
 import re
+from functools import cache
 
 import pytest
 
 from odradek.io.tools.health.findings import KINDS
-from odradek.io.tools.manual import MOVED, headings
+from odradek.io.tools.manual import MOVED, headings, read
+from odradek.io.tools.removed_sections import REMOVED_SECTIONS
 from tests.docs.addresses import PRINTED, signposts
 from tests.docs.markdown import ROOT, all_pages, anchors, links
 
@@ -25,6 +27,33 @@ def test_a_printed_address_leads_to_its_text(address, odradek):
     printed = odradek.ok("manual", address).out
     assert printed in present
     assert headings(printed)[0].anchor == (anchor or headings(present)[0].anchor)
+
+
+@cache
+def anchors_of(path):
+    return anchors((ROOT / path).read_text("utf-8"))
+
+
+def test_each_page_and_link_that_the_manual_of_a_release_prints_leads_to_a_page():
+    addresses = {address for file in ROOT.glob("tests/released/manual-*.txt") for address in file.read_text().split()}
+    dead = []
+    for address in sorted(addresses):
+        path, _, anchor = address.partition("#")
+        present = MOVED.get(path, path)
+        assert (ROOT / path).exists(), f"add {path} to MOVED in io/tools/manual.py, and to tests/released/addresses.txt"
+        if anchor not in ("", *anchors_of(present), *REMOVED_SECTIONS.get(present, ())):
+            dead.append(address)
+
+    assert len(addresses) > 500
+    assert dead == [], "keep these headings, or add them to io/tools/removed_sections.py"
+
+
+def test_a_removed_section_leads_to_its_whole_page_and_hides_no_heading():
+    clients = (ROOT / "docs/using/clients.md").read_text("utf-8")
+
+    assert read("docs/using/client-connections.md#logs-and-metrics-of-a-client") == clients
+    for path, removed in REMOVED_SECTIONS.items():
+        assert anchors_of(path) & set(removed) == set(), path
 
 
 def test_the_list_has_the_addresses_that_this_version_prints():
