@@ -6,7 +6,7 @@ Invariant: every block of `README.md` and `docs/` runs, or has its reason in `NO
 | block | what happens |
 |---|---|
 | `sh` | runs in the page's shell, after the blocks above it; a command that fails fails the test |
-| `console` | each `$ command` runs, and must print the lines below it; `...` stands for any text |
+| `console` | each `$ command` runs, and must print the lines below it, as `output.py` explains |
 | `python` | runs as a program, or with pytest if it defines a test |
 | any language with `file=NAME` | is saved under that name, for later blocks or the scenario |
 | `text`, `mermaid` | is no example |
@@ -15,12 +15,12 @@ A command that serves until ^C goes on in the background as soon as it is ready 
 """
 
 import json
-import re
 from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
 from odradek.io.testing import SERVE, Cluster
+from tests.docs import output
 from tests.docs.markdown import ROOT, Block, blocks
 from tests.docs.session import Session
 from tests.support.small_disk import on_a_small_disk
@@ -39,6 +39,8 @@ OWN_SYSTEM = "takes minutes; tests/long/systems and tests/long/samples run the f
 LIBRARIES = "needs a project; tests/libraries runs these commands, and the files of this page"
 NOT_RUN = {
     ("README.md", "python3 -m venv .venv && . .venv/bin/activate && pip install '.[quicktest]'"): AS_PRINTED,
+    ("README.md", ". .venv/bin/activate && pip install"): INSTALLS,
+    ("docs/using/failing-seed.md", "pip install -e"): INSTALLS,
     ("docs/using/getting-started.md", "python3 -m venv"): INSTALLS,
     ("docs/using/simulation.md", "sim service --topic orders --records samples.jsonl -- "): OWN_SERVICE,
     ("docs/using/simulation.md", "sim service --topic orders --records samples.jsonl --exactly-once"): OWN_SERVICE,
@@ -68,8 +70,6 @@ NOT_RUN = {
     ("docs/operating/tiered-storage.md", "$ odradek restore --from-bucket file://$PWD/bucket --verify"): BUCKET,
     ("docs/operating/tiered-storage.md", "$ odradek restore --from-bucket file://$PWD/bucket -b"): BUCKET,
     ("docs/operating/systemd.md", "python3 -m venv"): "needs root and systemd",
-    ("docs/reference/benchmarks.md", "python -m tests.bench.versus production"): "loads two brokers for minutes",
-    ("docs/reference/benchmarks.md", "python -m tests.bench.versus crowd"): "loads three brokers for minutes",
 }
 """Reasons, by the page and the beginning of the block."""
 
@@ -97,7 +97,13 @@ class Page:
         self.name = name
         self.left = examples(name, root)
         self.session = Session(stack)
+        self.varying: list[str] = []
+        """Patterns of further values that differ between two runs of this page. Its scenario adds them."""
         self._stack = stack
+        self._path = root / name
+        self._written = {block.line: block.text for block in self.left}
+        """The text of each block before any `replace`, by its line."""
+        self._replaced: list[tuple[str, str]] = []
 
     def run(self, heading: str | None = None) -> str:
         """Run the remaining blocks, or those under a heading."""
@@ -122,6 +128,7 @@ class Page:
     def replace(self, old: str, new: str) -> None:
         """Change the remaining blocks where a reader would put in a value of their own."""
         assert any(old in block.text for block in self.left), f"{self.name} has no further block with {old!r}"
+        self._replaced.append((old, new))
         self.left = [block._replace(text=block.text.replace(old, new)) for block in self.left]
 
     def shell(self, commands: str) -> str:
@@ -175,13 +182,26 @@ class Page:
             runner = "pytest -q" if "def test_" in block.text else "python"
             return "" if block.file else self.shell(f"{runner} {name}")
         if block.language == "console":
-            return "".join([self._compared(part) for part in re.split(r"(?m)^\$ ", block.text) if part])
+            return self._compared(block)
         assert block.language == "sh", f"{self.name}:{block.line}: name its file (file=NAME), or mark it as text"
         return self.shell(block.text)
 
-    def _compared(self, part: str) -> str:
-        command, shown = re.split(r"(?<!\\)\n", part, maxsplit=1)
-        printed = self.shell(command)
-        pattern = ".*".join(map(re.escape, self.session.local(shown).split("...")))
-        assert re.fullmatch(pattern, printed, re.DOTALL), f"`{command}` printed\n{printed}\n{self.name} shows\n{shown}"
-        return printed
+    def _compared(self, block: Block) -> str:
+        """Run the commands of a `console` block, and compare their output with the page's, or renew that."""
+        all_printed = ""
+        outputs = []
+        for command, shown in output.transcript(block.text):
+            printed = self.shell(command)
+            all_printed += printed
+            outputs.append(self.session.as_in_docs(printed, block.text))
+            assert output.is_renewing() or output.matches(shown, outputs[-1], self.varying), (
+                f"`{command}` printed\n{outputs[-1]}\n{self.name} shows\n{shown}\n"
+                f"If the new output is right, run `python -m tests.docs --output {self.name}`."
+            )
+        if output.is_renewing():
+            written = self._written[block.line]
+            for old, new in self._replaced:
+                if new and old in written:
+                    outputs = [text.replace(new, old) for text in outputs]
+            output.write_output(self._path, written, outputs)
+        return all_printed

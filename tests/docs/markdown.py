@@ -70,9 +70,15 @@ def blocks(text: str) -> list[Block]:
 
 
 def long_lines(text: str) -> list[int]:
-    """The numbers of the lines that are too long, without those of tables."""
-    tables = {at for token in PARSER.parse(text) if token.type == "table_open" for at in range(*token.map)}
-    return [at + 1 for at, line in enumerate(text.split("\n")) if len(line) > COLUMNS and at not in tables]
+    """The numbers of the lines that are too long, without those of tables and of the output of commands."""
+    lines = text.split("\n")
+    exempt = set()
+    for token in PARSER.parse(text):
+        if token.type == "table_open":
+            exempt.update(range(*token.map))
+        elif token.type == "fence" and token.info == "console":
+            exempt.update(at for at in range(*token.map) if not lines[at].lstrip().startswith("$ "))
+    return [at + 1 for at, line in enumerate(lines) if len(line) > COLUMNS and at not in exempt]
 
 
 def wrapped(text: str) -> str:

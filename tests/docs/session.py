@@ -65,6 +65,15 @@ class Session:
 
         return re.sub(r"(?<![\w.])/(?:var/lib|etc)/", f"{self.home}\\g<0>", PORT.sub(moved, text))
 
+    def as_in_docs(self, printed: str, example: str) -> str:
+        """The reverse of `local`, for what the commands of an example have printed."""
+        for address in re.findall(r"[a-z][\w.-]*:[89]\d{3}\b", example):
+            printed = printed.replace(self.local(address), address)
+        for port in USUAL_PORTS:
+            printed = re.sub(rf":{port + self.shift}\b", f":{port}", printed)
+        printed = re.sub(rf"{re.escape(str(self.home))}(?=/(?:var/lib|etc)/)", "", printed)
+        return printed.replace(str(self.directory), "/tmp/work").replace(str(self.home), "/tmp")
+
     def checked(self, text: str) -> str:
         """As `local`, but fails for a text that must not be run or given to a server."""
         text = self.local(text)

@@ -56,6 +56,7 @@ def test_a_reason_not_to_run_is_for_one_block(name, beginning):
         ("sh\nodradek serve --no-such-option", "ended before it was ready"),
         ("console\n$ echo one\ntwo", "`echo one` printed"),
         ("console\n$ seq 2\n1", "`seq 2` printed"),
+        ("console\n$ echo one two\none ...", "`echo one two` printed"),
         ("python\nassert 1 == 2", "AssertionError"),
         ("python\ndef test_it():\n    assert 1 == 2", "1 failed"),
         ("yaml\na: b", "name its file"),

@@ -61,10 +61,11 @@ def test_anchors_are_named_as_on_github():
     assert anchors(text) == {"log-dump-file", "a-b", "a-b-1"}
 
 
-def test_a_long_line_counts_in_code_and_not_in_a_table():
+def test_a_long_line_counts_in_code_and_not_in_a_table_or_in_output():
     long = "x" * (COLUMNS + 1)
 
     assert long_lines(f"| a |\n|---|\n| {long} |\n\n```\n| {long}\n```\n{long[1:]}\n") == [6]
+    assert long_lines(f"```console\n$ {long}\n{long}\n```\n") == [2]
 
 
 @pytest.mark.parametrize("word", ["-", "+", "*", "#", ">", "1.", "`a b`"])

@@ -124,6 +124,7 @@ def listeners(page):
 
 
 def audit_log(page):
+    page.varying = [r"127\.0\.0\.1|::1"]
     page.run()
 
     assert page.shell("grep -c CreateTopics node.log") == "1\n"
@@ -217,6 +218,7 @@ def backup(page):
 
 
 def moving_from_kafka(page):
+    page.varying = [r"(?<=in the last ).*"]
     page.serve()
     page.shell("odradek topic create orders -p 3 -c retention.ms=-1; echo paid | odradek produce payments")
     write(page.session.broker, "orders")
@@ -321,6 +323,7 @@ def add_remove_nodes(page):
 
 
 def replace_disk(page):
+    page.varying = [r"(?<=node-down: broker 3 ).*"]  # The broker may or may not be fenced yet.
     page.replace("odradek cluster health --wait", HEALTH_AFTER_A_DISK_FAULT)
     _quorum_that_can_change(page)
     page.shell("kill ${servers[2]}; wait ${servers[2]}; rm -r data3")
@@ -350,6 +353,7 @@ def replace_disk(page):
 def disk_full(page):
     """All three disks fill, with the default size of segments."""
     expect_errors("the disk is full")
+    page.varying = [r"(?<=the disk of node ).*(?= is full)", r"(?<=is full: ).*"]  # Any disk may fill first.
     cluster = page.cluster(small_disks=True)
     # A follower's disk may be full although none of its writes has failed.  It keeps deleted files for this delay.
     page.shell("until odradek topic create events -c file.delete.delay.ms=5000 --if-not-exists; do sleep 0.2; done")
@@ -395,6 +399,7 @@ def upgrades(page):
 
 
 def damage(page):
+    page.varying = [r"(?:byte |position=|bytes=)\d+"]
     page.replace("odradek cluster health --wait", HEALTH_AFTER_A_DISK_FAULT)
     _damage_without_a_copy(page)
     page.stop_servers()
@@ -482,6 +487,7 @@ def _has_all(data_dir, texts):
 
 
 def no_quorum(page):
+    page.varying = [r"(?:epoch|end_offset|topics|age_seconds)=\S+"]
     page.shell("""
         CLUSTER_ID=$(odradek random-uuid)
         for n in 1 2 3; do

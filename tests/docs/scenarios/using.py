@@ -1,10 +1,13 @@
 """The scenarios of `docs/using/`."""
 
+import json
 import re
+import shutil
 import time
 
 from odradek.sim.testing.stores.installation import find_postgres
 from tests.docs.examples import PAUSE_S
+from tests.docs.markdown import ROOT
 from tests.docs.scenarios.records import AWKWARD, read, values, write
 from tests.sim.testing.databases.cases import require
 from tests.support.lake import catalog_properties, configured
@@ -81,6 +84,25 @@ def simulation(page):
     assert 'name="seed 0"' in page.shell("cat results.xml")
 
 
+def failing_seed(page):
+    """The reader's clone is a copy of the sources, from which the session imports Odradek."""
+    clone = page.session.directory
+    for folder in ("core", "traces"):
+        shutil.copytree(ROOT / folder, clone / folder)
+    (clone.parent / "path/odradek").mkdir(parents=True)
+    (clone.parent / "path/odradek/core").symlink_to(clone / "core")
+    page.shell("export PYTHONPATH=~/path")
+    page.varying = [r"commit +\S+"]
+
+    page.run("Plant a bug")
+    assert re.search(r"(?s)rule +FlushedPrefixSurvives.*exit code 2", page.run("Run a seed"))
+    assert re.search(r" done +Appended.* send #.*; sync ", page.run("Explain the last steps"))
+    page.run("Shrink the plan")
+    plan = json.loads((clone / "small.json").read_text())
+    assert (len(plan["clients"]), plan["faults"]) == (1, [])
+    assert page.run().startswith("ok ")
+
+
 def simulation_scenarios(page):
     require(find_postgres)
     page.run()
@@ -115,6 +137,7 @@ def command_line(page):
 
 
 def topics(page):
+    page.varying = [r"(?<= )\d+ +\d+$"]  # The size of a batch depends on its timestamps.
     page.serve()
 
     page.run()

@@ -30,6 +30,8 @@ RANGE = "org.apache.kafka.clients.consumer.RangeAssignor"
 ROUND_ROBIN = "org.apache.kafka.clients.consumer.RoundRobinAssignor"
 UNRESOLVABLE = "k" * 64
 """A label of a host name has at most 63 characters, so the resolver fails without sending a query."""
+WHY_IT_CLOSED = r"(?<=closed: ).*(?= \(security\.protocol)"
+"""These words come from the operating system or from OpenSSL, and depend on timing."""
 
 HEADINGS = []
 """The headings of the entries that have a test."""
@@ -130,7 +132,8 @@ def test_the_advertised_address_cannot_be_reached(reader):
     with held_port() as port, broker_behind(f"{UNRESOLVABLE}:{port.getsockname()[1]}") as broker:
         settings = reader.uses(broker)
         reader.sees(sending(reader, settings))
-        reader.confirms()
+        reader.confirms(varying=[f"kafka|{UNRESOLVABLE}"])
+        assert "check its advertised listener" in reader.odradek("broker", "list", "--timeout", 1).err
 
         broker.config["advertised.listeners"] = f"PLAINTEXT://{broker.bootstrap_servers}"
         broker.restart()
@@ -143,7 +146,7 @@ def test_a_client_lacks_tls_or_a_login(reader, secured, authority):
     reader.sees(sending(reader, address))
     reader.client.close_all()
     reader.sees(sending(reader, address | {"security.protocol": "SSL"} | trusting(authority)))
-    reader.confirms()
+    reader.confirms(varying=[WHY_IT_CLOSED])
 
     reader.succeeds(sending(reader, address | secured_as("admin", authority)))
 
@@ -154,7 +157,7 @@ def test_a_client_uses_tls_on_a_listener_without_it(reader, plain, authority):
     reader.odradek.ok("topic", "create", "orders", "--if-not-exists")
     with_tls = {"security.protocol": "SSL"} | trusting(authority)
     reader.sees(sending(reader, address | with_tls))
-    reader.confirms(with_tls)
+    reader.confirms(with_tls, varying=[WHY_IT_CLOSED])
 
     reader.succeeds(sending(reader, address | {"security.protocol": "PLAINTEXT"}))
 
@@ -292,7 +295,7 @@ def test_the_leader_has_moved(reader, cluster):
         return send()
 
     reader.sees(partial(after_a_move, sending(reader, address | {"retries": "0", "debug": "msg"}, "visits")))
-    reader.confirms()
+    reader.confirms(varying=[r"(?:Leader|Replicas|Isr): \d"])
 
     reader.succeeds(partial(after_a_move, sending(reader, address, "visits")))
 
@@ -325,7 +328,7 @@ def test_two_producers_have_one_transactional_id(reader, plain):
     first = in_a_transaction("transfers")
     in_a_transaction("transfers")
     reader.sees(first.commit)
-    reader.confirms()
+    reader.confirms(varying=[r"\d+ +\w+$"])
 
     for producer in [in_a_transaction("transfers-1"), in_a_transaction("transfers-2")]:
         reader.succeeds(producer.commit)
@@ -335,7 +338,7 @@ def test_two_producers_have_one_transactional_id(reader, plain):
 def test_a_topic_has_more_replicas_than_there_are_brokers(reader, plain):
     admin = reader.client.open("admin", reader.uses(plain))
     reader.sees(partial(admin.create, "audit", 3))
-    reader.confirms()
+    reader.confirms(varying=[r"(?<= )\d+(?= |$)"])
 
     reader.succeeds(partial(admin.create, "audit", 1))
 
@@ -355,7 +358,7 @@ def test_a_consumer_works_for_too_long_between_two_polls(reader, plain):
 
     hasty = {"max.poll.interval.ms": "1000", "session.timeout.ms": "1000", "heartbeat.interval.ms": "100"}
     reader.sees(partial(work_slowly, subscribed(reader, settings | hasty, "sales")))
-    reader.confirms()
+    reader.confirms(varying=[r"(?<=Why:).*(?=member left)|(?<=member left).*"])
     reader.client.close_all()
 
     reader.succeeds(partial(work_slowly, subscribed(reader, settings | {"max.poll.interval.ms": "600000"}, "sales")))

@@ -2,19 +2,21 @@
 
 | block | what happens |
 |---|---|
-| `text` | each line quotes a client or the node's log, and must appear there |
-| `console` | the command that confirms the cause must print the lines below it |
+| `text` | each line quotes a part of a message of a client or of the node's log, and must appear there |
+| `console` | the command that confirms the cause must print the lines below it, as `../output.py` explains |
 | `sh` | the remedy must succeed |
 
-In quotations and in output, `...` stands for any text, and all runs of white space are equal.
+Quotations are compared like output: without the values that vary, and with all runs of white space equal.
 
 Invariant: a test passes only if it has used every block of its entry.
 """
 
 import re
 import shlex
+from functools import partial
 from pathlib import Path
 
+from tests.docs import output
 from tests.docs.markdown import ROOT, blocks
 from tests.support.waiting import wait_until
 
@@ -22,17 +24,21 @@ PAGE = "docs/using/troubleshooting.md"
 BLOCKS = blocks((ROOT / PAGE).read_text("utf-8"))
 NODE = "node's log"
 SOURCES = ("Java", "librdkafka", NODE)
+VARYING = (
+    r"(?<=:)\d{4}\b",  # The page shows the usual ports, and the tests use free ones.
+    r"client_id=\S+",
+    r"\d+ bytes|\(_ssl\.c:\d+\)|generation: \d+",
+)
+"""What differs between the runs of any entry, beside `output.VARYING`."""
 
 
 def has(text, quotation):
-    """Whether the parts of a quotation occur in the text, in their order."""
-    rest = " ".join(text.split())
-    for part in quotation.split("..."):
-        wanted = " ".join(part.split())
-        if wanted not in rest:
-            return False
-        rest = rest[rest.index(wanted) + len(wanted) :]
-    return True
+    """Whether a quotation occurs in the text."""
+    return output.masked(quotation, VARYING) in output.masked(text, VARYING)
+
+
+def _prints(shown, varying, outcome):
+    return output.matches(shown, outcome.out + outcome.err, (*varying, *VARYING))
 
 
 def quotations(text):
@@ -88,13 +94,13 @@ class Reader:
         self.client.printed = ""
         wait_until(has_appeared, "the quoted errors", details=complaint)
 
-    def confirms(self, settings=None):
-        """Run the commands of the next `console` block. `client.properties` has the application's settings."""
+    def confirms(self, settings=None, varying=()):
+        """Run the commands of the next `console` block. `client.properties` has the application's settings, and
+        `varying` the patterns of further values that differ between two runs."""
         lines = [f"{name}={value}\n" for name, value in (settings or {}).items()]
         Path("client.properties").write_text("".join(lines))
-        for part in re.split(r"(?m)^\$ ", self._next("console"))[1:]:
-            command, shown = part.split("\n", 1)
-            self._repeat(command, lambda outcome, shown=shown: has(outcome.out + outcome.err, shown))
+        for command, shown in output.transcript(self._next("console")):
+            self._repeat(command, partial(_prints, shown, varying))
 
     def applies(self):
         """Run the commands of the next `sh` block."""

@@ -11,6 +11,7 @@ from functools import partial
 
 import pytest
 
+from tests.docs.output import RENEWING
 from tests.shipping.images import DOCKERFILE
 from tests.shipping.programs import PACKAGES, ROOT, copy_of_sources, output_of
 from tests.support.peers import need
@@ -18,7 +19,7 @@ from tests.support.peers import need
 NAMED = re.findall(r"Python :: (3\.\d+)", (ROOT / "pyproject.toml").read_text("utf-8"))
 OLDEST, *MIDDLE, NEWEST = NAMED
 UV = next(package for package in PACKAGES.read_text().split() if package.startswith("uv="))
-TESTS = ("tests/first", "tests/docs/test_examples.py::test_the_examples_of_a_page_work[README.md]")
+README_TEST = "tests/docs/test_examples.py::test_the_examples_of_a_page_work[README.md]"
 TIMEOUT_S = 1500
 
 pytestmark = pytest.mark.timeout(TIMEOUT_S)
@@ -45,9 +46,12 @@ class Installation:
         self.run("uv", "pip", "install", "--quiet", *arguments)
 
     def check(self):
-        summary = self.run("pytest", "-n", "0", "-ra", *TESTS)
-        assert " passed" in summary
-        assert "SKIPPED" not in summary, summary
+        """With other releases of the dependencies, the simulator may print other details than the README shows. So that
+        output is renewed in the copy, and the README's scenario checks the verdicts."""
+        for variables, tests in (((), "tests/first"), ((f"{RENEWING}=1",), README_TEST)):
+            summary = self.run("env", *variables, "pytest", "-n", "0", "-ra", tests)
+            assert " passed" in summary
+            assert "SKIPPED" not in summary, summary
 
 
 def test_the_image_has_a_python_that_the_package_names():
