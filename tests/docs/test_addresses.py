@@ -61,7 +61,7 @@ def test_the_list_has_the_addresses_that_this_version_prints():
     today = {address for path in deployed for address in re.findall(ADDRESS, path.read_text("utf-8"))}
     today |= {f"docs/operating/{kind.page}" for kind in KINDS}
     sources = {path for folder in ("core", "io", "sim") for path in (ROOT / folder).rglob("*.py")}
-    for path in sources - {ROOT / "io/tools/manual.py"}:
+    for path in sources - {ROOT / "io/tools/manual.py", ROOT / "io/tools/removed_sections.py"}:
         today.update(re.findall(rf'({ADDRESS})"', path.read_text("utf-8")))
 
     assert len(today) > 30
