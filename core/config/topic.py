@@ -356,7 +356,7 @@ DEFINITIONS = (
 )
 
 TOPIC: dict[str, Setting] = {row.name: row for row in sorted((*DEFINITIONS, *TIERED), key=lambda row: row.name)}
-"""The settings that DescribeConfigs lists for every topic. Each has a field in `configs.TopicConfig`."""
+"""The settings that DescribeConfigs lists for every topic. Each has a field in `values.TopicConfig`."""
 
 DEAD_LETTER_TARGET = Setting(
     "errors.deadletterqueue.group.enable",

@@ -731,7 +731,7 @@ _WAITS = (
     ("replica.fetch.wait.max.ms", "replica.socket.timeout.ms"),
     ("replica.fetch.wait.max.ms", "replica.lag.time.max.ms"),
 )
-"""The waits between nodes, each with a timeout into which it must fit. `quorum.defaults` checks the settings that
+"""The waits between nodes, each with a timeout into which it must fit. `controller.defaults` checks the settings that
 topics and groups inherit."""
 
 

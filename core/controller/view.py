@@ -40,7 +40,7 @@ class View(NamedTuple):
 
     image: Image
     config: BrokerConfig
-    """The settings of this node in force (`configs.with_dynamic`)."""
+    """The settings of this node in force (`config.values.with_dynamic`)."""
     limits: Limits
     rng: Random
     labels: list[DecisionAction] | None = None

@@ -1,9 +1,9 @@
 """This module lets the active controller replace a leader from which other brokers cannot replicate.
 
-Such a broker loses each of its partitions that has a successor (`quorum.leaders.depose_stalled`), and gets no others
-meanwhile. From the feature level `LINK_JUDGEMENT` on, `watchdog.network` names these brokers. At the level before it,
-each heartbeat names the leaders that its broker finds stalled (see `cluster.stalled_leaders`), and the reports must
-come from two failure domains, so that one faulty machine cannot depose a good leader.
+Such a broker loses each of its partitions that has a successor (`controller.leaders.depose_stalled`), and gets no
+others meanwhile. From the feature level `LINK_JUDGEMENT` on, `watchdog.network` names these brokers. At the level
+before it, each heartbeat names the leaders that its broker finds stalled (see `cluster.stalled_leaders`), and the
+reports must come from two failure domains, so that one faulty machine cannot depose a good leader.
 
 The reports are kept in memory only. Every heartbeat repeats them, so a new controller has them within one interval.
 

@@ -5,7 +5,7 @@ committed wait in the tail.  When Raft commits them, they are applied to the ima
 (`catalog`).  The active controller also has the draft, which is the image plus the tail, so that it can make a decision
 without waiting for the commit of the previous one.  If appended records are lost, the draft is rebuilt.
 
-The consensus protocol is in `raft`, the rules of decisions are in `quorum`, and requests wait in `waiting`.
+The consensus protocol is in `raft`, the rules of decisions are in `controller`, and requests wait in `waiting`.
 
 Invariant: the image is the committed part of the log, applied in order; the draft is the whole log.  The controller
 decides with the draft; everything else reads the image.

@@ -1,6 +1,6 @@
 """This module runs a decision of the active controller for a request, and sends the response at the right time.
 
-A decision consists of metadata records and a reply.  The rules that make decisions are in `quorum`.  After the
+A decision consists of metadata records and a reply.  The rules that make decisions are in `controller`.  After the
 response, a client may query any node for the result.  So the response waits until every live broker has the decision,
 but at most `SPREAD_MS` if the request has no timeout of its own.
 

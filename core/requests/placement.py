@@ -1,7 +1,7 @@
 """This module handles the requests that change which nodes hold and lead partitions, and UpdateFeatures.
 
 These are AlterPartition, AssignReplicasToDirs, ElectLeaders, AlterPartitionReassignments and
-ListPartitionReassignments.  Each handler passes its request to the active controller, whose rules are in `quorum`.
+ListPartitionReassignments.  Each handler passes its request to the active controller, whose rules are in `controller`.
 """
 
 from typing import Final

@@ -1,7 +1,7 @@
 """This module handles CreateTopics, DeleteTopics and CreatePartitions, and creates topics automatically for other
 requests.
 
-The active controller decides, by the rules in `quorum`, and the handlers turn its results into responses.
+The active controller decides, by the rules in `controller`, and the handlers turn its results into responses.
 
 Invariant: a success is sent when every live broker knows of the change, or after the client's timeout.
 """
