@@ -33,7 +33,7 @@ from odradek.sim.testing.judging.model import ServiceTest
 from odradek.sim.testing.observing import observed
 from odradek.sim.testing.observing.observed import CALL_ERROR, CALL_NO_REPLY, CALL_REFUSED, CALL_SLOW
 from odradek.sim.testing.scenarios.http_stand_in import address_of
-from odradek.sim.testing.services.faults import KINDS, SETS, Fault, kinds_named
+from odradek.sim.testing.services.faults import KINDS, OUTAGE, SETS, Fault, kinds_named
 
 BAD_INPUT: Final = "bad-input"
 AIMED_KINDS: Final = {
@@ -44,6 +44,7 @@ AIMED_KINDS: Final = {
     CALL_NO_REPLY: "no reply to",
     CALL_SLOW: "a slow reply to",
     BAD_INPUT: "an input that cannot be parsed",
+    OUTAGE: "an outage of the cluster",
 }
 """The kinds of aimed faults, each with the words that describe it before the name of a moment."""
 ENDINGS: Final = ("kill", "stop")
@@ -55,7 +56,7 @@ AIMED_SETS: Final = {
     CALL_SLOW: (CALL_SLOW,),
     BAD_INPUT: (BAD_INPUT,),
 }
-"""The aimed faults that each name in `--faults` selects, besides `kill` and `stop`, which are drawn faults too."""
+"""The aimed faults that each name in `--faults` selects, besides those that are drawn faults too."""
 CELL_SEEDS: Final = 1_000_100
 """The kills of `profile.aimed_kills` keep the seeds below this number, and the other cells have those from it on."""
 SECOND_SERIES_SEEDS: Final = 1_100_000
@@ -67,6 +68,7 @@ AT_LAST_INPUT: Final = " at the last input"
 INPUTS_OF_A_CELL_MIN: Final = 3
 CELLS_OF_A_SWEEP_MAX: Final = 12
 DOWN_MS: Final = 1000
+OUTAGE_MS: Final = 60_000
 SLOW_MS: Final = 20_000
 """This is more than the timeouts that programs usually choose, and less than the 30 s of Kafka's clients."""
 REFUSAL_MS: Final = {observed.SEND: 130_000} | dict.fromkeys(
@@ -209,22 +211,20 @@ def aims_of(profile: Profile, test: ServiceTest, kinds: tuple[str, ...], overwri
             for cell in cells_at(moment, profile, _usual_ms(moment, profile, test), is_real)
             if cell.kind != "kill" or moment not in killed_at
         ]
-        refusals = [
-            cell
-            for cell in cells
-            if cell.kind == CALL_REFUSED and kind_of(cell.trigger) in (*WRITES, observed.SERVICE_CALL)
-        ]
-        return cells + [cell._replace(at_ms=end_ms) for cell in refusals if overwrites]
+        writes = [cell for cell in cells if overwrites and kind_of(cell.trigger) in (*WRITES, observed.SERVICE_CALL)]
+        return cells + [cell._replace(at_ms=end_ms) for cell in writes if cell.kind == CALL_REFUSED]
 
     without_reads = [moment for moment in moments if not profile.sites[moment].only_reads]
     first = [_at_first_read(cell, profile) for cell in cells_of(without_reads, NUMBERED_MOMENTS_MAX)]
     first.append(Fault(int(test.seconds * 400), BAD_INPUT, EVERY_INSTANCE, 0, 0))
+    if any(site.is_kafka for site in profile.sites.values()):
+        first.append(Fault(int(test.seconds * 400), OUTAGE, EVERY_INSTANCE, 0, OUTAGE_MS))
     singles = {seed: cell for seed, cell in (kills | dict(enumerate(first, CELL_SEEDS))).items() if cell.kind in kinds}
 
     def needs_own_run(cell: Fault) -> bool:
         if cell.kind == BAD_INPUT:  # After a stall nothing can be compared that depends on the inputs behind it.
             return overwrites or len({record.topic for record in test.inputs}) > 1
-        return cell.at_ms == end_ms or needs_rush(cell, profile)
+        return cell.kind == OUTAGE or cell.at_ms == end_ms or needs_rush(cell, profile)
 
     swept = {seed: cell for seed, cell in singles.items() if not needs_own_run(cell)}
     # The cells that end a process go together, because a loss after them is certain without a long wait.

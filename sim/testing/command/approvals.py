@@ -1,5 +1,6 @@
 """This module reads and writes the file of approved outcomes, which a team edits and commits.
 
+    # Written by Odradek 0.9.0.
     [POST shop/orders]
     usual:   201; row orders {status: paid}; topic paid
     allowed: 201; row orders {status: cancelled}; topic cancelled    # The provider was down.
@@ -10,6 +11,7 @@ A heading names a *source*: the topic or route to which inputs go. Each *entry* 
 if the input is a request, and the effects. A `usual` outcome must occur without faults, and has *vanished* if no such
 run has had it. An `allowed` outcome may occur. A `lost` outcome is a loss that the team accepts.
 An `each` line has an effect or an outcome, and in brackets the facts about it that must stay true (`details.py`).
+The comment with the release says which faults and checks the file can know. Earlier releases can still read it.
 
 Invariant: `updated` never adds a `lost` entry, and removes only the `usual` entries that have vanished.
 """
@@ -21,6 +23,7 @@ from itertools import groupby
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from odradek.core.types import VERSION
 from odradek.sim.testing.command.samples import read_text
 from odradek.sim.testing.judging.model import (
     ADDS,
@@ -28,6 +31,8 @@ from odradek.sim.testing.judging.model import (
     COMPUTES,
     NOTHING,
     OCCURS,
+    RELEASE_0_7,
+    RELEASE_0_8,
     SETS,
     VERBS,
     Approvals,
@@ -47,6 +52,8 @@ HEADER: Final = """\
 # A "usual" outcome must occur without faults, and an "allowed" one may occur. "lost" accepts a known loss.
 # "each" says what must stay true of an effect or an outcome.
 """
+WRITTEN_BY: Final = re.compile(r"^[ \t]*# *Written by Odradek (\d{1,9})\.(\d{1,9})\.(\d{1,9})[^\r\n]*", re.MULTILINE)
+THIS_RELEASE: Final = f"# Written by Odradek {'.'.join(VERSION.split('.')[:3])}."
 RESPONSE: Final = re.compile(r"(\d{3}|no response)( at step \d+)?( with (another )?[\w.@$-]+)?")
 WITH_FACTS: Final = re.compile(r"([^\[\]]*)\[([^\[\]]*)\]")
 FIELD: Final = r"[\w.@$-]+"
@@ -88,13 +95,15 @@ NO_DETAIL_CHANGES: Final = DetailChanges()
 
 def read_approvals(path: str) -> Approvals:
     """Return the outcomes of a file. Raises ValueError."""
-    lines = list(_lines(read_text(path), path))
+    text = read_text(path)
+    lines = list(_lines(text, path))
     usual, allowed, lost = (
         frozenset(line.outcome for line in lines if line.outcome and line.keyword == keyword)
         for keyword in (USUAL, ALLOWED, LOST)
     )
     details = frozenset(Detail(line.outcome, fact) for line in lines if line.outcome for fact in line.facts)
-    return Approvals(path, usual, allowed, lost, details)
+    named = [tuple(map(int, numbers)) for numbers in WRITTEN_BY.findall(text)]
+    return Approvals(path, usual, allowed, lost, details, max(named, default=RELEASE_0_8 if details else RELEASE_0_7))
 
 
 def approve(
@@ -108,9 +117,12 @@ def approve(
     exists = os.path.exists(path)
     before = read_text(path) if exists else HEADER
     after = with_details(updated(before, usual, allowed, vanished, path), details, path)
+    after, is_named = WRITTEN_BY.subn(THIS_RELEASE, after)
+    after = after if is_named else _joined([_Line(THIS_RELEASE, "")], after) + after
     old, new = ([line for line in _lines(text, path) if line.outcome] for text in (before, after))
     changes = [f"- {line.text}" for line in old if line not in new]
     changes += [f"+ {line.text}" for line in new if line not in old]
+    changes += [f"+ {THIS_RELEASE}"] * (exists and THIS_RELEASE not in before)
     if changes or not exists:
         file = Path(path).resolve()
         draft = file.with_name(f".{file.name}.{os.getpid()}")

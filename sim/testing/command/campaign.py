@@ -185,7 +185,8 @@ class _Campaign:
         return [Run(seed, self._aims.faults_of(seed)) for seed in seeds]
 
     def _strike_all_cells(self) -> Findings | None:
-        return self._strike_each_cell(self._aims.first_seeds()) or self._strike_each_cell(self._add_error_paths())
+        first_seeds = [seed for seed in self._aims.first_seeds() if not self._is_on_error_path(seed)]
+        return self._strike_each_cell(first_seeds) or self._strike_each_cell(self._add_error_paths())
 
     def _strike_chosen_seeds(self) -> Findings | None:
         """The seeds of the error paths have a meaning only after the runs that reveal those."""
@@ -207,8 +208,7 @@ class _Campaign:
         own_seeds = self._seeds_of(names)
         if unknown := [name for name in names if name not in own_seeds]:
             self._warn(f"this service has no aimed fault called {unknown[0]!r}, so it gets all aimed faults")
-            first_seeds = [seed for seed in self._aims.first_seeds() if not self._is_on_error_path(seed)]
-            return self._strike_each_cell(first_seeds) or self._strike_each_cell(self._add_error_paths())
+            return self._strike_all_cells()
         cells = {seed: self._aims.singles[seed] for seed in own_seeds.values()}
         for seed in self._plan.chosen_seeds:
             self._aims.assign(seed, cells)

@@ -5,12 +5,13 @@ from typing import Final, NamedTuple
 
 from odradek.sim.testing.judging.fields import name_of
 from odradek.sim.testing.judging.judge import Judge
-from odradek.sim.testing.judging.model import Role, Target, TrialResult
+from odradek.sim.testing.judging.model import Assignment, Role, Target, TrialResult
 from odradek.sim.testing.judging.roles import NAMED
 from odradek.sim.testing.observing.observed import WRONG_STATE
 
 VARIES: Final = "its effects differ between runs without faults, or do not depend on the input"
 NEVER_COMPARED: Final = "no run could compare it, since it depends on inputs that failed or still waited"
+UNDECIDED: Final = "timing or chance decides which input gets which, and how many do"
 CLEANED: Final = "the service removes its rows after a while, also without faults"
 INDENT: Final = " " * 13
 """The width of the labels in the verdict."""
@@ -36,11 +37,15 @@ class Coverage(NamedTuple):
     """The outputs that have a check, but in which no run has compared anything."""
     cells: dict[int, list[str]] = {}  # noqa: RUF012 - it is never changed
     """The names of the faults of each aimed run, by its seed."""
+    guesses: dict[Target, Assignment] = {}  # noqa: RUF012 - it is never changed
+    """The roles of the targets that only faults have reached, unless the user has named them."""
 
     def after(self, results: Sequence[TrialResult]) -> "Coverage":
         """Return what the runs with these results have really checked."""
         outputs = self.judge.checked_outputs if results else []
-        return self._replace(uncompared=[own for own in outputs if not any(run.compared.get(own) for run in results)])
+        uncompared = [own for own in outputs if not any(run.compared.get(own) for run in results)]
+        guesses = {target: own for run in results for target, own in run.roles.items() if own.reason != NAMED}
+        return self._replace(uncompared=uncompared, guesses=guesses)
 
     @property
     def checked(self) -> list[str]:
@@ -72,7 +77,7 @@ class Coverage(NamedTuple):
                 fields = ", ".join(map(name_of, difference.paths))
                 name = f"{fields} in {target.name}" if fields and target in judge.checked else target.name
                 reasons.setdefault(name, f"even without faults, {judge.sentence(difference)}")
-        return reasons
+        return reasons | {f"the {name}": UNDECIDED for name in judge.undecided}
 
     @property
     def roles(self) -> list[str]:
@@ -80,7 +85,7 @@ class Coverage(NamedTuple):
         roles = self.judge.roles
         sentences = [
             f"{target.name} {ROLE_PHRASES[role]}" + f", {reason}" * bool(reason)
-            for target, (role, reason) in roles.assignments.items()
+            for target, (role, reason) in (roles.assignments | self.guesses).items()
         ]
         for role in Role:
             for name in roles.unused_names(role):

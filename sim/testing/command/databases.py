@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from odradek.sim.testing.command.written_files import WrittenFiles
-from odradek.sim.testing.judging.fields import LETTERS, STATE_VALUE, Fields, flattened
+from odradek.sim.testing.judging.fields import IDENTIFIER, STATE_VALUE, Fields, flattened
 from odradek.sim.testing.judging.model import SETUP, ServiceTest, Target
 from odradek.sim.testing.observing.observed import DATABASE_COMMIT
 from odradek.sim.testing.real.databases import RealPostgres, RealRedis
@@ -181,7 +181,7 @@ class Databases:
         for event in events[self._events_read :]:
             if event.kind == DATABASE_COMMIT:
                 text = " ".join(change.content for change in event.changes)
-                self._stored_words.update(map(str.lower, LETTERS.findall(text)), NUMBERED_STATE.findall(text))
+                self._stored_words.update(map(str.lower, IDENTIFIER.findall(text)), NUMBERED_STATE.findall(text))
                 self._stored_words.update("=".join(field).lower() for field in NAMED_VALUE.findall(text))
         self._events_read = len(events)
         return frozenset(self._stored_words)

@@ -8,8 +8,7 @@ from collections.abc import Sequence
 from odradek.sim.testing.command.profile import WRITES
 from odradek.sim.testing.command.setup_problems import LOGGED_ERROR
 from odradek.sim.testing.judging.model import SETUP, Role, ServiceTest
-from odradek.sim.testing.judging.outcomes import GIVING_UP
-from odradek.sim.testing.judging.roles import DEAD_LETTER_NAME, FAILURE_NAME, LOG_NAME, RETRY_NAME, matches
+from odradek.sim.testing.judging.roles import DEAD_LETTER_NAME, FAILURE_NAME, GIVING_UP, LOG_NAME, RETRY_NAME, matches
 from odradek.sim.testing.observing import observed
 from odradek.sim.testing.observing.observed import FAILED, Event, program_of_life
 from odradek.sim.testing.scenarios.world import PromiseBroken

@@ -10,9 +10,10 @@ from odradek.sim.testing.command.call_faults import CallFault, RunContext
 from odradek.sim.testing.command.pacing import POLL_S, Pacer
 from odradek.sim.testing.command.profile import DELAYED_SENDS, ErrorPath
 from odradek.sim.testing.observing.observed import FAULT, SEND, Event
-from odradek.sim.testing.services.calls import Call, Calls
-from odradek.sim.testing.services.faults import Fault
-from odradek.sim.testing.services.service import GRACE_S
+from odradek.sim.testing.services.calls import Call
+from odradek.sim.testing.services.faults import OUTAGE, Fault
+from odradek.sim.testing.services.service import GRACE_S, shut_out
+from odradek.sim.testing.services.stage import Stage
 
 RESTART_S_MAX: Final = 20.0
 """The time that a process gets for its start."""
@@ -30,8 +31,9 @@ class Strike(NamedTuple):
 class Injector:
     """An injector passes the calls and the events of a run to the faults that are in force."""
 
-    def __init__(self, run: RunContext, calls: Calls, pacer: Pacer) -> None:
+    def __init__(self, run: RunContext, stage: Stage, pacer: Pacer) -> None:
         self._run = run
+        self._stage = stage
         self._pacer = pacer
         self._events = run.observed.events
         self._call_faults: list[CallFault] = []
@@ -39,11 +41,16 @@ class Injector:
         """Begins the second fault of a cell, until the first one has struck."""
         self._next_listener = run.observed.after_event
         run.observed.after_event = self._on_event
-        calls.on_send = self._on_send
-        calls.http_refusal_s = self._on_http_request
+        stage.calls.on_send = self._on_send
+        stage.calls.http_refusal_s = self._on_http_request
 
     async def inject(self, fault: Fault, share: Sequence[int]) -> Strike:
         """Play these inputs with one fault."""
+        if fault.kind == OUTAGE:
+            await asyncio.gather(
+                shut_out(self._stage, self._run.world.services, fault.ms / 1000), self._pacer.play(share, ())
+            )
+            return Strike(True)
         if fault.kind in ENDINGS:
             first = len(self._events)
             await self._pacer.play(share, [fault._replace(at_ms=0)])

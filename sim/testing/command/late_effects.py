@@ -59,4 +59,4 @@ def _updated(earlier: Assessment, later: Assessment, awaited: set[tuple[int | No
     for index in inputs - {own.input for own in differences if is_missing(own)}:
         if outcomes[index].kind is Kind.LOSS:  # Its late effects have come, and earlier ones were removed meanwhile.
             outcomes[index] = outcomes[index]._replace(kind=Kind.UNCOMPARED)
-    return Assessment(differences, outcomes, earlier.compared, later.sightings)
+    return later._replace(differences=differences, outcomes=outcomes, compared=earlier.compared)

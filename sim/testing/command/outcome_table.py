@@ -2,7 +2,6 @@
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from functools import cached_property
 from itertools import product
 from typing import Final
 
@@ -10,7 +9,7 @@ from odradek.sim.testing.command.approvals import ALLOWED, LOST, USUAL, DetailCh
 from odradek.sim.testing.command.coverage import INDENT, Coverage, counted, labelled_line
 from odradek.sim.testing.judging.details import broken, change_of, constant_details
 from odradek.sim.testing.judging.judge import Judge
-from odradek.sim.testing.judging.model import ADDS, Detail, Judged, Kind, Outcome, Sighting, TrialResult
+from odradek.sim.testing.judging.model import ADDS, Judged, Kind, Outcome, Sighting, TrialResult
 from odradek.sim.testing.running.search import Findings
 from odradek.sim.testing.scenarios.runs import Run
 
@@ -42,6 +41,7 @@ class OutcomeTable:
         self._without_faults = Counter(self._judge.usual_counts)
         self._sightings: set[Sighting] = set(self._judge.details.sightings)
         self._sightings.update(own for run in findings.passed for own in run.result.sightings)
+        self._details = constant_details(self._sightings)
         for run in filter(None, (*findings.passed, findings.failure)):
             if isinstance(run.result, TrialResult):
                 self._add(run, run.result)
@@ -84,7 +84,7 @@ class OutcomeTable:
             if not own.is_among(allowed):
                 allowed.add(own.outcome)
         approved = judge.demands.approvals.details if judge.demands.approvals and not self._has_failed else ()
-        details = DetailChanges(constant_details(self._sightings), broken(approved, self._sightings).keys())
+        details = DetailChanges(self._details, broken(approved, self._sightings).keys())
         changes = approve(path, judge.reliable, allowed, set() if self._has_failed else set(judge.vanished), details)
         text = (
             f"{path} has {counted(len(changes), 'change')}. Review and commit it" if changes else f"{path} is unchanged"
@@ -124,17 +124,13 @@ class OutcomeTable:
         if excused[Kind.NEW] and not (demands.approvals or demands.approves):
             lines.append(labelled_line("new", "if these outcomes are right, --approve them; --strict forbids them"))
         spared = {judged.outcome for judged in self._with_faults if judged.is_spared}
-        if demands.approvals and spared and not demands.approves:
-            text = f"{demands.approvals.path} lacks {counted(len(spared), 'outcome')} of faults that are newer than it"
-            lines.append(labelled_line("warning", f"{text}. If they are right, --approve them"))
+        if demands.approvals and spared:
+            text = f"{demands.approvals.path} lacks {counted(len(spared), 'outcome')} of faults or checks"
+            lines.append(labelled_line("warning", f"{text} that are newer than it. If they are right, --approve them"))
         if demands.approvals and not (demands.approvals.details or demands.approves) and self._details:
             text = f"{demands.approvals.path} does not say what each effect carries and adds, so that is not checked"
             lines.append(labelled_line("warning", f"{text}. Run the command with --approve"))
         return [*lines, *(labelled_line("totals", text) for text in self._additions()[:ROWS_MAX])]
-
-    @cached_property
-    def _details(self) -> set[Detail]:
-        return constant_details(self._sightings)
 
     def _additions(self) -> list[str]:
         """Say what each outcome that only faults produce adds to each total, or that this is unknown."""

@@ -42,7 +42,7 @@ class Recovery(Enum):
 
 def is_unusual(judged: Judged | None) -> bool:
     """Return whether the service has given up on an input. A loss that is not approved fails the run anyway."""
-    if judged is None:
+    if judged is None or judged.only_values_differ:
         return False
     is_accepted_loss = judged.kind is Kind.LOSS and judged.is_approved
     return is_accepted_loss or judged.kind in (Kind.DEAD_LETTER, Kind.NEW, Kind.UNCONFIRMED)

@@ -17,7 +17,7 @@ from odradek.core.records.build import build
 from odradek.core.records.read import Record
 from odradek.sim.testing.command.http_client import TIMEOUT_S, Session, exchange
 from odradek.sim.testing.command.logins import Logins
-from odradek.sim.testing.judging.model import Input, Response, ServiceTest, Step, main_step
+from odradek.sim.testing.judging.model import RELEASE_0_8, Input, Release, Response, ServiceTest, Step, main_step
 from odradek.sim.testing.observing.following import Location
 from odradek.sim.testing.observing.observed import DELIVERY, FAILED, RESPONSE, Partition, located
 from odradek.sim.testing.reporting.redaction import without_secret_fields
@@ -46,7 +46,9 @@ class Requests:
     """This class holds the HTTP clients of one run. There is one for each `Input.partition` of each route, and it sends
     its journeys one after the other."""
 
-    def __init__(self, stage: Stage, inputs: list[Input], patience_s: float) -> None:
+    def __init__(
+        self, stage: Stage, inputs: list[Input], patience_s: float, fault_releases: dict[int, Release]
+    ) -> None:
         self.journeys: dict[int, tuple[Response, ...]] = {}
         """The results of the steps of each journey that has ended, by the index of its input."""
         self.responses: dict[int, Response] = {}
@@ -54,8 +56,7 @@ class Requests:
         self.abandons = False
         """Whether the clients leave their journeys early, in turn after each step but the last."""
         self.logins = Logins(stage.observed, inputs, self._take_step_of_before)
-        self.after_new_login: set[int] = set()
-        """The journeys that have ended after a login was renewed."""
+        self._fault_releases = fault_releases
         self._texts: dict[tuple[str, int], str] = {}
         """The `Input.text` of each journey with the values that it has kept, by its route and its running number."""
         self._stage = stage
@@ -136,7 +137,7 @@ class Requests:
                 self.journeys[index] = responses
                 self.responses[index] = responses[-1]
             if self.logins.renewals:
-                self.after_new_login.add(index)
+                self._fault_releases.setdefault(index, RELEASE_0_8)
             if responses[-1] == NOT_SENT:
                 break
             failures = 0 if responses[-1].shows_service else failures + 1

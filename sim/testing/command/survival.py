@@ -23,6 +23,7 @@ from odradek.sim.testing.observing.observed import (
     LOSS,
     NEW_OUTCOME,
 )
+from odradek.sim.testing.services.faults import OUTAGE
 
 COLUMNS: Final = {
     "killed": ("kill",),
@@ -102,8 +103,10 @@ class Survival:
         kills = [moment for (moment, kind), result in self._results.items() if kind == "kill" and result != MISSED]
         kills = [moment for moment in kills if AFTER not in moment]
         lines = [f"killed at:   {', '.join(kills)}"] if kills else []
-        if any(kind != BAD_INPUT for _, kind in self._results):
+        if any(moment for moment, _ in self._results):
             lines += self._table()
+        if ("", OUTAGE) in self._results:
+            lines.append(f"outage:      {self._result('', OUTAGE)}, with a cluster that was down for a minute")
         if ("", BAD_INPUT) in self._results and not self._stall:
             lines.append(f"bad input:   {self._result('', BAD_INPUT)}, with an input that cannot be parsed")
         return lines + [f"warning:     {self._stall}"] * bool(self._stall)

@@ -24,13 +24,13 @@ from odradek.sim.testing.command.progress import Progress
 from odradek.sim.testing.command.recovery import PROBING, Prober, Recovery, is_unusual, probes_among
 from odradek.sim.testing.command.survival import STILL_RETRYING, UNCHECKED, tolerated_rules
 from odradek.sim.testing.judging.judge import Judge, is_missing
-from odradek.sim.testing.judging.model import Assessment, Judged, ServiceTest
+from odradek.sim.testing.judging.model import RELEASE_0_8, RELEASE_0_9, Assessment, Judged, ServiceTest
 from odradek.sim.testing.observing import observed
 from odradek.sim.testing.observing.following import Location
 from odradek.sim.testing.observing.observed import FAULT, SEND, Event, Partition, located
 from odradek.sim.testing.real.relayed_stage import RelayedStage
 from odradek.sim.testing.scenarios.world import Controls, PromiseBroken, World
-from odradek.sim.testing.services.faults import Fault
+from odradek.sim.testing.services.faults import OUTAGE, Fault
 
 UNPARSABLE: Final = b"\xff\xfe{unparsable"
 """This is no UTF-8, JSON or number, and does not begin like a record with a schema."""
@@ -88,7 +88,7 @@ class Sweep:
 
     async def play(self, indexes: range) -> None:
         """Write these inputs, and strike the faults."""
-        injector = Injector(self._run, self._stage.calls, self._pacer)
+        injector = Injector(self._run, self._stage, self._pacer)
         total = len(self._test.inputs)
         starts = [min(total - 1, int(fault.at_ms * total / (self._test.seconds * 1000))) for fault in self._faults]
         self._first_event = len(self._events)
@@ -139,7 +139,7 @@ class Sweep:
         ends = [*(first for _, first in self._first_events[1:]), len(self._events)]
         for (fault, first), end in zip(self._first_events, ends, strict=False):
             began = next((at for at in range(first, end) if self._events[at].kind == FAULT), end)
-            if fault.kind != BAD_INPUT and fault.trigger not in self._profile.error_paths:
+            if fault.trigger and fault.trigger not in self._profile.error_paths:
                 paths += revealed_by(fault, self._events[began:end], known, servers, self._test)
         return paths
 
@@ -151,9 +151,8 @@ class Sweep:
 
     async def _strike(self, injector: Injector, fault: Fault, share: list[int]) -> bool:
         """Play one cell with its inputs, check the recovery, and return whether the next cell may follow."""
-        first_fault = (
-            self._profile.error_paths[fault.trigger].cause if fault.trigger in self._profile.error_paths else fault
-        )
+        path = self._profile.error_paths.get(fault.trigger)
+        first_fault = path.cause if path else fault
         split = len(share) - self._probes_of(first_fault, len(share))
         met = share[:split]
         strike = await self._inject(injector, fault, met)
@@ -195,13 +194,15 @@ class Sweep:
             strike = await injector.inject_on_error_path(fault, path, share, partial(self._catch_up, path.cause))
         else:
             strike = await injector.inject(fault, share)
-        if path or strike.was_prolonged or (fault.trigger, fault.kind) in self._profile.later_cells:
-            self._pacer.after_later_faults.update(share)
+        if fault.kind == OUTAGE:
+            self._pacer.fault_releases |= dict.fromkeys(range(len(self._test.inputs)), RELEASE_0_9)
+        elif path or strike.was_prolonged or (fault.trigger, fault.kind) in self._profile.later_cells:
+            self._pacer.fault_releases |= dict.fromkeys(share - self._pacer.fault_releases.keys(), RELEASE_0_8)
         return strike
 
     async def _play_probe(self, fault: Fault, rules: set[str], index: int) -> Judged | None:
         self._warm_lives = self._lives()
-        self._pacer.after_later_faults.add(index)
+        self._pacer.fault_releases.setdefault(index, RELEASE_0_8)
         await self._pacer.play([index], ())
         return self.assessment.outcomes.get(index) if await self._settle(fault, rules) else None
 
@@ -288,10 +289,15 @@ class Sweep:
         key = None if following.key is None else b"unjudged"
         await self._play_behind_unparsable([(following.topic, following.partition)], key, share)
 
-    def _stall_deadline(self) -> float:
-        """Return the time by which the service should be past an input that cannot be parsed."""
+    async def _note_stall(self, first: int, locations: list[Location], is_written: Callable[[], bool]) -> None:
+        """Wait until the service is past these records, or is stuck at one since the event with the index `first`."""
         wait_s = self._test.seconds + max(self._test.quiet_s, 2 * self._profile.quiet_s)
-        return time.monotonic() + wait_s + self._profile.session_ms / 1000
+        deadline = time.monotonic() + wait_s + self._profile.session_ms / 1000
+        while locations and not (is_written() and await self._compare() is not None):
+            if time.monotonic() >= deadline or any(_is_stuck(self._events[first:], at) for at in locations):
+                self.stall = _stall_warning(self._events[first:], locations)
+                return
+            await asyncio.sleep(POLL_S)
 
     async def _play_behind_unparsable_request(self, route: str, share: Sequence[int]) -> None:
         """A service may pass such a request on as a record, at which its consumer then gets stuck."""
@@ -304,12 +310,7 @@ class Sweep:
         acks = [event for event in self._events[first:] if event.kind == observed.ACK]
         locations = [(partition, offsets.start) for ack in acks for partition, offsets in ack.offsets.items()]
         await self._pacer.play(share, ())
-        deadline = self._stall_deadline()
-        while locations and await self._compare() is None:
-            if time.monotonic() >= deadline or any(_is_stuck(self._events[first:], at) for at in locations):
-                self.stall = _stall_warning(self._events[first:], locations)
-                return
-            await asyncio.sleep(POLL_S)
+        await self._note_stall(first, locations, lambda: True)
 
     async def _play_behind_unparsable(
         self, partitions: list[Partition], key: bytes | None, share: Sequence[int]
@@ -320,14 +321,11 @@ class Sweep:
             text = f"wrote a record that cannot be parsed, as {located(*location)}"
             self._stage.observed.add(observed.SOURCE, FAULT, text, detail=BAD_INPUT)
         playing = asyncio.create_task(self._pacer.play(share, ()))
-        deadline = self._stall_deadline()
-        while not (playing.done() and await self._compare() is not None):
-            if time.monotonic() >= deadline or any(_is_stuck(self._events[first:], at) for at in locations):
-                playing.cancel()
-                self.stall = _stall_warning(self._events[first:], locations)
-                return
-            await asyncio.sleep(POLL_S)
-        await playing
+        await self._note_stall(first, locations, playing.done)
+        if self.stall:
+            playing.cancel()
+        else:
+            await playing
 
 
 def _is_stuck(events: list[Event], location: Location) -> bool:

@@ -22,7 +22,7 @@ from odradek.sim.testing.command.pacing import POLL_S, Pacer
 from odradek.sim.testing.command.profile import EVERY_INSTANCE, QUIET_S_MAX, WRITES, Profile, largest_commit
 from odradek.sim.testing.command.progress import Progress
 from odradek.sim.testing.command.recovery import PROBING, ends_unusually
-from odradek.sim.testing.command.reviews import awaits_approval, with_spared_outcomes
+from odradek.sim.testing.command.reviews import unapproved
 from odradek.sim.testing.command.setup_problems import check_consumption, check_effects, check_responses
 from odradek.sim.testing.command.starting import Starter, check_versions
 from odradek.sim.testing.command.surroundings import Surroundings
@@ -145,7 +145,7 @@ class Trial:
             await sweep.play_random_faults(indexes)
         else:
             await self._pacer.play(indexes)
-        self._world.keeps_events = awaits_approval(judge, sweep.assessment.outcomes.values())
+        self._world.keeps_events = bool(unapproved(judge, sweep.assessment.outcomes.values()))
         if sweep.stall:  # That fault came last, and the effects of all inputs before it have been compared.
             self._world.result = self._result(sweep, sweep.assessment)._replace(error_paths=sweep.error_paths())
             return
@@ -156,7 +156,7 @@ class Trial:
         cleaned: tuple[Target, ...] = ()
         if judge.control_s:
             cleaned = await self._cleaned_until(judge.control_s)
-            assessment = await self._assess_now(judge)
+            assessment = await self._assess(judge)
         await self._check_nothing_skipped(self._profile.subscriptions)
         self._world.result = self._result(sweep, assessment)._replace(late_s=late_s, cleaned=cleaned)
         if failures := list(filter(judge.fails, assessment.differences)):
@@ -167,7 +167,7 @@ class Trial:
         self._world.result = self._world.result._replace(
             error_paths=sweep.error_paths(), ends_unusually=ends_unusually(assessment, indexes)
         )
-        self._world.keeps_events = awaits_approval(judge, assessment.outcomes.values())
+        self._world.keeps_events = bool(unapproved(judge, assessment.outcomes.values()))
 
     def _result(self, sweep: Sweep, assessment: Assessment) -> TrialResult:
         differences = first_of_each_sort(assessment.differences)
@@ -178,7 +178,9 @@ class Trial:
         result = TrialResult(
             self._count(observed.FAULT), differences, sweep.struck, sweep.stall, outcomes, assessment.compared
         )
-        return result._replace(sightings=assessment.sightings, seconds=self._observed.clock() / 1000)
+        return result._replace(
+            sightings=assessment.sightings, roles=assessment.roles, seconds=self._observed.clock() / 1000
+        )
 
     async def _start(self, suffix: str = "") -> None:
         """Prepare the surroundings, and start the services."""
@@ -248,7 +250,7 @@ class Trial:
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep
         if len(records) == len(awaited) and not has_storage and not await self._lag():
             sleep = IdleTime(self._observed, self._world.services, records).sleep
-        return await wait_for_late_effects(judge, assessment, waited_s, partial(self._assess_now, judge), sleep)
+        return await wait_for_late_effects(judge, assessment, waited_s, partial(self._assess, judge), sleep)
 
     async def _cleaned_until(self, end_s: float) -> tuple[Target, ...]:
         """Wait until the run has lasted so long, and return the tables that have fewer rows then."""
@@ -284,15 +286,11 @@ class Trial:
         is_behind = self._pacer.unfetched() or _exceeds(lag, 2 * self._profile.lag_max)
         return None if is_behind else await self._assess(judge, lag)
 
-    async def _assess_now(self, judge: Judge) -> Assessment:
-        return await self._assess(judge, await self._lag())
-
-    async def _assess(self, judge: Judge, lag: dict[Partition, range]) -> Assessment:
-        state = await self._observation(lag), self._pacer.has_unjudged_record
+    async def _assess(self, judge: Judge, lag: dict[Partition, range] | None = None) -> Assessment:
+        state = await self._observation(await self._lag() if lag is None else lag), self._pacer.has_unjudged_record
         if self._assessed is None or self._assessed[0] != state:
             self._assessed = state, judge.assess(*state)
-        spared = self._pacer.after_later_faults | self._pacer.requests.after_new_login
-        return with_spared_outcomes(self._assessed[1], judge.demands, spared)
+        return self._assessed[1]
 
     async def _lag(self) -> dict[Partition, range]:
         """Return the offsets of the records that some group has not committed."""
@@ -331,6 +329,7 @@ class Trial:
             unseen=self._surroundings.databases.unseen(),
             stored_words=self._surroundings.databases.stored_words(),
             responses=dict(self._pacer.requests.journeys),
+            fault_releases=dict(self._pacer.fault_releases),
         )
 
     def _deliveries(self) -> Counter[tuple[Partition, int]]:

@@ -77,9 +77,8 @@ def _target_lines(coverage: Coverage, runs: list[Run]) -> list[str]:
     for (rule, _), text in judge.flaws.items():
         lines.append(labelled_line(FLAW_LABELS[rule], f"without any fault, {text}. --strict forbids that"))
     for target, (seconds, seed) in judge.late.items():
-        lines.append(
-            labelled_line("late", f"{target.name} got an effect only after about {seconds:.0f} s, in seed {seed}")
-        )
+        text = f"{target.name} got an effect only after about {seconds:.0f} s, in seed {seed}"
+        lines.append(labelled_line("late", text))
     return [*lines, *_tolerated(judge, runs), *(labelled_line("role", sentence) for sentence in coverage.roles)]
 
 

@@ -57,6 +57,10 @@ class VirtualProcess:
     def terminate(self) -> None:
         signals.deliver(self._process, signal.SIGTERM)
 
+    def quit(self) -> bool:
+        """Do nothing: Python prints no stacks on that signal."""
+        return False
+
     def pause(self, seconds: float) -> None:
         self._process.paused_until = scheduler().world.now + int(seconds * SECOND)
 

@@ -27,7 +27,7 @@ from odradek.sim.testing.judging.model import (
     Sighting,
 )
 from odradek.sim.testing.judging.origins import ORIGIN
-from odradek.sim.testing.judging.per_input import DIAGNOSTIC, PATHS_MAX
+from odradek.sim.testing.judging.per_input import PATHS_MAX
 from odradek.sim.testing.judging.per_key import with_words
 from odradek.sim.testing.judging.summaries import SAMPLES_MIN, Summary
 from odradek.sim.testing.judging.usual import Effects, Usual
@@ -73,19 +73,19 @@ class Facts:
                     effects.setdefault((index, summary), []).append(alike)
                 if index in run.written and index in run.responses:
                     outcome = self._usual.outcome(self._usual.result(run, index, own))
-                    facts = {Fact(RESPONDS, "", label) for label in _labels(run.responses[index][-1].fields)}
+                    last = run.responses[index][-1].fields
+                    facts = {Fact(RESPONDS, "", label) for label in map(field_label, _paths(last))}
                     responses.setdefault((index, outcome), []).append(facts)
         sightings = {_merged(outcome, {RESPONDS}, runs, set()) for (_, outcome), runs in responses.items()}
         counts = Counter(summary for _, summary in effects)
         for (index, summary), runs in sorted(effects.items()):
-            if not summary.is_log_line:
-                sightings.add(self._usual_sighting(index, summary, runs, counts[summary] >= SAMPLES_MIN))
+            sightings.add(self._usual_sighting(index, summary, runs, counts[summary] >= SAMPLES_MIN))
         return sightings
 
     def with_faults(self, index: int, effects: Effects) -> Iterator[tuple[Summary, Sighting]]:
         """Yield the sightings of those effects of an input that only faults produce."""
         for summary, alike in effects.items():
-            if alike and summary not in self._usual.repetitions and not summary.is_log_line:
+            if alike and summary not in self._usual.repetitions:
                 copies = [self._carried(index, effect) for effect in alike]
                 unproven = {fact for facts in copies for fact, is_telling in facts.items() if not is_telling}
                 # A sentence may explain the error, so that it names the input after one fault and not after another.
@@ -195,8 +195,7 @@ def _times(values: Sequence[str]) -> Iterator[str]:
 
 def _paths(fields: Fields) -> list[str]:
     """Return the fields that have facts. The words of a text are no fields of their own here."""
-    paths = (path for path in fields if path != ORIGIN.path and ".word " not in path and not DIAGNOSTIC.search(path))
-    return list(paths)[:PATHS_MAX]
+    return [path for path in fields if path != ORIGIN.path and ".word " not in path][:PATHS_MAX]
 
 
 def _sentences(effect: Fields) -> list[str]:
@@ -204,7 +203,3 @@ def _sentences(effect: Fields) -> list[str]:
     return [
         field_label(path) for path, (text, *_) in effect.items() if " " in text and not text.startswith(JSON_STARTS)
     ]
-
-
-def _labels(fields: Fields) -> list[str]:
-    return list(map(field_label, _paths(fields)))

@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from typing import Final, NamedTuple
 
@@ -15,6 +15,7 @@ NUMBER: Final = re.compile(r"-?\d+(?:\.\d+)?(?:e[-+]\d+)?")
 DIGITS: Final = re.compile(r"[0-9a-f]{8,}|\d+")
 TEXT_FIELD: Final = re.compile(r"[\w.-]+")
 LETTERS: Final = re.compile(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])")
+IDENTIFIER: Final = re.compile(r"[^\W\d]+")
 STATE_VALUE: Final = re.compile(r"\d{1,3}|[^\W\d]{1,40}")
 """What a state looks like: a word, or the position of a value in an enumeration."""
 LABEL_CHARS_MAX: Final = 60
@@ -51,7 +52,7 @@ def flattened(**parts: object) -> Fields:
     return {path: tuple(texts) for path, texts in values.items()}
 
 
-def paths_of(items: list[Fields]) -> list[str]:
+def paths_of(items: Iterable[Fields]) -> list[str]:
     """Return the paths that occur in any of these items, in the order of their first occurrence."""
     return list(dict.fromkeys(path for fields in items for path in fields))
 

@@ -5,21 +5,24 @@ service produces, and its *target* is the topic, table or route that gets it. Th
 faults: a plain one, a retimed one with the same inputs at other times, and a thinned one that lacks a third of them.
 
 The judge attributes effects to inputs (`origins.py`), and judges all effects of an input together as its *outcome*
-(`outcomes.py`). In each target it also compares their number and their values (`per_input.py`). Of effects that belong
-to no single input it compares the final state for each key (`per_key.py`). What none of these covers is reported as not
-checked. The role of the target (`roles.py`) decides what a difference means. Two rules need no faults at all:
+(`outcomes.py`). In each target it also compares their number and their values (`per_input.py`, `values.py`). Of effects
+that belong to no single input it compares the final state for each key (`per_key.py`). What none of these covers is
+reported as not checked. The role of the target (`roles.py`) decides what a difference means. Two rules need no faults:
 `order.py` and `races.py`. An approved file also holds the service to the *details* of its outcomes (`details.py`).
 
 Invariant: the judge reads only observations. It knows nothing of the service's language, or of how the service was run.
 """
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from odradek.sim.testing.judging.details import Details
 from odradek.sim.testing.judging.fields import Fields, field_label
 from odradek.sim.testing.judging.model import (
+    RELEASE_0_7,
+    RELEASE_0_8,
+    RELEASE_0_9,
     Assessment,
     Demands,
     Difference,
@@ -29,6 +32,7 @@ from odradek.sim.testing.judging.model import (
     Observation,
     Outcome,
     References,
+    Release,
     Role,
     Target,
 )
@@ -38,10 +42,11 @@ from odradek.sim.testing.judging.outcomes import RunOutcomes
 from odradek.sim.testing.judging.per_input import PerInput, learn_per_input, unique_fields
 from odradek.sim.testing.judging.per_key import PerKey, Trend, learn_per_key
 from odradek.sim.testing.judging.races import derived_fields
-from odradek.sim.testing.judging.roles import Roles
-from odradek.sim.testing.judging.summaries import label_of, masked_label
+from odradek.sim.testing.judging.roles import Roles, is_log_line
+from odradek.sim.testing.judging.summaries import Summary, label_of, masked_label
 from odradek.sim.testing.judging.totals import NUMERIC_TRENDS, Total
-from odradek.sim.testing.judging.usual import Usual
+from odradek.sim.testing.judging.usual import Effects, Usual
+from odradek.sim.testing.judging.values import Constants, Values
 from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, NEW_OUTCOME, WRONG_ORDER, WRONG_STATE
 
 ALL_INPUTS: Final = "all inputs together"
@@ -92,6 +97,8 @@ class Judge:
         """The outcomes that no reference has had, but a further run without faults."""
         self._derived: dict[Target, dict[str, str]] = {}
         """For each table, the result of `races.derived_fields`."""
+        self._lists_gaps = demands.lists_outcomes and not demands.is_file_older_than(RELEASE_0_8)
+        """Whether an output or an input that was not compared needs a line in the approved file."""
         self._inputs = inputs
         self.unseen = references.plain.unseen
         """What the service writes and no check can read, each with the reason."""
@@ -108,6 +115,7 @@ class Judge:
         self._learn_through_origins(labelled)
         self._learn_outcomes(labelled, abandoned and self._origins.labelled(abandoned))
         self._learn_details(labelled)
+        self._learn_values(labelled)
         self._find_flaws(labelled)
 
     def _learn_outcomes(self, labelled: References, abandoned: Observation | None) -> None:
@@ -140,6 +148,25 @@ class Judge:
                     totals.append(Total(name, state, path, self._inputs, effects, self._usual.outcomes))
         self.details = Details(self._inputs, self._usual, totals, labelled, self.demands)
 
+    def _learn_values(self, labelled: References) -> None:
+        compared = {target: {path for own in checks for path in own.paths} for target, checks in self.per_input.items()}
+        for target, state in self.running_totals.items():
+            compared[target].update(state.trends)
+        self._values = Values(self._usual, labelled, compared)
+        self._constants = {
+            target: Constants.of([effect for run in labelled for effect in self._rest(target, run)])
+            for target in self.per_key
+        }
+        """The constants of the effects that belong to no single input."""
+
+    @property
+    def undecided(self) -> list[str]:
+        """The outcomes and the fields that timing decides, and whose numbers cannot be compared either."""
+        decisions = self._values.decisions
+        return [
+            own.name for own in decisions if own.counts is None or self._in_other_numbers(own.name) in self._also_usual
+        ]
+
     @property
     def checked(self) -> list[Target]:
         """The targets in which a loss would be noticed."""
@@ -164,7 +191,7 @@ class Judge:
     def unapproved(self) -> list[Outcome]:
         """The outcomes of the runs without faults that the file lacks. A refused request without effects needs none."""
         approvals = self.demands.approvals
-        notable = self._usual.notable | (self.gaps if self.details.approved else set())
+        notable = self._usual.notable | (self.gaps if self._lists_gaps else set())
         return sorted(notable - approvals.usual - approvals.allowed) if approvals else []
 
     def differences(self, observation: Observation) -> list[Difference]:
@@ -174,22 +201,26 @@ class Judge:
     def assess(self, observation: Observation, has_unjudged_input: bool = False) -> Assessment:
         """Judge a run. After an input that the references lack, only the effects of the other inputs are compared."""
         run = self._origins.labelled(observation)
-        outcomes = RunOutcomes(self._inputs, self._usual, self.roles, run, self.withdrawn, self.cleaned)
+        allowed = self.demands.approvals.allowed if self.demands.approvals else ()
+        outcomes = RunOutcomes(self._inputs, self._usual, self.roles, run, self.withdrawn, self.cleaned, allowed)
         surplus = outcomes.adopt(self._origins.orphans(run, self._usual.followed))
         outcomes.restore_cleaned()
         sent = run.written | run.unconfirmed
         run = run._replace(written={index: sent[index] for index in sent if outcomes.is_finished(index)})
-        assessment = Assessment([], {}, Counter())
-        self._assess_inputs(run, outcomes, assessment)
+        roles = {target: self.roles.of(target, run) for target in run.effects if target not in self.roles.assignments}
+        assessment = Assessment([], {}, Counter(), roles=roles)
+        effects = self._values.with_responses(run, outcomes.effects)
+        self._assess_inputs(run, outcomes, effects, assessment)
         sightings = self.details.of_effects(outcomes.effects)
         if not has_unjudged_input:
             for target in dict.fromkeys(target for orphans in surplus for target, _ in orphans):
                 text = f"{target.name} has a further effect, whose id belongs to no input"
                 assessment.differences.append(Difference(DUPLICATE, target, text))
-            for target in outcomes.unexplained_targets():
-                judged = self._with_approval(Judged(self._of_all_inputs(target), Kind.NEW, True))
+            for target, outcome, text, since in self._novelties(run, outcomes, effects, assessment):
+                judged = self._with_approval(
+                    Judged(outcome, Kind.NEW, True), max([since, *run.fault_releases.values()])
+                )
                 if judged.kind is Kind.NEW:
-                    text = f"{target.name} gets effects that name no input"
                     assessment.differences.append(Difference(NEW_OUTCOME, target, text, judged=judged))
             if self._has_final_states(run, assessment):
                 unusual = self._unusual_inputs(run, outcomes, assessment)
@@ -223,6 +254,7 @@ class Judge:
             return self.forbids(difference.judged)
         if difference.rule == DUPLICATE:
             is_forbidden = self.demands.exactly_once and not difference.target.allows_duplicates
+            is_forbidden &= self.demands.strict or not self.demands.is_file_older_than(difference.since)
             return is_forbidden or (self.demands.strict and difference.inflates_total)
         return self.demands.strict or difference.rule != WRONG_ORDER
 
@@ -360,22 +392,32 @@ class Judge:
             if totals := {path: state.trends[path] for path in monotonic if path not in own}:
                 self.running_totals[target] = state._replace(trends=totals, is_counted=False)
 
-    def _of_all_inputs(self, target: Target) -> Outcome:
-        return Outcome(ALL_INPUTS, "", (self._label_of(target),))
+    def _of_all_inputs(self, target: Target, changed: Iterable[str] = ()) -> Outcome:
+        return Outcome(
+            ALL_INPUTS, "", (masked_label(str(Summary(target, ()).with_changes(changed)), self.demands.redact),)
+        )
+
+    def _in_other_numbers(self, name: str) -> Outcome:
+        return Outcome(ALL_INPUTS, "", (masked_label(f"other numbers of the {name}", self.demands.redact),))
 
     def _label_of(self, target: Target) -> str:
         return masked_label(label_of(target.name), self.demands.redact)
 
-    def _with_approval(self, judged: Judged) -> Judged:
-        """Look an outcome up in the file or, without one, among those of further runs without faults."""
-        if self.demands.approvals is not None:
-            return judged._replace(
-                is_approved=self.demands.approvals.cover(judged, list(map(self._label_of, self.cleaned)))
-            )
+    def _with_approval(self, judged: Judged, since: Release) -> Judged:
+        """Look an outcome up in the file or, without one, among those of further runs without faults. `since` is the
+        first release whose faults and checks show it. An older file spares nothing that `--strict` alone forbids."""
+        demands = self.demands
+        if demands.approvals is not None:
+            if demands.approvals.cover(judged, list(map(self._label_of, self.cleaned))):
+                return judged._replace(is_approved=True)
+            is_harmless = judged.kind is Kind.DEAD_LETTER or (judged.kind is Kind.NEW and not demands.strict)
+            return judged._replace(is_spared=is_harmless and demands.is_file_older_than(since))
         is_usual = judged.kind is Kind.NEW and judged.outcome in self._also_usual and not self.demands.approves
         return judged._replace(kind=Kind.USUAL) if is_usual else judged
 
-    def _assess_inputs(self, run: Observation, outcomes: RunOutcomes, assessment: Assessment) -> None:
+    def _assess_inputs(
+        self, run: Observation, outcomes: RunOutcomes, by_input: dict[int, Effects], assessment: Assessment
+    ) -> None:
         """Add the outcome and the differences of each input to an assessment."""
         found: dict[int | None, list[Difference]] = {}
         for target, checks in self.per_input.items():
@@ -389,11 +431,20 @@ class Judge:
                 effects = check.unattributed(effects)
         for index in outcomes.effects:
             judged, differences = outcomes.judge(index, found.get(index, []))
-            if index in outcomes.excused and (self.demands.approves or self.details.approved):
-                judged = judged._replace(kind=Kind.NEW)  # What was not compared needs a line of its own.
-            judged = self._with_approval(judged)
+            since = run.fault_releases.get(index, RELEASE_0_7)
+            if index in outcomes.excused and self._lists_gaps:
+                judged = judged._replace(kind=Kind.NEW)
+            if outcomes.is_refused_in_body(index):
+                since = max(since, RELEASE_0_8)
+            judged = self._with_approval(judged, since)
+            changed = self._values.changed(None if index in outcomes.adopters else index, by_input[index])
+            changed = {own: paths for own, paths in changed.items() if not self.has_role(own.target, Role.DEAD_LETTERS)}
+            if changed and index in run.written and judged.kind not in (Kind.LOSS, Kind.UNCOMPARED):
+                since = since if self.forbids(judged) else RELEASE_0_9
+                if (with_changes := outcomes.with_changes(index, judged, changed)) != judged:
+                    judged = self._with_approval(with_changes, since)
             if judged.kind is Kind.NEW or (judged.kind is Kind.DEAD_LETTER and self.demands.lists_outcomes):
-                differences.append(outcomes.novelty(index, judged))
+                differences.append(outcomes.novelty(index, judged, changed))
             assessment.outcomes[index] = judged
             assessment.differences.extend(
                 own._replace(judged=judged) if is_provisional(own) else own for own in differences
@@ -401,6 +452,23 @@ class Judge:
             if judged.kind is not Kind.DEAD_LETTER:
                 for target in outcomes.compared_targets(index):
                     assessment.compared[target] += 1
+
+    def _novelties(
+        self, run: Observation, outcomes: RunOutcomes, by_input: dict[int, Effects], assessment: Assessment
+    ) -> Iterator[tuple[Target, Outcome, str, Release]]:
+        """Yield the new outcomes of all inputs together, each with its target, its description, and the first release
+        whose checks show it."""
+        for target in outcomes.unexplained_targets():
+            since = RELEASE_0_9 if all(is_log_line(target, effect) for effect in run.effects[target]) else RELEASE_0_7
+            yield target, self._of_all_inputs(target), f"{target.name} gets effects that name no input", since
+        for target in filter(self.per_key.__contains__, self.roles.targets(Role.OUTPUT)):
+            if changed := self._constants[target].changed_in(self._rest(target, run)):
+                text = f"{target.name} has another {field_label(min(changed))}"
+                yield target, self._of_all_inputs(target, changed), text, RELEASE_0_9
+        usual = {index: judged for index, judged in assessment.outcomes.items() if judged.kind is Kind.USUAL}
+        for decision, text in self._values.exceeded(by_input, usual, len(assessment.outcomes) - len(usual)):
+            if decision.name not in self.undecided:
+                yield decision.summary.target, self._in_other_numbers(decision.name), text, RELEASE_0_9
 
     def _has_final_states(self, run: Observation, assessment: Assessment) -> bool:
         # A final state rightly lacks the inputs that wait, uncommitted, for their batch to fill.

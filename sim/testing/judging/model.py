@@ -27,6 +27,12 @@ ADDS: Final = "adds"
 VERBS: Final = (OCCURS, CARRIES, COMPUTES, SETS, RESPONDS, ADDS, HAS)
 """The verbs of a `Fact`, in the order in which the approved file lists them."""
 
+Release = tuple[int, ...]
+"""The number of a release, such as `(0, 8, 0)`. Each fault and each check has the one that has introduced it."""
+RELEASE_0_7: Final = (0, 7, 0)
+RELEASE_0_8: Final = (0, 8, 0)
+RELEASE_0_9: Final = (0, 9, 0)
+
 Headers = tuple[tuple[bytes, bytes | None], ...]
 
 
@@ -168,6 +174,13 @@ class Role(Enum):
     IGNORED = "ignore"
 
 
+class Assignment(NamedTuple):
+    """This is the role of one target, with the words that explain it to the user."""
+
+    role: Role
+    reason: str = ""
+
+
 class Outcome(NamedTuple):
     """An outcome is all effects of one input together, without ids, times and other varying values."""
 
@@ -213,7 +226,9 @@ class Judged(NamedTuple):
     """False for a request that was refused, or got no response."""
     is_approved: bool = False
     is_spared: bool = False
-    """Whether it only earns a warning, since the approved file is older than the fault that has caused it."""
+    """Whether it only earns a warning, since the approved file is older than the fault or the check that shows it."""
+    only_values_differ: bool = False
+    """Whether it would be usual if no constant had changed."""
 
     def is_among(self, outcomes: Iterable[Outcome]) -> bool:
         """Return whether one of these outcomes covers this one. For a request that failed, only the effects count."""
@@ -288,13 +303,12 @@ class Approvals(NamedTuple):
     lost: frozenset[Outcome]
     """The losses that the team accepts."""
     details: frozenset[Detail] = frozenset()
-    """The facts that must stay true. A file from a release up to 0.7.0 has none."""
+    """The facts that must stay true."""
+    release: Release = RELEASE_0_7
+    """The release that has written the file."""
 
     def cover(self, judged: Judged, cleaned: Sequence[str] = ()) -> bool:
         """Return whether an outcome is approved. It may lack the rows of the `cleaned` tables, such as `row outbox`."""
-        status, has_refusal, _ = judged.outcome.response.partition(REFUSED_WITH)
-        if has_refusal and judged.outcome._replace(response=status) in self.lost:
-            return True  # Releases up to 0.7.0 took such a refusal for a loss.
         entries = self.lost if judged.kind is Kind.LOSS else self.usual | self.allowed
         kept = (
             own._replace(effects=tuple(text for text in own.effects if text.partition(" {")[0] not in cleaned))
@@ -323,6 +337,10 @@ class Demands(NamedTuple):
     def lists_outcomes(self) -> bool:
         """Whether there is a file of approved outcomes, or will be one."""
         return self.approves or self.approvals is not None
+
+    def is_file_older_than(self, release: Release) -> bool:
+        """Return whether there is an approved file that cannot list what the faults and checks of a release show."""
+        return self.approvals is not None and self.approvals.release < release and not self.approves
 
     def names(self, role: Role) -> list[str]:
         """Return the names and patterns that the user has given this role."""
@@ -414,6 +432,8 @@ class Observation(NamedTuple):
     stored_words: frozenset[str] = frozenset()
     """The words in all changes of the stores, and their possible states as `name=value`, in lower case. They include
     the states that a row has only passed through."""
+    fault_releases: dict[int, Release] = {}  # noqa: RUF012 - it is never changed
+    """The inputs that have met a fault which release 0.7.0 did not have, each with the release of that fault."""
 
 
 class Recording(NamedTuple):
@@ -451,6 +471,8 @@ class Difference(NamedTuple):
     """Whether this is a duplicate that a number counts twice, so that no reader can filter it out."""
     judged: Judged | None = None
     """The outcome of the input, if this difference makes it a loss or a new outcome."""
+    since: Release = RELEASE_0_7
+    """For a duplicate, the first release whose checks show it."""
 
 
 class Assessment(NamedTuple):
@@ -463,6 +485,8 @@ class Assessment(NamedTuple):
     """How many inputs and keys were compared in each target."""
     sightings: frozenset[Sighting] = frozenset()
     """What the effects and the outcomes that only faults produce have carried and added."""
+    roles: dict[Target, Assignment] = {}  # noqa: RUF012 - it is never changed
+    """The roles of the targets that only faults reach."""
 
 
 class TrialResult(NamedTuple):
@@ -491,3 +515,4 @@ class TrialResult(NamedTuple):
     """How long the run had lasted when it was judged."""
     cleaned: tuple[Target, ...] = ()
     """The tables from which the service has removed rows while a control run was waiting for its end."""
+    roles: dict[Target, Assignment] = {}  # noqa: RUF012 - it is never changed

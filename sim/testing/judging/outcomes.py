@@ -10,30 +10,41 @@
 6. Any other outcome that the input does not have without faults is new.
 
 An outcome shows neither amounts nor how often an effect has occurred. `per_input.py` compares those, and its
-differences stand unless one of the first three rules explains them.
+differences stand unless one of the first three rules explains them. A changed constant (`values.py`) makes a usual
+outcome new.
 """
 
-import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
 
-from odradek.sim.testing.judging.fields import words_of
-from odradek.sim.testing.judging.model import REFUSED_WITH, Difference, Input, Judged, Kind, Observation, Role, Target
+from odradek.sim.testing.judging.fields import IDENTIFIER, field_label
+from odradek.sim.testing.judging.model import (
+    REFUSED_WITH,
+    RELEASE_0_7,
+    RELEASE_0_9,
+    Difference,
+    Input,
+    Judged,
+    Kind,
+    Observation,
+    Outcome,
+    Role,
+    Target,
+)
 from odradek.sim.testing.judging.origins import Orphans
-from odradek.sim.testing.judging.roles import DESCRIBES_ERRORS, Roles, is_log_line
+from odradek.sim.testing.judging.roles import DESCRIBES_ERRORS, NOTIFICATIONS, Roles
 from odradek.sim.testing.judging.summaries import UNDER_WAY, Summary, label_of, meanings
 from odradek.sim.testing.judging.usual import Effects, Result, Usual
 from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, NEW_OUTCOME
 
-GIVING_UP: Final = re.compile(r"cancel|fail|reject|declin|denied|refus|refund|abort|compensat|expired", re.IGNORECASE)
-"""A state or a topic with such a word is the end of some work, and no step on its way."""
 OF_ANOTHER_INPUT: Final = "unusual for this input"
 
 
 class RunOutcomes:
     """This class judges the inputs of one `run`, in which `Origins.labelled` has marked each effect with its inputs.
     `withdrawn` has the differences that a further run without faults has shown too, so that they prove nothing. From
-    the `cleaned` tables the service removes old rows, so a missing row proves nothing there."""
+    the `cleaned` tables the service removes old rows, so a missing row proves nothing there. `allowed` are
+    those outcomes of the approved file."""
 
     def __init__(
         self,
@@ -43,6 +54,7 @@ class RunOutcomes:
         run: Observation,
         withdrawn: Mapping[Target, list[Difference]],
         cleaned: Collection[Target],
+        allowed: Collection[Outcome],
     ) -> None:
         self.effects = usual.effects_by_input(run)
         self.replaced: set[int] = set()
@@ -57,9 +69,10 @@ class RunOutcomes:
         self._new_words = run.stored_words - usual.stored_words
         self._withdrawn = withdrawn
         self._waiting = usual.waiting(run)
-        self._adopters: set[int] = set()
+        self.adopters: set[int] = set()
         """The requests that were given orphans. Those may belong to another request, so no values are compared."""
         self._cleaned = cleaned
+        self._allowed = allowed
         self._refusals = {index: refusal for index in run.responses if (refusal := usual.refusal(index, run))}
 
     def adopt(self, groups: list[Orphans]) -> list[Orphans]:
@@ -85,7 +98,7 @@ class RunOutcomes:
         without_body = [index for index, responses in self._run.responses.items() if not responses[-1].body]
         failed = sorted([*self._run.unconfirmed, *self._refusals])
         for index in dict.fromkeys([*sorted(self._run.written.keys() & without_body), *failed]):
-            if index in self._adopters:
+            if index in self.adopters:
                 continue
             added: Effects = {}
             for target, effect in orphans:
@@ -96,22 +109,21 @@ class RunOutcomes:
             is_lacking = all(target in lacking for target, _ in orphans if target in self._roles.assignments)
             if is_lacking and (not must_complete or frozenset(merged) in expected):
                 self.effects[index] = merged
-                self._adopters.add(index)
+                self.adopters.add(index)
                 return True
         return False
 
     def unexplained_targets(self) -> Iterator[Target]:
-        """Yield the outputs that only faults reach, and that are in the outcome of no input."""
+        """Return the outputs that only faults reach, and that are in the outcome of no input."""
         explained = {summary.target for effects in self.effects.values() for summary in effects} | self._usual.targets
-        for target, effects in self._run.effects.items():
-            is_unexplained = target not in explained and self._assignments[target].role is Role.OUTPUT
-            if is_unexplained and not all(is_log_line(target, effect) for effect in effects):
-                yield target
+        return (
+            target for target, own in self._assignments.items() if own.role is Role.OUTPUT and target not in explained
+        )
 
     def is_undone(self, index: int) -> bool:
         """Return whether a request has failed, and has none of the effects of the step that failed."""
         if index not in self._run.unconfirmed:
-            return self._is_refused_in_body(index)
+            return self.is_refused_in_body(index)
         return frozenset(self.effects[index]) in self._usual.after_steps(index, self._steps_sent(index) - 1)
 
     def is_finished(self, index: int) -> bool:
@@ -119,7 +131,8 @@ class RunOutcomes:
         is_last_step = self._steps_sent(index) >= len(self._inputs[index].steps)
         return (index in self._run.written or is_last_step) and not self.is_undone(index)
 
-    def _is_refused_in_body(self, index: int) -> bool:
+    def is_refused_in_body(self, index: int) -> bool:
+        """Return whether only the body of a response shows that a request without effects has failed."""
         if index not in self._refusals or index in self._run.unconfirmed:
             return False
         steps_before, _ = self._refusals[index]
@@ -135,9 +148,9 @@ class RunOutcomes:
     def judge(self, index: int, found: list[Difference]) -> tuple[Judged, list[Difference]]:
         """Return the outcome of an input, and its differences. `found` are those that `per_input.py` has found."""
         result = self._usual.result(self._run, index, self.effects[index])
-        kind, differences = self._kind(index, result, [] if index in self._adopters else found)
+        kind, differences = self._kind(index, result, [] if index in self.adopters else found)
         remarks = []
-        if self._is_refused_in_body(index):
+        if self.is_refused_in_body(index):
             _, field = self._refusals[index]
             result = result._replace(response=result.response + REFUSED_WITH + field)
         elif kind is Kind.LOSS:
@@ -150,17 +163,31 @@ class RunOutcomes:
             remarks = [OF_ANOTHER_INPUT]
         return Judged(self._usual.outcome(result, *remarks), kind, result.is_confirmed), differences
 
-    def novelty(self, index: int, judged: Judged) -> Difference:
+    def with_changes(self, index: int, judged: Judged, changed: Mapping[Summary, set[str]]) -> Judged:
+        """Return an outcome with the constants that have `changed` in its effects and its responses."""
+        effects = self.effects[index]
+        result = self._usual.result(self._run, index, effects)
+        result = result._replace(summaries=frozenset(own.with_changes(changed.get(own, ())) for own in effects))
+        outcome = self._usual.outcome(result, *{OF_ANOTHER_INPUT}.intersection(judged.outcome.effects))
+        response = judged.outcome.response
+        if paths := [path for summary in changed.keys() - effects.keys() for path in changed[summary]]:
+            response += f"{REFUSED_WITH}another {field_label(min(paths))}"
+        if (outcome := outcome._replace(response=response)) == judged.outcome:
+            return judged
+        kind = Kind.DEAD_LETTER if judged.kind is Kind.DEAD_LETTER else Kind.NEW
+        return Judged(outcome, kind, judged.is_confirmed, only_values_differ=judged.kind is Kind.USUAL)
+
+    def novelty(self, index: int, judged: Judged, changed: Collection[Summary]) -> Difference:
         """Return the difference that an unusual outcome is. Its target is the first one that differs."""
         summaries = frozenset(self.effects[index])
         nearest = min(self._expected(index), key=lambda own: len(own ^ summaries), default=frozenset())
-        differing = sorted(summaries - nearest) or sorted(nearest)
+        differing = sorted(summaries - nearest) or sorted(summaries.intersection(changed)) or sorted(nearest)
         target = differing[0].target if differing else Target(self._inputs[index].topic, True)
         return Difference(NEW_OUTCOME, target, f"has the outcome '{judged.outcome}'", index)
 
     def _kind(self, index: int, result: Result, found: list[Difference]) -> tuple[Kind, list[Difference]]:
         is_usual = result in self._usual.of_input(index)
-        if self._is_refused_in_body(index):
+        if self.is_refused_in_body(index):
             return Kind.UNCONFIRMED if is_usual else Kind.NEW, []
         if self.is_undone(index):
             return Kind.USUAL if is_usual else Kind.UNCONFIRMED, []
@@ -168,7 +195,7 @@ class RunOutcomes:
         unusual = result.summaries.difference(*expected)
         if any(self._is_dead_letter(summary, result, expected) for summary in unusual):
             return Kind.DEAD_LETTER, [difference for difference in found if difference.rule == DUPLICATE]
-        if expected and any(self._is_replacement(summary, expected) for summary in unusual):
+        if expected and any(self._is_replacement(summary, result, expected) for summary in unusual):
             self.replaced.add(index)
             if not any(own <= result.summaries for own in expected):
                 return Kind.NEW, list(self._duplicates(index, set()))
@@ -223,24 +250,22 @@ class RunOutcomes:
         is_complete = any(usual and usual <= result.summaries for usual in expected)
         return role is Role.DEAD_LETTERS and not (reason == DESCRIBES_ERRORS and is_complete)
 
-    def _is_replacement(self, summary: Summary, expected: list[frozenset[Summary]]) -> bool:
+    def _is_replacement(self, summary: Summary, result: Result, expected: list[frozenset[Summary]]) -> bool:
         """Return whether an unusual effect is a result. A log line or a notification is none, and neither is unfinished
         work: an entry in a queue, or a row that has stayed in a state which all rows pass through."""
-        target = summary.target
-        usual = [other for summaries in expected for other in summaries if other.target == target]
-        states = meanings(set(summary.states).difference(*(other.states for other in usual)))
-        departures = meanings(summary.departures)
-        if summary.is_log_line or any(map(UNDER_WAY.search, states)):
+        usual = [other for summaries in expected for other in summaries if other.target == summary.target]
+        states = set(summary.states).difference(*(other.states for other in usual))
+        if summary.is_log_line or any(map(UNDER_WAY.search, meanings(states))):
             return False
-        if not usual:
-            is_call = target.is_log and " " in target.name and not target.name.startswith("DELETE ")
-            is_doubtful = target in self._run.queues or (is_call and self._roles.has_named_outputs)
-            return target in self._roles.assignments or not is_doubtful or bool(GIVING_UP.search(target.name))
-        if any(map(GIVING_UP.search, [*states, *departures])):
+        if self._usual.outcome(result) in self._allowed:
             return True
-        if target.is_log:
-            return bool(states) or "false" in departures
-        return any(self._new_words.intersection([state, *words_of(state)]) for state in states)
+        if not usual:
+            return self._assignments[summary.target] != NOTIFICATIONS
+        if summary.target.is_log:
+            return bool(states) or "false" in meanings(summary.departures)
+        words = {word for _, value in states for word in (value.lower(), *IDENTIFIER.findall(value.lower()))}
+        is_final_for_others = bool(states) and result in self._usual.of_source(result.source)
+        return is_final_for_others or "true" in words or not words.isdisjoint(self._new_words)
 
     def _losses(self, index: int, missing: list[Summary], reported: set[Target]) -> Iterator[Difference]:
         reached = {summary.target for summary in self.effects[index]}
@@ -256,9 +281,10 @@ class RunOutcomes:
         for summary, effects in self.effects[index].items():
             distinct = len({tuple(effect.items()) for effect in effects})
             usual, *others = self._usual.repetitions.get(summary, [distinct])
-            if len(effects) > usual and not (others or summary.is_log_line or summary.target in reported):
+            if len(effects) > usual and not (others or summary.target in reported):
                 text = f"reached {summary.target.name} {len(effects)} times instead of {usual}"
-                yield Difference(DUPLICATE, summary.target, text, index)
+                since = RELEASE_0_9 if summary.is_log_line else RELEASE_0_7
+                yield Difference(DUPLICATE, summary.target, text, index, since=since)
 
 
 def _has_loss(differences: list[Difference]) -> bool:

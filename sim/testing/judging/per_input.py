@@ -22,7 +22,7 @@ Content = tuple[tuple[str, ...], ...]
 """The values of some fields of one effect."""
 
 DIAGNOSTIC: Final = re.compile(r"error|exception|reason|attempt|retry|retries|redeliver", re.IGNORECASE)
-"""Fields with such names describe the processing, which faults rightly change."""
+"""Fields with such names may describe the processing, so their change is a new outcome (`values.py`), and no loss."""
 CANDIDATES_MAX: Final = 200
 PATHS_MAX: Final = 300
 """Only so many fields of the inputs and of the effects are searched for ids."""
@@ -153,7 +153,7 @@ def learn_per_input(
         else:
             paths = [path for path in paths_of(effects[0])[:PATHS_MAX] if _is_compared(path, target, known, runs)]
             if 2 * len(known) <= len(ids):
-                # In a target that most inputs do not reach, a sentence may explain an error, which a fault can change.
+                # In a target that most inputs do not reach, a sentence may explain an error: its change is no loss.
                 paths = [path for path in paths if not _has_sentences(path, effects[0])]
             expected = {index: _contents(known[index], paths) for index in sorted(known)}
             return PerInput(target, selector, ids, paths, expected, holds_back, offsets_show_waiting)
@@ -195,7 +195,7 @@ def _is_compared(
 ) -> bool:
     if DIAGNOSTIC.search(path):
         return False
-    # In a log, a constant that changes is a new outcome (`summaries.py`). In a table, a constant such as
+    # In a log, a constant that changes is a new outcome (`values.py`). In a table, a constant such as
     # `status = 'sent'` may be all that shows the last step of the work.
     if target.is_log and len({effect.get(path) for effects in known.values() for effect in effects}) == 1:
         return False

@@ -14,7 +14,7 @@ from typing import Final
 
 from odradek.sim.testing.judging.fields import WHOLE, WORDS, Fields, Selector, name_of, number_of, paths_of
 from odradek.sim.testing.judging.model import Input, Target
-from odradek.sim.testing.judging.per_input import DIAGNOSTIC, PATHS_MAX, shown
+from odradek.sim.testing.judging.per_input import PATHS_MAX, shown
 
 Rows = dict[str, Fields]
 """The only row of each entity, such as a customer, by the value that names the entity."""
@@ -36,7 +36,7 @@ def derived_fields(
         for selector in (Selector(path, part) for part in (WHOLE, WORDS) for path in paths):
             first = _rows(plain, selector, entities)
             if first and first.keys() == (second := _rows(retimed, selector, entities)).keys():
-                others = (path for path in paths if path != selector.path and not DIAGNOSTIC.search(path))
+                others = (path for path in paths if path != selector.path)
                 derived = [path for path in others if _is_derived(target, path, [first, second], entities)]
                 return {path: _race(target, path, first, second) for path in derived}
     return {}

@@ -8,10 +8,10 @@ only if at least one output could be compared.
 import re
 from collections.abc import Mapping, Sequence
 from fnmatch import fnmatchcase
-from typing import Final, NamedTuple
+from typing import Final
 
 from odradek.sim.testing.judging.fields import Fields, name_of, paths_of
-from odradek.sim.testing.judging.model import Input, Observation, Role, Target
+from odradek.sim.testing.judging.model import Assignment, Input, Observation, Role, Target
 
 STREAMS_TOPICS: Final = (
     "-repartition",
@@ -42,19 +42,12 @@ LOG_FIELDS: Final = ("level", "levelname", "loglevel", "log_level", "severity", 
 LOG_LEVELS: Final = ("debug", "info", "warn", "warning", "error", "fatal", "critical")
 COMPENSATION_NAME: Final = re.compile(r"cancel|declin|refund|compensat", re.I)
 """Such a target holds business events, even if each of them describes an error."""
+GIVING_UP: Final = re.compile(r"cancel|fail|reject|declin|denied|refus|refund|abort|compensat|expired", re.I)
 DESCRIBES_ERRORS: Final = "since each entry describes an error"
 NAMED: Final = "as you have named it"
-
-
-class Assignment(NamedTuple):
-    """This is the role of one target, with the words that explain it to the user."""
-
-    role: Role
-    reason: str = ""
-
-
 CACHE: Final = Assignment(Role.BOOKKEEPING, "as a cache")
 DEDUPLICATION: Final = Assignment(Role.BOOKKEEPING, "as the ids that it has processed")
+NOTIFICATIONS: Final = Assignment(Role.OUTPUT, "but replaces no other one, since it may only notify or queue")
 
 
 class Roles:
@@ -62,7 +55,6 @@ class Roles:
     and `plain` is what the service did in its first run without faults."""
 
     def __init__(self, named: Mapping[str, Role], inputs: Sequence[Input], plain: Observation) -> None:
-        self.has_named_outputs = Role.OUTPUT in named.values()
         self._named = named
         self._inputs = inputs
         self._inherited = {name_of(path) for path in paths_of([record.fields for record in inputs])}
@@ -101,9 +93,7 @@ class Roles:
             most_specific = max(names, key=lambda name: ("*" not in name, len(name)))
             return Assignment(self._named[most_specific], NAMED)
         is_topic = " " not in target.name
-        is_read_again = (
-            target in observation.queues
-        )  # What a service takes up again is unfinished work, no dead letter.
+        is_read_again = target in observation.queues  # That is unfinished work, and no dead letter.
         if is_topic and (target.name.endswith(STREAMS_TOPICS) or target.name.startswith(QUIX_TOPICS)):
             return Assignment(Role.BOOKKEEPING, "as an internal topic of a stream processor")
         if is_topic and is_read_again and RETRY_NAME.search(target.name):
@@ -120,7 +110,10 @@ class Roles:
             return Assignment(Role.DEAD_LETTERS, "by its name")
         if not is_read_again and (evidence := self._sign_of_dead_letters(target, observation.effects[target])):
             return Assignment(Role.DEAD_LETTERS, evidence)
-        return Assignment(Role.OUTPUT)
+        is_call = target.is_log and not is_topic and not target.name.startswith("DELETE ")
+        if target.name in self._exact_names or not (is_read_again or (is_call and Role.OUTPUT in self._named.values())):
+            return Assignment(Role.OUTPUT)
+        return Assignment(Role.OUTPUT, "by its name") if GIVING_UP.search(target.name) else NOTIFICATIONS
 
     def _sign_of_dead_letters(self, target: Target, effects: list[Fields]) -> str:
         """Return what shows that all these effects are dead letters; empty if nothing does. Fields that the inputs
@@ -149,7 +142,8 @@ def matches(name: str, target_name: str) -> bool:
 
 
 def is_log_line(target: Target, effect: Fields) -> bool:
-    """Return whether an effect only reports on the work, by the name of its target or by its level."""
+    """Return whether an effect only reports on the work, by the name of its target or by its level. Such an effect
+    is checked like any other, but never stands in for a missing one."""
     levels = (values[0].lower() for path, values in effect.items() if name_of(path).lower() in LOG_FIELDS)
     return bool(LOG_NAME.search(target.name)) or any(level in LOG_LEVELS for level in levels)
 

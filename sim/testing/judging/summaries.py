@@ -5,6 +5,7 @@ its samples are. It shows two sorts of fields:
 
 * A *state* has a name such as `status` or `eventType`, and one of a few words as its value.
 * A *departure* is any other field that has only one value without faults, and now has another word, 0, or no value.
+  For any other change of a constant (`values.py`), an outcome shows the value `another`.
 """
 
 import re
@@ -56,6 +57,11 @@ class Summary(NamedTuple):
     @property
     def without_departures(self) -> "Summary":
         return self._replace(departures=())
+
+    def with_changes(self, paths: Iterable[str]) -> "Summary":
+        """Return this summary with a departure for each of these fields that it does not show yet."""
+        shown = dict(_shown(path, "another") for path in sorted(paths)[:VALUES_MAX]) | dict(self.departures)
+        return self._replace(departures=tuple(sorted({*self.departures, *shown.items()})))
 
     def __str__(self) -> str:
         fields = ", ".join(f"{name}: {value}" for name, value in sorted({*self.states, *self.departures}))
@@ -140,6 +146,7 @@ def _is_named_as_state(path: str) -> bool:
 
 
 def _may_be_shown(path: str) -> bool:
+    """Return whether the approved file may have the value of a field. It is compared in any case."""
     return not (DIAGNOSTIC.search(path) or NO_STATE.search(path) or is_secret_field(name_of(path)))
 
 

@@ -160,6 +160,21 @@ class Usual:
                 return step, fields[0]
         return None
 
+    def responses_of(self, run: Observation, index: int) -> Effects:
+        """Return the successful responses to an input, as if they were effects."""
+        target = Target(f"the responses of {label_of(self._inputs[index].topic)}", True)
+        steps = enumerate(run.responses.get(index, ()))
+        return {Summary(target, (("step", str(at)),)): [own.fields] for at, own in steps if own.is_success and own.body}
+
+    def sources_with_alternatives(self) -> dict[str, Summary]:
+        """Return the sources whose inputs have alternatives, each with an effect in which those differ."""
+        return {
+            self.outcome(result).source: min(result.summaries ^ other.summaries)
+            for result, others in self._alternatives.items()
+            for other in others
+            if result.summaries != other.summaries
+        }
+
     def of_input(self, index: int) -> list[Result]:
         """Return the usual results of an input; none if it has waited for its batch to fill in each reference."""
         return self._alternatives[self._results[index][0]] if index in self._results else []

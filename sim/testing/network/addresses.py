@@ -92,6 +92,8 @@ class Network:
         """The open sockets, by file descriptor."""
         self.undigested: set[str] = set()
         """The machines whose traffic is left out of the run's digest."""
+        self.is_refused: Callable[[str, str], bool] = lambda client, server: False
+        """Returns whether a fault refuses the connections from one machine to another."""
         self._aliases: dict[Endpoint, list[Endpoint]] = {}
         self._hosts: dict[str, list[str]] = {}
         """The machines behind each host name."""
@@ -155,7 +157,7 @@ class Network:
             self._unserved[process.machine, address] = f"{self.escapes.describe(what)}. {_advice(address)}"
             check = partial(self._check_served, process.machine, address)
             self.net.world.after(UNSERVED_S_MAX * SECOND, "", check)
-        if not targets:
+        if not targets or self.is_refused(process.machine, targets[0].host):
             return None
         turn = self._connections.get(address, 0)
         self._connections[address] = turn + 1

@@ -22,14 +22,23 @@ def owners_from_proc(client_port: int, sessions: Collection[int]) -> Iterator[in
     """Yield the owning sessions, as Linux shows them."""
     entries = [line.split() for table in Path("/proc/net").glob("tcp*") for line in table.read_text().splitlines()]
     sockets = {f"socket:[{entry[9]}]" for entry in entries if entry[1].endswith(f":{client_port:04X}")}
-    for pid in filter(str.isdecimal, os.listdir("/proc")):
-        with suppress(OSError):  # The process has ended.
-            if (session := os.getsid(int(pid))) in sessions and not sockets.isdisjoint(_open_files(pid)):
-                yield session
+    for session in sessions:
+        for pid in processes_of(session):
+            with suppress(OSError):  # The process has ended.
+                if not sockets.isdisjoint(_open_files(pid)):
+                    yield session
 
 
-def _open_files(pid: str) -> Iterator[str]:
-    for descriptor in Path("/proc", pid, "fd").iterdir():
+def processes_of(session: int) -> Iterator[int]:
+    """Yield the ids of the processes in a session; none without Linux."""
+    for pid in map(int, filter(str.isdecimal, os.listdir("/proc") if sys.platform == "linux" else [])):
+        with suppress(OSError):
+            if os.getsid(pid) == session:
+                yield pid
+
+
+def _open_files(pid: int) -> Iterator[str]:
+    for descriptor in Path(f"/proc/{pid}/fd").iterdir():
         with suppress(OSError):
             yield os.readlink(descriptor)
 

@@ -54,6 +54,9 @@ class Life:
     def terminate(self) -> None:
         self._process.terminate()
 
+    def quit(self) -> bool:
+        return self._process.quit()
+
     def pause(self, seconds: float) -> None:
         self.paused_until = time.monotonic() + seconds
         self._process.pause(seconds)

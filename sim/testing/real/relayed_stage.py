@@ -61,6 +61,9 @@ class RelayedStage(RealStage):
         """The address of each stand-in, by the port of the scenario that serves it."""
         self._service_ports: dict[str, int] = {}
         """The port of the relay for each `name:port` at which a service is called."""
+        self._node_connections: set[Stream] = set()
+        """The services' ends of their open connections to the nodes."""
+        self._shut_out_until = 0.0
         self._databases: list[RealDatabase] = []
         self._listeners: list[socket.socket] = []
         self._tasks: set[asyncio.Task[None]] = set()
@@ -132,6 +135,12 @@ class RelayedStage(RealStage):
     def cut(self, service: str, node: str, seconds: float) -> None:
         self._life(self.observed.latest_life(service)).cut_until[node] = monotonic() + seconds
 
+    def shut_out_services(self, seconds: float) -> None:
+        """The relays keep their ports, and close each new connection at once."""
+        self._shut_out_until = monotonic() + seconds
+        for client in self._node_connections:
+            client.writer.transport.abort()
+
     def delay_writes(self, life: str, seconds: float) -> None:
         self._life(life).writes_delayed_until = monotonic() + seconds
 
@@ -189,13 +198,18 @@ class RelayedStage(RealStage):
 
     async def _relay(self, targets: list[int], life: Life, client: Stream) -> None:
         """Relay a connection to the first of these ports that accepts it."""
+        if targets[0] in self._node_names and monotonic() < self._shut_out_until:
+            return
         for port in targets:
             if (server := await self._connect(life, port)) is not None:
                 node = self._node_names.get(port, "")
                 report = partial(self.observed.add, life.name, LOGIN_REFUSED)
                 gateway = Gateway(self.credentials, HOST, bool(node), report, self._web_services.get(port, ""))
                 connection = RelayedConnection(life, node or self._web_services[port], client)
+                if node:
+                    self._node_connections.add(client)
                 await Relay(life, node, gateway, self._relay_ports, connection).run(client, server)
+                self._node_connections.discard(client)
                 return
 
     async def _connect(self, life: Life, port: int) -> Stream | None:

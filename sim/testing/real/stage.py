@@ -24,13 +24,14 @@ from typing import Final, Protocol
 from odradek.sim.testing.network.security.authority import Authority
 from odradek.sim.testing.network.security.gateway import Credentials
 from odradek.sim.testing.observing.observed import Observed
+from odradek.sim.testing.real.owners import processes_of
 from odradek.sim.testing.real.warden import Warden
 from odradek.sim.testing.scenarios.kept import stem_of
 from odradek.sim.testing.scenarios.runs import CONFIG, Run, Scenario, Setup, failed
 from odradek.sim.testing.scenarios.shipping import packed
 from odradek.sim.testing.scenarios.world import World
 from odradek.sim.testing.services.calls import Calls
-from odradek.sim.testing.services.stage import Launch, Process, Program, WrittenFile, cluster_variables
+from odradek.sim.testing.services.stage import Launch, Process, Program, WrittenFile, cluster_variables, handles_sigquit
 
 FAULTS: Final = ("kill", "stop", "pause", "node-kill", "node-stop", "node-pause")
 """The kinds of faults that can be injected into real processes. The other kinds need a simulated network or disk."""
@@ -95,6 +96,13 @@ class ChildProcess:
 
     def terminate(self) -> None:
         self._signal(signal.SIGTERM)
+
+    def quit(self) -> bool:
+        handlers = [pid for pid in processes_of(self.pid) if handles_sigquit(pid)]
+        for pid in handlers:
+            with suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGQUIT)
+        return bool(handlers)
 
     def pause(self, seconds: float) -> None:
         self._signal(signal.SIGSTOP)
@@ -186,6 +194,9 @@ class RealStage:
 
     def cut(self, service: str, node: str, seconds: float) -> None:
         raise ValueError("a real network cannot be cut here")
+
+    def shut_out_services(self, seconds: float) -> None:
+        raise ValueError("a real cluster cannot refuse connections here")
 
     def delay_writes(self, life: str, seconds: float) -> None:
         raise ValueError("a real network cannot be delayed here")

@@ -27,6 +27,7 @@ from odradek.sim.testing.observing.observed import (
 )
 from odradek.sim.testing.reporting.exceptions import first_exception
 from odradek.sim.testing.reporting.redaction import without_secret_fields
+from odradek.sim.testing.reporting.stacks import stacks_of
 from odradek.sim.testing.scenarios.runs import Run
 
 FINDINGS_SHOWN: Final = 2
@@ -79,7 +80,7 @@ def explanation(run: Run) -> list[str]:
     lines += ["Faults and errors:", *(_incidents(run.events, is_explained) or ["  No fault had come."]), ""]
     steps = list(path_of(run)) if run.rule in JUDGED else []
     output = _output_during(run.events, steps) if steps else last_output(run)
-    return lines + _logged_exception(run, output) + output
+    return lines + _logged_exception(run, output) + output + stacks_of(run.events)
 
 
 def _output_during(events: Sequence[Event], steps: list[int]) -> list[str]:

@@ -50,6 +50,8 @@ GATHER_NS: Final = 50_000
 """A node takes the appends that complete within this time in one step, as under the real driver."""
 BOOT_MS: Final = 20
 """The time for a node to open its empty disk."""
+DIAL_MS_MAX: Final = 200
+"""A connection that was begun is open within this time."""
 ELECTION_MS: Final = 2000
 """A node without a leader runs for election within this time, unless the settings say otherwise."""
 LIMITS: Final = {"disk_reserve_bytes": 4096, "certificate_ms": 500}
@@ -258,6 +260,21 @@ class VirtualStage:
     def cut(self, service: str, node: str, seconds: float) -> None:
         for way in ((service, node), (node, service)):
             self.net.block(way, int(seconds * 1000))
+
+    def shut_out_services(self, seconds: float) -> None:
+        end_ns = self.world.now + int(seconds * SECOND)
+
+        def is_refused(client: str, server: str) -> bool:
+            return self.world.now < end_ns and server in self._hosts and client not in (SCENARIO, *self._hosts)
+
+        def break_connections() -> None:
+            for conn in list(self.net.conns.values()):
+                if is_refused(conn.client, conn.server):
+                    conn.reset(0)
+
+        self.network.is_refused = is_refused
+        self.world.soon(break_connections)
+        self.world.after(DIAL_MS_MAX * MS, "net", break_connections)
 
     def delay_writes(self, life: str, seconds: float) -> None:
         for connection in self.network.sockets.values():

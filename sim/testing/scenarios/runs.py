@@ -95,8 +95,7 @@ class Run(NamedTuple):
 def failed(run: Run, error: BaseException) -> Run:
     """The run with this exception of its scenario as its failure."""
     if isinstance(error, PromiseBroken):
-        rule = str(error).partition(":")[0]
-        return run._replace(failure=str(error), rule=rule, offsets=error.offsets, target=error.target)
+        return run._replace(failure=str(error), rule=error.rule, offsets=error.offsets, target=error.target)
     frames = traceback.extract_tb(error.__traceback__)
     own = [frame for frame in frames if not frame.filename.startswith(_HIDDEN)] or frames
     message = "".join(traceback.format_exception_only(error))[:FAILURE_CHARS_MAX]

@@ -26,9 +26,12 @@ from odradek.sim.testing.observing.observed import (
     DATABASE_COMMIT,
     DELIVERY,
     FAULT,
+    NO_OUTAGE,
     NO_STALL,
     NOTHING_SKIPPED,
+    OUTPUT,
     SOURCE,
+    STACK,
     START,
     Message,
     Partition,
@@ -56,6 +59,8 @@ RECORD_BYTES: Final = 20
 TRIGGER_S: Final = 2.0
 RECOVERED_MS: Final = 5000
 QUIET_S: Final = 2.0
+STACKS_S: Final = 1.0
+"""The time that a process gets to print its stacks."""
 STALL_S: Final = 120.0
 MARKER_DELAY_S: Final = 6.0
 """After `settled`, a transaction that looks open may be committed, with its marker on the way. It gets this long."""
@@ -68,6 +73,7 @@ class PromiseBroken(AssertionError):
 
     def __init__(self, text: str, offsets: dict[Partition, range] | None = None, target: str = "") -> None:
         super().__init__(text)
+        self.rule = text.partition(":")[0]
         self.offsets = offsets or {}
         self.target = target
         """The topic, table or route in which these records went wrong, if the check knows it."""
@@ -462,6 +468,10 @@ class World:
             self._play_task = asyncio.current_task()
             try:
                 await playing
+            except PromiseBroken as broken:
+                if broken.rule in (NO_STALL, NO_OUTAGE):
+                    await self._record_stacks()
+                raise
             finally:
                 self._raise_from_background()
             self._warn_of_crash_loops()
@@ -474,6 +484,16 @@ class World:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
             self._client.close()
+
+    async def _record_stacks(self) -> None:
+        """Let the services print their stacks, and keep only that of what follows: the signal ends a program in Go."""
+        events = self._stage.observed.events
+        first = len(events)
+        lives = [service.life for service in self.services if service.print_stacks()]
+        if lives:
+            await asyncio.sleep(STACKS_S)
+            printed = [event for event in events[first:] if event.kind == OUTPUT and event.who in lives]
+            events[first:] = [event._replace(kind=STACK) for event in printed]
 
     def _warn_of_crash_loops(self) -> None:
         """Add a warning for each service that crashed at nearly every start. A service is exempt if its latest process

@@ -17,7 +17,7 @@ from importlib.util import find_spec
 from typing import Final
 
 from odradek.sim.testing.observing.observed import CRASH, FAULT, START
-from odradek.sim.testing.services.faults import OF_SERVICES
+from odradek.sim.testing.services.faults import OF_SERVICES, OUTAGE
 from odradek.sim.testing.services.stage import Launch, Process, Program, Stage
 
 LOOK_S: Final = 0.25
@@ -104,6 +104,8 @@ class Service:
         self.last_error = ""
         self.always_restarts = False
         """Whether it is also restarted after it has ended without an error, as in a Deployment of Kubernetes."""
+        self.restart_s = RESTART_S
+        """The delay before the restart of a process that has ended by itself."""
         self.check_interval_s = LOOK_S
         """How often the supervisor checks whether the process has ended."""
         self.life = ""
@@ -145,6 +147,10 @@ class Service:
         """Like `pause`, but it does not count as a fault."""
         self._process.pause(seconds)
 
+    def print_stacks(self) -> bool:
+        """Send SIGQUIT if the process handles it, and return whether it does. Go and Java then print their stacks."""
+        return self.running and self._process.quit()
+
     async def kill_after_sending(self, down_s: float) -> None:
         """Like `kill`, but what the process has sent so far is sure to be handled. A plain kill may lose that."""
         self._process.pause(2 * ARRIVAL_S)
@@ -182,7 +188,20 @@ class Service:
                     self.last_error = ending[:300]
                     where = f", at {line}" if (line := self._process.error_line()) else ""
                     self._stage.observed.add(self.life, CRASH, f"ended with {ending[:300]}{where}")
-                await asyncio.sleep(RESTART_S if self._down_s is None else self._down_s)
+                await asyncio.sleep(self.restart_s if self._down_s is None else self._down_s)
                 self._process = self._start()
         finally:
             self._process.kill()
+
+
+async def shut_out(stage: Stage, instances: Sequence[Service], seconds: float) -> None:
+    """Let the whole cluster refuse the connections of the services for this time. An instance that exits meanwhile is
+    restarted after half of that time, as after an orchestrator's back-off, so it starts once without a cluster."""
+    text = f"refused all connections for {seconds:.1f} s"
+    stage.observed.add("the cluster", FAULT, text, detail=OUTAGE, seconds=seconds)
+    stage.shut_out_services(seconds)
+    for instance in instances:
+        instance.restart_s = seconds / 2
+    await asyncio.sleep(seconds)
+    for instance in instances:
+        instance.restart_s = RESTART_S

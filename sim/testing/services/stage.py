@@ -2,6 +2,7 @@
 
 import os
 import re
+import signal
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple, Protocol
 
@@ -49,6 +50,16 @@ def cluster_variables(bootstrap_servers: str) -> dict[str, str]:
     return dict.fromkeys(("KAFKA_BOOTSTRAP_SERVERS", "ODRADEK_BROKERS", *inherited), bootstrap_servers)
 
 
+def handles_sigquit(pid: int) -> bool:
+    """Return whether a real process has a handler for SIGQUIT. Without one, that signal could write a core file."""
+    try:
+        with open(f"/proc/{pid}/status", "rb") as status:
+            caught = next(line for line in status if line.startswith(b"SigCgt:"))
+    except OSError:
+        return False
+    return bool(int(caught.split()[1], 16) >> (signal.SIGQUIT - 1) & 1)
+
+
 class Process(Protocol):
     """A process is one life of a service, from a start to its end."""
 
@@ -64,6 +75,9 @@ class Process(Protocol):
 
     def terminate(self) -> None:
         """Send SIGTERM to the process."""
+
+    def quit(self) -> bool:
+        """Send SIGQUIT to the process and its children, as far as they handle it. Returns whether any does."""
 
     def pause(self, seconds: float) -> None:
         """Suspend the process for this time, with its connections open."""
@@ -118,6 +132,10 @@ class Stage(Protocol):
 
     def cut(self, service: str, node: str, seconds: float) -> None:
         """Let no bytes pass between a service and a node."""
+
+    def shut_out_services(self, seconds: float) -> None:
+        """Break all connections of the services to the nodes, and refuse new ones for this time. The scenario still
+        reaches the nodes, so that it can write input."""
 
     def delay_writes(self, life: str, seconds: float) -> None:
         """Hold back what a process sends on the connections on which it has produced records. What is still held when

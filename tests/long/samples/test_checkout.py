@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from odradek.sim.main import main
+from odradek.sim.testing.command.approvals import THIS_RELEASE, WRITTEN_BY
 
 pytestmark = pytest.mark.timeout(1500)
 
@@ -16,12 +17,13 @@ def test_approve_writes_the_committed_file(tmp_path):
     copy = shutil.copytree(EXAMPLE, tmp_path / "shop", ignore=shutil.ignore_patterns("*.outcomes"))
 
     assert main(["service", str(copy / "shop.yaml"), "--approve", "--minutes", "0"]) == 0
-    assert (copy / "shop.outcomes").read_text() == (EXAMPLE / "shop.outcomes").read_text()
+    assert (copy / "shop.outcomes").read_text() == WRITTEN_BY.sub(THIS_RELEASE, (EXAMPLE / "shop.outcomes").read_text())
 
 
-def test_the_file_of_release_0_7_0_still_passes(tmp_path):
+@pytest.mark.parametrize("folder", ["format-7", "format-8"])
+def test_the_file_of_an_earlier_release_still_passes(folder, tmp_path):
     copy = shutil.copytree(EXAMPLE, tmp_path / "shop")
-    shutil.copy(EXAMPLE.parents[2] / "released" / "format-7" / "shop.outcomes", copy)
+    shutil.copy(EXAMPLE.parents[2] / "released" / folder / "shop.outcomes", copy)
 
     assert main(["service", str(copy / "shop.yaml"), "--minutes", "0"]) == 0
 

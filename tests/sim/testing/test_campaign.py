@@ -45,11 +45,12 @@ def test_the_first_round_is_small_unless_the_options_say_otherwise(options, expe
     assert [(nodes, test.services[0].instances, len(test.inputs)) for test, nodes in sizes(options)] == expected
 
 
-def test_two_sweeps_strike_all_cells_and_the_kills_keep_their_seeds():
+def test_two_sweeps_and_the_outage_strike_all_cells_and_the_kills_keep_their_seeds():
     aims = aims_of(PROFILE, sizes()[0].test, tuple(AIMED_KINDS), overwrites=False, is_real=False)
 
-    assert aims.first_seeds() == [2_000_000, 2_000_001]
-    assert {seed for cells in aims.sweeps.values() for seed in cells} == aims.singles.keys()
+    *sweeps, last = aims.first_seeds()
+    assert (sweeps, aims.names()[last]) == ([2_000_000, 2_000_001], "an outage of the cluster")
+    assert {seed for cells in aims.sweeps.values() for seed in cells} == aims.singles.keys() - {last}
     kills = [aims.singles[seed].trigger for seed in range(1_000_000, 1_000_004)]
     assert kills == ["commit sent", "send (invoices)", "delivery", "delayed sends"]
 

@@ -8,7 +8,8 @@ import pytest
 
 from odradek.sim.testing import ScenarioFailed, simulate
 from odradek.sim.testing.traced.probe import why_impossible
-from tests.sim.testing.languages.examples import EXAMPLES, SERVICES
+from tests.sim.testing.languages.examples import EXAMPLES, SERVICES, java
+from tests.support import go
 from tests.support.peers import unavailable
 
 
@@ -53,3 +54,29 @@ def test_a_scenario_finds_explains_and_repeats_the_bug(name):
         simulate(partial(killed_at_its_last_commit, EXAMPLES[name].command()), [0], faults="none", nodes=1)
 
     assert "took other steps" not in str(failure.value)
+
+
+async def stalls_at_its_second_record(command, world):
+    await world.create_topic("orders")
+    await world.produce("orders", ["first", "second"], seconds=0)
+    world.spawn(command)
+    await world.settled("stalling", stall_s=15)
+
+
+@pytest.mark.parametrize(
+    ("command", "frames"),
+    [
+        (lambda: [str(go.built("stalling"))], r"goroutine 1 \[sync.Mutex.Lock\]\n.* main.book \(main.go:16\)"),
+        (
+            lambda: java("Stalling", "kafka", "kafka-clients|slf4j-api"),
+            r'"main"\n.* Stalling.book \(Stalling.java:13\)',
+        ),
+    ],
+    ids=["go", "java"],
+)
+@pytest.mark.usefixtures("one_core")
+def test_a_stall_shows_where_the_service_stands(command, frames):
+    with pytest.raises(ScenarioFailed, match=rf"Where service-1#1 stands:\n.*{frames}") as failure:
+        simulate(partial(stalls_at_its_second_record, command()), [0], faults="none", nodes=1)
+
+    assert "ended with" not in str(failure.value)

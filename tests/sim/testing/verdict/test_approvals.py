@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from odradek.sim.testing.command.approvals import approve, read_approvals, updated
+from odradek.sim.testing.command.approvals import THIS_RELEASE, approve, read_approvals, updated
 from odradek.sim.testing.judging.model import Outcome, Target
 from odradek.sim.testing.judging.summaries import Summaries, label_of
 from tests.sim.testing.verdict.test_judge import INPUTS
@@ -33,7 +33,7 @@ def test_what_was_approved_is_read_back_and_a_second_approval_changes_nothing(us
 
     approve(path, usual, allowed, set())
 
-    assert read_approvals(path) == (path, usual, allowed - usual, set(), set())
+    assert read_approvals(path)[:-1] == (path, usual, allowed - usual, set(), set())
     assert approve(path, usual, allowed, set()) == []
 
 
@@ -55,8 +55,10 @@ def test_an_approval_keeps_the_lines_that_the_team_has_edited(encoding, line_end
 
     changes = approve(str(file), {PAID}, {CANCELLED}, set())
 
-    assert changes == ["+ allowed: 201; topic cancelled"]
-    assert file.read_bytes().decode() == f"{EDITED}allowed: 201; topic cancelled\n".replace("\n", line_end)
+    assert changes == ["+ allowed: 201; topic cancelled", f"+ {THIS_RELEASE}"]
+    assert file.read_bytes().decode() == f"{THIS_RELEASE}\n{EDITED}allowed: 201; topic cancelled\n".replace(
+        "\n", line_end
+    )
 
 
 def test_an_approval_replaces_a_usual_outcome_that_has_vanished():

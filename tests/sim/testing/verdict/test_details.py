@@ -229,7 +229,7 @@ def test_a_commit_that_leaves_all_rows_in_their_first_state_fails(tmp_path):
         ({"id": 8, "error": "no luck"}, NOTHING, Kind.NEW),
         ({"ok": False}, NOTHING, Kind.NEW),
         ({"errors": ["no luck"]}, CHARGED, Kind.LOSS),
-        ({"errors": ["no luck"]}, SHOP, Kind.USUAL),
+        ({"errors": ["no luck"]}, SHOP, Kind.NEW),
         ({"queued": True}, NOTHING, Kind.LOSS),
         ({"id": None}, NOTHING, Kind.LOSS),
         ({"id": 8, "cached": True}, NOTHING, Kind.LOSS),

@@ -1,4 +1,4 @@
-"""A correct service passes with the approved file that release 0.7.0 has written for it."""
+"""A correct service passes with the approved files that releases 0.7.0 and 0.8.0 have written for it."""
 
 import json
 import shutil
@@ -11,7 +11,7 @@ from tests.sim.testing.verdict.table import SERVICES
 
 pytestmark = pytest.mark.usefixtures("one_core")
 
-RELEASED_FILE = Path(__file__).parents[3] / "released" / "format-7" / "billing.outcomes"
+RELEASED = Path(__file__).parents[3] / "released"
 SYSTEM = {
     "services": {"billing": {"command": f"python {SERVICES}/billing.py", "environment": {"DATABASE": "{home}/db"}}},
     "http": "http://pay/charges",
@@ -26,8 +26,16 @@ def sim(folder, faults, *options):
 
 
 def test_the_file_of_release_0_7_0_passes_with_a_hint(tmp_path, capsys):
-    shutil.copy(RELEASED_FILE, tmp_path)
+    shutil.copy(RELEASED / "format-7" / "billing.outcomes", tmp_path)
 
-    code = sim(tmp_path, "call-refused", "--strict")
+    code = sim(tmp_path, "call-refused,node-outage")
 
     assert (code, "Run the command with --approve" in (report := capsys.readouterr().out)) == (0, True), report
+
+
+def test_the_file_of_release_0_8_0_passes_even_under_strict(tmp_path, capsys):
+    shutil.copy(RELEASED / "format-8" / "billing.outcomes", tmp_path)
+
+    code = sim(tmp_path, "call-refused,node-outage", "--strict")
+
+    assert (code, "--approve" in (report := capsys.readouterr().out)) == (0, False), report

@@ -13,7 +13,7 @@ from odradek.sim.testing.command.trial import thinned
 from odradek.sim.testing.judging.fields import flattened
 from odradek.sim.testing.judging.judge import Judge
 from odradek.sim.testing.judging.model import Input, Observation, References, Target
-from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, WRONG_STATE
+from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, NEW_OUTCOME, WRONG_STATE
 
 ORDERS = [{"id": f"order-{n}", "n": n, "customer": f"c{n % 6}", "amount": 100 + n % 7} for n in range(60)]
 INPUTS = [
@@ -113,13 +113,15 @@ def test_what_varies_by_itself_or_ignores_the_input_is_not_checked(service):
 
 
 @pytest.mark.parametrize("target", [TOPIC, TABLE])
-def test_a_dead_letter_may_have_another_explanation_after_a_fault(target):
+def test_another_explanation_in_a_target_that_few_inputs_reach_is_new_and_no_loss(target):
     def service(why):
         return lambda orders: [{"id": bad["id"], "why": f"{bad['n']} {why}"} for bad in orders if bad["n"] % 5 == 0]
 
     judge = judge_of(target, service("is invalid"))
 
-    assert [found.input for found in judge.differences(observation(target, service("timed out"), ALL[1:]))] == [0]
+    found = judge.differences(observation(target, service("timed out"), ALL[1:]))
+
+    assert {own.input: own.rule for own in found} == dict.fromkeys(ALL[::5], NEW_OUTCOME) | {0: LOSS}
 
 
 def test_a_missing_effect_is_a_loss_even_if_another_has_grown():

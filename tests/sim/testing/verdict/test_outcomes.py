@@ -103,7 +103,8 @@ CASES = {
     "charged and cancelled with an error": (all_of(CHARGED, writes(CANCELLED, error="no luck")), 201, Kind.NEW),
     "paid and failed": (all_of(SHOP, writes(Target("failed", True), error="no luck")), 201, Kind.NEW),
     "cancelled": (CANCELS, 201, Kind.NEW),
-    "cancelled only in its row": (partial(row, "cancelled"), 201, Kind.NEW),
+    "a constant with digits changes": (all_of(CHARGED, writes(PAID, currency="DE00")), 201, Kind.NEW),
+    "a word in place of a charge": (all_of(partial(row, "paid"), writes(PAID, currency="failed")), 201, Kind.LOSS),
     "paid and cancelled": (all_of(SHOP, writes(CANCELLED)), 201, Kind.NEW),
     "a constant changes": (all_of(CHARGED, writes(PAID, currency="unknown")), 201, Kind.NEW),
     "a dead letter": (all_of(PENDING, writes(Target("orders.DLT", True))), 201, Kind.DEAD_LETTER),
@@ -138,7 +139,7 @@ def test_the_verdict_counts_each_outcome_and_each_excused_input(judges):
     ]
 
 
-@pytest.mark.parametrize("state", ["storniert", "3"])
+@pytest.mark.parametrize("state", ["cancelled", "storniert", "3"])
 def test_a_state_that_no_row_passes_through_without_faults_is_a_replacement(state, judges):
     run = observe(SHOP, partial(row, state))
 

@@ -50,9 +50,11 @@ def failures(judge, run):
 
 
 def result_of(judge, run):
-    differences, outcomes, compared, sightings = judge.assess(run)
+    differences, outcomes, compared, sightings, roles = judge.assess(run)
     counts = Counter(outcomes.values())
-    return TrialResult(1, first_of_each_sort(differences), outcomes=counts, compared=compared, sightings=sightings)
+    return TrialResult(
+        1, first_of_each_sort(differences), outcomes=counts, compared=compared, sightings=sightings, roles=roles
+    )
 
 
 def verdict(judge, *observations):

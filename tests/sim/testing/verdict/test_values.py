@@ -1,0 +1,244 @@
+"""Any change of a constant is a new outcome, what timing decides is counted or not checked, and names weaken no check.
+
+As in `test_outcomes.py`, a system is a function from an order and its serial number to its effects.
+"""
+
+import random
+from functools import partial
+
+import pytest
+
+from odradek.sim.testing.command.approvals import read_approvals
+from odradek.sim.testing.command.recovery import is_unusual
+from odradek.sim.testing.judging.fields import flattened
+from odradek.sim.testing.judging.model import RELEASE_0_8, RELEASE_0_9, Kind, Response, Role, Target
+from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, NEW_OUTCOME
+from tests.sim.testing.verdict import test_rules
+from tests.sim.testing.verdict.test_details import approve
+from tests.sim.testing.verdict.test_judge import ALL, FRESH, TABLE
+from tests.sim.testing.verdict.test_outcomes import (
+    CANCELLED,
+    CANCELS,
+    CHARGED,
+    NOTHING,
+    ORDER_ROWS,
+    PAID,
+    PENDING,
+    SHOP,
+    all_of,
+    failing_rules,
+    judge_of,
+    observe,
+    row,
+    writes,
+)
+from tests.sim.testing.verdict.test_rules import verdict
+
+ALERTS = Target("alerts", True)
+TICKETS = Target("tickets", True)
+
+
+@pytest.mark.parametrize(
+    ("target", "field", "usual", "changed"),
+    [
+        (PAID, "account", "DE89-3704", "DE00-0000"),
+        (PAID, "rate", 1.19, 1),
+        (PAID, "accounts", ["DE89", "DE90"], ["DE89"]),
+        (PAID, "fallback", None, True),
+        (PAID, "reason", "sale", "unknown"),
+        (PAID, "api_key", "made-up", "other"),
+        (ALERTS, "account", "DE89-3704", "DE00-0000"),
+        (Target("POST bank:80/payouts", True), "account", "DE89-3704", "DE00-0000"),
+        (ORDER_ROWS, "attempts", 1, 2),
+        (ORDER_ROWS, "last_error", None, "timed out"),
+    ],
+)
+def test_any_change_of_a_constant_is_a_new_outcome(target, field, usual, changed):
+    system = writes(target, **{field: usual})
+    judge = judge_of(system, strict=True)
+    run = observe(system, writes(target, **{field: changed}))
+
+    judged = judge.assess(run).outcomes[7]
+
+    assert (failing_rules(judge, run), f"{{{field}: another}}" in str(judged.outcome)) == ({NEW_OUTCOME}, True)
+    assert failing_rules(judge_of(system), run) == set()
+    assert judge.differences(observe(system)) == []
+    assert not is_unusual(judged)  # A counter of restarts, for example, never gets its old value back.
+
+
+def test_a_constant_of_a_rare_effect_is_compared_too():
+    def system(account):
+        return lambda order, serial: (
+            writes(PAID, account=account)(order, serial) * (order["n"] in (7, 8)) + PENDING(order, serial)
+        )
+
+    assert failing_rules(judge_of(system("DE89"), strict=True), observe(system("DE89"), system("DE00"))) == {
+        NEW_OUTCOME
+    }
+
+
+def test_a_constant_beside_a_total_is_compared_too():
+    def totals(account):
+        return {TABLE: lambda orders: [total | {"account": account} for total in test_rules.totals(orders)]}
+
+    judge = test_rules.judge_of(totals("DE89"), strict=True)
+
+    assert test_rules.failures(judge, test_rules.observation(totals("DE00"), ALL)) == {(NEW_OUTCOME, TABLE)}
+    assert test_rules.failures(judge, test_rules.observation(totals("DE89"), ALL[::-1])) == set()
+
+
+def test_a_response_with_another_constant_is_a_new_outcome():
+    run = observe(SHOP)
+    run.responses[7] = (Response(201, b"{}", True, flattened(body={"id": 8, "fee": 5})),)
+
+    assert judge_of(SHOP).assess(run).outcomes[7].outcome.response == "201 with another fee"
+
+
+def test_a_field_whose_name_varies_is_no_change():
+    def system(order, serial):
+        return writes(PAID, **{f"line-{next(FRESH)}": 1})(order, serial)
+
+    assert judge_of(system).differences(observe(system)) == []
+
+
+def test_a_changed_constant_hides_no_duplicate():
+    judge = judge_of(writes(PAID, attempt=1), exactly_once=True)
+    run = observe(writes(PAID, attempt=1), all_of(writes(PAID, attempt=1), writes(PAID, attempt=2)))
+
+    assert failing_rules(judge, run) == {DUPLICATE}
+
+
+@pytest.mark.parametrize(("target", "extra"), [(ALERTS, {}), (PAID, {"level": "warning"})])
+@pytest.mark.parametrize("field", ["sum", "retry_fee"])
+def test_an_approved_effect_keeps_its_content_whatever_it_is_called(target, extra, field, tmp_path):
+    def system(order, serial):
+        return writes(target, **extra, **{field: order["amount"]})(order, serial)
+
+    approvals = approve(tmp_path / "shop.outcomes", judge_of(system, approves=True))
+    code, report = verdict(judge_of(all_of(*[writes(target, **extra)] * 2), approvals=approvals))
+
+    assert (code, "no longer occurs once" in report, f"no longer carries amount as {field}" in report) == (
+        2,
+        True,
+        True,
+    )
+    assert verdict(judge_of(system, approvals=approvals), observe(system))[0] == 0
+
+
+@pytest.mark.parametrize("roles", [{}, {"alerts": Role.OUTPUT}])
+def test_a_log_line_excuses_no_loss_even_in_a_named_output(roles):
+    assert failing_rules(judge_of(SHOP, roles=roles), observe(SHOP, writes(ALERTS))) == {LOSS}
+
+
+def test_the_verdict_prints_the_role_of_a_target_that_only_faults_reach_and_an_option_overrules_it():
+    run = observe(SHOP, writes(Target("orders.DLT", True)))
+
+    assert "role:        orders.DLT holds dead letters, by its name" in verdict(judge_of(SHOP), run)[1]
+    assert judge_of(SHOP, roles={"orders.DLT": Role.BOOKKEEPING}).assess(run).outcomes[7].kind is Kind.LOSS
+
+
+def test_a_state_in_which_other_inputs_end_is_a_replacement():
+    def system(order, serial):
+        return (SHOP if order["n"] % 2 else partial(row, "declined"))(order, serial)
+
+    assert judge_of(system).assess(observe(system, partial(row, "declined"))).outcomes[7].kind is Kind.NEW
+
+
+def seats(field, restart_at=None):
+    """The first eight orders get a seat. A restart forgets them."""
+
+    def system(order, serial):
+        taken = serial - restart_at if restart_at and serial > restart_at else serial
+        return [(TICKETS, {"order": order["id"], field: "confirmed" if taken <= 8 else "full"})]
+
+    return system
+
+
+@pytest.mark.parametrize("field", ["status", "answer"])
+def test_the_number_of_each_choice_is_compared_if_only_the_order_decides(field):
+    judge = judge_of(seats(field), strict=True)
+
+    assert failing_rules(judge, observe(seats(field, restart_at=20))) == {NEW_OUTCOME}
+    assert failing_rules(judge, observe(seats(field), indexes=ALL[::-1])) == set()
+    assert failing_rules(judge, observe(seats(field), NOTHING, None)) == set()
+    assert "not checked" not in verdict(judge, observe(seats(field)))[1]
+
+
+@pytest.mark.parametrize(
+    ("field", "name"), [("status", "the outcomes of POST shop/orders"), ("answer", "the answer in topic tickets")]
+)
+def test_what_chance_decides_is_not_checked_but_its_loss_is(field, name):
+    randomness = random.Random(1)
+
+    def system(order, serial):
+        return writes(TICKETS, **{field: randomness.choice(["confirmed", "full"])})(order, serial)
+
+    judge = judge_of(system, strict=True)
+
+    code, text = verdict(judge, observe(system))
+    assert (code, f"not checked: {name}: timing or chance decides" in text) == (0, True), text
+    assert failing_rules(judge, observe(system, NOTHING)) == {LOSS}
+
+
+def test_numbers_that_have_agreed_only_by_chance_are_no_longer_compared():
+    judge = judge_of(seats("status"), strict=True)
+    run = observe(seats("status", restart_at=20))
+
+    assert judge.withdraw(judge.differences(run))
+    assert (judge.differences(run), "not checked: the outcomes of" in verdict(judge, run)[1]) == ([], True)
+
+
+USUAL = "[POST shop/orders]\nusual: 201; row orders {status: paid}; POST pay/charges; topic paid\n"
+FILES = {
+    7: USUAL,
+    8: f"{USUAL}each: topic paid [occurs once]\n",
+    9: f"# Written by Odradek 0.9.0.\n{USUAL}",
+    10: f"# Written by Odradek 0.10.0.\n{USUAL}",
+}
+DEAD_LETTER = writes(Target("orders.DLT", True))
+
+
+def judge_with(text, tmp_path, **demands):
+    (tmp_path / "shop.outcomes").write_text(text)
+    return judge_of(SHOP, approvals=read_approvals(str(tmp_path / "shop.outcomes")), **demands)
+
+
+@pytest.mark.parametrize(
+    ("seventh", "fault", "spared_by", "spared_under_strict"),
+    [
+        (CANCELS, None, [], False),
+        (CANCELS, RELEASE_0_8, [7], False),
+        (CANCELS, RELEASE_0_9, [7, 8], False),
+        (DEAD_LETTER, RELEASE_0_9, [7, 8], True),
+        (CHARGED, RELEASE_0_9, [], False),
+        (all_of(CHARGED, writes(PAID, currency="DE00")), None, [7, 8], False),
+        (all_of(CHARGED, writes(PAID, currency="unknown")), None, [], False),
+        (all_of(CHARGED, writes(PAID, currency="DE00"), writes(CANCELLED)), None, [], False),
+    ],
+)
+@pytest.mark.parametrize("strict", [False, True])
+def test_a_file_spares_only_what_is_harmless_newer_than_it_and_allowed_without_it(
+    seventh, fault, spared_by, spared_under_strict, strict, tmp_path
+):
+    run = observe(SHOP, seventh)._replace(fault_releases={7: fault} if fault else {})
+    judges = {release: judge_with(text, tmp_path, strict=strict) for release, text in FILES.items()}
+
+    passing = [release for release, judge in judges.items() if not failing_rules(judge, run)]
+
+    assert passing == (spared_by if spared_under_strict or not strict else [])
+    assert all("lacks 1 outcome of faults or checks" in verdict(judges[release], run)[1] for release in passing)
+
+
+@pytest.mark.parametrize(("release", "rules"), [(8, set()), (9, {DUPLICATE})])
+def test_a_repeated_log_line_is_a_duplicate_unless_the_file_is_older_than_that_check(release, rules, tmp_path):
+    text = FILES[release] + USUAL.splitlines()[1].replace("usual", "allowed") + "; topic alerts\n"
+    run = observe(SHOP, all_of(SHOP, writes(ALERTS), writes(ALERTS)))
+
+    assert failing_rules(judge_with(text, tmp_path, exactly_once=True), run) == rules
+
+
+def test_a_line_of_the_file_can_call_a_doubtful_effect_a_replacement(tmp_path):
+    run = observe(SHOP, partial(row, "declined"))
+
+    assert failing_rules(judge_with(FILES[8], tmp_path), run) == {LOSS}
+    assert failing_rules(judge_with(FILES[8] + "allowed: 201; row orders {status: declined}", tmp_path), run) == set()
