@@ -79,8 +79,9 @@ def simulation(page):
     quick = "--untraced --quiet-seconds 3"
     page.replace("samples.jsonl --minutes 0", f"samples.jsonl --minutes 0 {quick}")
     page.replace("--seeds 20", f"--seeds 1 --faults kill --nodes 1 --count 30 {quick}")
-    page.run()
+    verdict = page.run()
 
+    assert re.search(r"(?s)no proven loss\nchecked: +invoices, for each of 60 inputs.*survived:.*outage:", verdict)
     assert 'name="seed 0"' in page.shell("cat results.xml")
 
 
@@ -105,7 +106,11 @@ def failing_seed(page):
 
 def simulation_scenarios(page):
     require(find_postgres)
-    page.run()
+    reports = page.run().split("found it\n")
+
+    advice = ["commit after processing", "commit after processing", "Send an idempotency key", "only after the ack"]
+    assert len(reports) == len(advice) + 1
+    assert all(re.search(f"Cause: .*{text}", report) for text, report in zip(advice, reports, strict=False))
 
 
 def fault_injection(page):
