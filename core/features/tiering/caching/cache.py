@@ -6,6 +6,10 @@ after a restart, so none is synced.
 Most chunks are read once. Only the last few of those that were read to their end stay, so that a long read displaces
 neither other chunks, nor the logs in the page cache. A chunk that is then downloaded again stays like any other.
 
+A reader that does not wait for its downloads comes back for them later. If it visits more partitions in turn than the
+cache has room for, each chunk would be evicted before it is read. So one requested chunk at a time is *reserved*: it
+stays until it is read, even if the cache must then have two chunks and has room for only one.
+
 Invariant: a chunk enters the cache only after its checksum was verified. The files and the memory are bounded, and the
 least recently used chunks are evicted first.
 """
@@ -28,7 +32,7 @@ from odradek.core.features.tiering.layout import names
 from odradek.core.features.tiering.layout.formats import check_chunk
 from odradek.core.log.partition.tier import CACHE, Awaited
 from odradek.core.records.batch import LENGTH_OVERHEAD, header_fields
-from odradek.core.types import Buffer, FileName, Instant, Now, TopicId
+from odradek.core.types import MS, Buffer, FileName, Instant, Now, TopicId
 
 if TYPE_CHECKING:
     from odradek.core.features.tiering.ports import TieringServices
@@ -41,6 +45,8 @@ PASSED_CHUNKS_MAX: Final = 16
 are closer together than this share their downloads."""
 DROPPED_MAX: Final = 1024
 """How many chunks that were read to their end are remembered after their removal, to notice a second download."""
+RESERVED_MS: Final = 30_000
+"""The longest that a chunk stays reserved, because its reader may be gone."""
 
 
 class BatchTable(NamedTuple):
@@ -54,6 +60,18 @@ class BatchTable(NamedTuple):
     """The largest timestamp of each batch; -1 if it has no records."""
     hollow: array[int]
     """The indexes of the batches without records."""
+
+
+class ChunkRequest(NamedTuple):
+    """The reason for the download of a chunk."""
+
+    location: ChunkLocation
+    traffic: TierTraffic
+    """The counters of its topic."""
+    ahead: int
+    """See `CachedChunk.ahead`."""
+    is_prefetch: bool
+    """Whether it is read ahead, so that no reader needs it yet."""
 
 
 class CachedChunk:
@@ -80,8 +98,8 @@ class ChunkCache:
     """The cache of downloaded chunks, which all tiered logs of a node share."""
 
     __slots__ = (
-        "_broker", "_chunks", "_dropped", "_files", "_memory", "_passed", "_passed_bytes", "_run", "_writing",
-        "by_file", "bytes", "downloads",
+        "_broker", "_chunks", "_dropped", "_files", "_memory", "_passed", "_passed_bytes", "_reserved",
+        "_reserved_until", "_run", "_writing", "by_file", "bytes", "downloads",
     )  # fmt: skip
 
     def __init__(self, broker: TieringServices, calls: StoreCalls, on_loss: OnLoss) -> None:
@@ -97,6 +115,9 @@ class ChunkCache:
         self._passed_bytes = 0
         self._dropped: dict[Range, None] = {}
         """The chunks that were evicted early because they had been read to their end."""
+        self._reserved: CachedChunk | None = None
+        """A chunk that a reader has requested and has not read yet, and that no other chunk displaces."""
+        self._reserved_until: Instant = 0
         self.bytes = 0
         self._memory = 0
 
@@ -128,10 +149,17 @@ class ChunkCache:
 
     def get(self, location: ChunkLocation, traffic: TierTraffic, ahead: int = 1) -> CachedChunk:
         """Return a cached chunk. If it is not cached, request its download and raise `Awaited`."""
-        key = location.key
+        chunk = self._use(ChunkRequest(location, traffic, ahead, is_prefetch=False))
+        if chunk is self._reserved:
+            self._reserved = None
+        return chunk
+
+    def _use(self, request: ChunkRequest) -> CachedChunk:
+        """Return a chunk, which becomes the most recently used one. Raises `Awaited` as `get` does."""
+        key = request.location.key
         chunk = self._chunks.pop(key, None)
         if chunk is None:
-            raise Awaited(self.downloads.want(key, partial(self._take, location, traffic, ahead)))
+            raise Awaited(self.downloads.want(key, partial(self._take, request)))
         self._chunks[key] = chunk
         return chunk
 
@@ -141,7 +169,7 @@ class ChunkCache:
         if key not in self._chunks and not self.downloads.is_known_or_can_begin(key):
             return False
         with suppress(Awaited):
-            self.get(location, traffic, ahead)
+            self._use(ChunkRequest(location, traffic, ahead, is_prefetch=True))
         return True
 
     def passed(self, chunk: CachedChunk) -> None:
@@ -150,39 +178,28 @@ class ChunkCache:
             self._passed[chunk] = None
             self._passed_bytes += chunk.entry.size
 
-    def _take(
-        self,
-        location: ChunkLocation,
-        traffic: TierTraffic,
-        ahead: int,
-        download: ChunkDownload,
-        data: Buffer,
-        now: Now,
-        out: Out,
-    ) -> None:
-        check_chunk(location.chunk, data)
-        traffic.fetches += 1
-        traffic.fetched_bytes += len(data)
+    def _take(self, request: ChunkRequest, download: ChunkDownload, data: Buffer, now: Now, out: Out) -> None:
+        check_chunk(request.location.chunk, data)
+        request.traffic.fetches += 1
+        request.traffic.fetched_bytes += len(data)
         turns = self._broker.scheduler
-        write = partial(self._write, location, ahead, download, data)
+        write = partial(self._write, request, download, data)
         turns.run(self, Computation(turns, partial(_walk, data), write), now, out)
 
     def _write(
-        self,
-        location: ChunkLocation,
-        ahead: int,
-        download: ChunkDownload,
-        data: Buffer,
-        table: BatchTable,
-        now: Now,
-        out: Out,
+        self, request: ChunkRequest, download: ChunkDownload, data: Buffer, table: BatchTable, now: Now, out: Out
     ) -> None:
         if self._broker.store.committer.refusal:
             download.finish(now, out, "the node is stopping")
             return
         self._files += 1
-        chunk = CachedChunk(download.key, f"{CACHE}{self._run}-{self._files}", location, table, ahead)
+        chunk = CachedChunk(download.key, f"{CACHE}{self._run}-{self._files}", request.location, table, request.ahead)
+        if now.mono >= self._reserved_until:
+            self._reserved = None
         self._evict_for(chunk, out)
+        if self._reserved is None and not request.is_prefetch:
+            self._reserved = chunk
+            self._reserved_until = now.mono + RESERVED_MS * MS
         token = self._broker.expect_write(self)
         self._writing[token.ticket] = (download, chunk)
         out.do(Append(chunk.file, (data,), token))
@@ -196,8 +213,11 @@ class ChunkCache:
             self._dropped[oldest.key] = None
             if len(self._dropped) > DROPPED_MAX:
                 del self._dropped[next(iter(self._dropped))]
-        while self._chunks and (self.bytes > self.capacity or self._memory > self._broker.limits.tier_memory_bytes):
-            self.drop(next(iter(self._chunks.values())), out)
+        while self.bytes > self.capacity or self._memory > self._broker.limits.tier_memory_bytes:
+            unused = next((chunk for chunk in self._chunks.values() if chunk is not self._reserved), None)
+            if unused is None:
+                break
+            self.drop(unused, out)
 
     def write_done(self, ticket: int, now: Now, out: Out) -> None:
         """Handle a completed write or removal of a cache file. A written chunk enters the cache, and its download
@@ -225,6 +245,8 @@ class ChunkCache:
         """Remove a chunk."""
         self._chunks.pop(chunk.key, None)
         self.by_file.pop(chunk.file, None)
+        if chunk is self._reserved:
+            self._reserved = None
         if chunk in self._passed:
             del self._passed[chunk]
             self._passed_bytes -= chunk.entry.size

@@ -154,3 +154,40 @@ def test_a_chunk_whose_batches_are_indexed_in_several_slices_is_served_whole(mon
     lab, client = filled(12, tiered_lab(limits={"tier_chunk_bytes": 2000, "tier_part_bytes": 2000}))
 
     assert read_from(lab, client, 3) == list(map(value, range(3, 12)))
+
+
+def with_room_for_one_chunk():
+    """Return a node whose cache is empty, and too small for two chunks."""
+    return filled(200, tiered_lab({"remote.log.index.file.cache.total.size.bytes": "1"}))
+
+
+def fetch_without_waiting(lab, client, offset):
+    """Fetch once, and then give the download the time to end."""
+    client.send(fetching("t", (0, offset), wait_ms=0), 12)
+    lab.sleep(50)
+    return values(client.take().responses[0].partitions[0])
+
+
+def test_a_reader_that_never_waits_advances_although_it_reads_more_chunks_in_turn_than_the_cache_holds():
+    lab, client = with_room_for_one_chunk()
+    unread = [0, 50, 100, 150]
+
+    for _ in range(2 * len(unread)):
+        unread = [offset for offset in unread if not fetch_without_waiting(lab, client, offset)]
+
+    assert unread == []
+
+
+def test_the_chunk_of_a_reader_that_is_gone_leaves_the_cache():
+    lab, client = with_room_for_one_chunk()
+
+    def files_after_a_read(offset):
+        assert values(read(lab, client, offset))[0] == value(offset)
+        return sum(file.startswith(CACHE) for file in lab.files)
+
+    read(lab, client, 0)
+    read(lab, client, 150)
+    assert fetch_without_waiting(lab, client, 0) == []
+    assert files_after_a_read(50) == 2
+    lab.sleep(cache.RESERVED_MS)
+    assert files_after_a_read(100) == 1
