@@ -40,6 +40,7 @@ from odradek.sim.terminal import printing
 from odradek.sim.workloads import walkthroughs
 from odradek.sim.workloads.table import DRAWN, NONE, WORKLOADS, extended, known
 from odradek.sim.world.durations import check_durations
+from odradek.sim.world.slices import check_slices
 from odradek.specs.checker.trace import TraceError
 
 BAD_COMMAND: Final = 64
@@ -343,6 +344,7 @@ def read_plan(file: str) -> Plan:
         plan = from_json(Path(file).read_text())
         known(plan.workloads)
         check_durations(plan.durations)
+        check_slices(plan.slices)
         return plan
     except OSError as error:
         refuse(f"{file}: {error.strerror}")

@@ -33,6 +33,7 @@ from odradek.sim.world.canon import canonical_text
 from odradek.sim.world.durations import in_force, shortened
 from odradek.sim.world.host import describe
 from odradek.sim.world.settled import has_copied, lagging
+from odradek.sim.world.slices import lowered
 
 ACTIONS_MAX = 6_000_000
 FINAL_MS = 60_000
@@ -283,7 +284,7 @@ def perform(
     code, rule, what, traceback_text, run = OK, "", "", "", None
     known_limit = None
     try:
-        with shortened(plan.durations), nullcontext() if exact else batched():
+        with shortened(plan.durations), lowered(plan.slices), nullcontext() if exact else batched():
             run = Run(plan, listener, hashed)
             if on_start is not None:
                 on_start(run)

@@ -80,13 +80,13 @@ READ_BACKS_TAKE_TURNS: Final = (
     Edit(
         "odradek.core.features.tiering.evidence.inspections",
         ">= self.goal or",
-        ">= self.goal or self._chunks_read >= 64 or",
+        ">= self.goal or self._chunks_read >= CHUNKS_PER_RECHECK or",
     ),
     Edit(
         "odradek.core.features.tiering.evidence.read_backs", "is_first=not has_reached_retention_goal", "is_first=False"
     ),
 )
-"""With these edits, a partition goes to the back of its queue whenever 64 chunks of it were read from the bucket."""
+"""With these edits, a partition goes to the back of its queue whenever a slice of it was read from the bucket."""
 
 SECOND_CLUSTER_SERVES: Final = Edit("odradek.core.metadata.founding", "if self._why_stopped:", "if True:")
 """With this edit, a sole voter that meets a larger quorum goes on."""
@@ -100,6 +100,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "if has_new_address(endpoints, raft.voters.endpoints_of(key.id)):",
         "if False:",
         "VotersChangeOneAtATime",
+    ),
+    "chunks-evicted-before-they-are-read": _without(
+        "core.features.tiering.caching.cache", "and not request.is_prefetch:", "and False:", "AckedSurvives"
     ),
     "move-of-many-partitions-never-ends": _without(
         "core.features.tiering.evidence.read_backs",
@@ -483,7 +486,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "deleted-into-a-batch": _without(
         "core.replica.follower", "self._begin_at(log.end, now, out)", "log.reset(first, now, out)", "HighWithinLog"
     ),
-    "first-batch-never-copied": _without("core.replica.follower", ", stays_empty=False", "", "EveryoneFinishes"),
+    "first-batch-never-copied": _without(
+        "core.replica.follower", ", stays_empty=False", "", "BacklogEnds", "EveryoneFinishes"
+    ),
     "disowned-while-stopping": _without("core.metadata.backing", "if self.log.closed:", "if False:", "HaltsForAReason"),
     "elected-while-writing": _without(
         "core.replica.leader", "self.log.end, self.log.written)", "self.log.end, self.log.end)", "EveryoneFinishes"

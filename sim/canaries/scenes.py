@@ -22,7 +22,7 @@ from odradek.sim.canaries.scene_builder import CLIENT_OPTIONS, CRASH, TOPIC, Sce
 from odradek.sim.clients.compacted_topics import TABLE
 from odradek.sim.plans.draw import with_changing_voters
 from odradek.sim.plans.plan import QUORUM_PORT, FaultPlan, Options, Plan, TopicPlan
-from odradek.sim.workloads import bad_machine, namesakes, operator, tiering
+from odradek.sim.workloads import backlog, bad_machine, namesakes, operator, tiering
 from odradek.sim.workloads.controllers import dedicated
 from odradek.sim.workloads.rot import JOURNALS
 from odradek.sim.workloads.table import extended
@@ -468,6 +468,18 @@ def _uploading(seed: str) -> Scene:
     return scene
 
 
+def _more_partitions_than_cached_chunks(plan: Plan) -> Plan:
+    """Return a plan whose final reader visits twelve tiered partitions in turn, while the cache holds one chunk."""
+    scene = _uploading(plan.seed)
+    scene.change(workloads=("backlog", "tiering"), clients=(), safety_ms=4000, short_ending=True)
+    scene.change(net=scene.plan.net | {"delay_us_min": 40_000, "delay_us_max": 50_000})
+    scene.configure({"remote.log.index.file.cache.total.size.bytes": "4000"})
+    scene.configure({"remote.storage.description.interval.ms": "0", "remote.storage.upload.interval.ms": "-1"})
+    sizes: Options = {"partitions": 12, "batches": 2, "batch_bytes": 3000, "segment_batches": 1}
+    scene.client(backlog.NAME, 200, ops=1, acts=[[backlog.FREE_DISKS, True]], **sizes)
+    return scene.plan
+
+
 def _restored_while_puts_are_damaged(plan: Plan) -> Plan:
     scene = _uploading(plan.seed)
     scene.change(workloads=("tiering", "tiering-restore"))
@@ -871,6 +883,7 @@ def _controller_with(plan: Plan, fault: str) -> Plan:
 
 
 SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
+    "chunks-evicted-before-they-are-read": _more_partitions_than_cached_chunks,
     "waiting-producer-disconnected": _others_stand_still,
     "hung-controller-stays-during-a-restart": partial(_controller_with, fault="hung disk during a restart"),
     "deaf-controller-stays-during-a-restart": partial(_controller_with, fault="no new connections during a restart"),

@@ -2,14 +2,20 @@
 
 from collections.abc import Callable
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 import attrs
 
+from odradek.core.features.tiering.evidence import inspections
+from odradek.core.features.tiering.evidence.read_backs import Purpose, ReadBack
+from odradek.core.types import Now
 from odradek.sim.canaries.edits import Edit
-from odradek.sim.canaries.planted import TIED, Canary
+from odradek.sim.canaries.planted import TIED, Canary, Patch
+from odradek.sim.plans.draw import SAFETY_MS_MIN
 from odradek.sim.plans.plan import FaultPlan, Options, Plan, configured
+from odradek.sim.workloads import backlog
 from odradek.sim.workloads.tiering import STANDARD
+from odradek.sim.world import bucket_line
 from odradek.sim.world.bucket import FLAKY
 
 SAFETY_MS: Final = 16_000
@@ -18,6 +24,7 @@ EAGER: Final = {
     "log.retention.check.interval.ms": "300",
     "remote.storage.upload.interval.ms": "300",
 }
+SLOW_HEARTBEATS: Final = {"broker.session.timeout.ms": "9000", "broker.heartbeat.interval.ms": "2000"}
 DESCRIPTION: Final = "remote.storage.description.interval.ms"
 TIERED: Final = {"remote.storage.enable": "true", "local.retention.bytes": "0", "local.retention.ms": "-2"}
 
@@ -61,6 +68,44 @@ def _bugs(
     return bug
 
 
+def _taking_turns(purpose: Purpose) -> list[Patch]:
+    """Let each attempt of a read-back end after a slice, and let the progress for one purpose expire in the queue."""
+    step, idle_ns = inspections.Confirmation._step, ReadBack.idle_ns
+
+    def step_within_a_slice(attempt: inspections.Confirmation, *arguments: Any) -> bool:
+        return attempt._chunks_read < inspections.CHUNKS_PER_RECHECK and step(attempt, *arguments)
+
+    def idle_or_queued_ns(read_back: ReadBack, now: Now) -> int:
+        is_queued = read_back.purpose is purpose and not read_back._is_running
+        return now.mono - read_back._advanced_at if is_queued else idle_ns(read_back, now)
+
+    return [
+        Patch(inspections.Confirmation, "_step", step_within_a_slice),
+        Patch(ReadBack, "idle_ns", idle_or_queued_ns),
+    ]
+
+
+def _only_the_backlog(act: str, plan: Plan) -> Plan:
+    """Return the plan without its faults and its other clients, which take most of its steps. Its operator has one act,
+    and its slots, its chunks and its line are the smallest that seeds draw."""
+    (operator,) = [client for client in plan.clients if client.kind == backlog.NAME]
+    options = operator.options | {"acts": [[act, True]], "batch_bytes": 8000, "segment_batches": 2}
+    operator = attrs.evolve(operator, options=options)
+    net = plan.net | {bucket_line.OPTION: min(backlog.BUCKET_BYTES_PER_S)}
+    plan = attrs.evolve(plan, clients=(operator,), faults=(), safety_ms=SAFETY_MS_MIN, net=net)
+    return backlog.narrowed(
+        configured(plan, SLOW_HEARTBEATS, {"tier_chunk_bytes": 700}), slice_factor=1, expiry_factor=1
+    )
+
+
+def _endless(name: str, what: str, purpose: Purpose, act: str, nodes: int) -> Canary:
+    """Return the bug in which read-backs take turns, and forget their progress while they wait."""
+    to_the_back = Edit(ReadBack.__module__, "is_first=not has_reached_retention_goal", "is_first=False")
+    plant, shape = partial(_taking_turns, purpose), partial(_only_the_backlog, act)
+    workloads = ("backlog", "dense", "tiering")
+    return Canary(name, what, ("BacklogEnds", "RetentionKept"), plant, shape, nodes, workloads, to_the_back)
+
+
 _written = _bugs("plain")
 _read = _bugs("plain consumer admin", tied=False)
 _flaky = _bugs("plain", FLAKY)
@@ -96,5 +141,8 @@ TIERING_CANARIES: Final = (
                "if self.describer is None:", "if self.describer is None or self._started:"),
     _written("TS10", "records leave the disk that were not read from the bucket", "DiscardedOnEvidence",
              "log.partition.retention", "gate.removable_until(log, expired, now)", "expired"),
+    _endless("TS11", "a move of more partitions than slots never ends", Purpose.MOVE, backlog.MOVE, 3),
+    _endless("TS12", "local retention of more partitions than slots frees no disk", Purpose.RETENTION,
+             backlog.FREE_DISKS, 1),
 )
 # fmt: on

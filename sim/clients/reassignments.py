@@ -38,7 +38,7 @@ def reassign_partitions(client: Client) -> Program:
     partitions = options_of(client.plan).partitions
     while client.plan.options.get("elects") and client.more() and not client.final:
         yield client.gap()
-        yield from reassign(client, {partition: _random_replicas(client, REPLICAS_MAX) for partition in partitions})
+        yield from reassign(client, {partition: random_replicas(client, REPLICAS_MAX) for partition in partitions})
         yield from client.request(ElectLeadersRequest(election_type=PREFERRED, topic_partitions=None))
     while client.more() and not client.final:
         client.activity = f"{client.left} moves left of {client.plan.ops}"
@@ -50,10 +50,10 @@ def reassign_partitions(client: Client) -> Program:
             case 1 | 2:
                 yield from client.request(ElectLeadersRequest(election_type=PREFERRED, topic_partitions=None))
             case _:
-                yield from reassign(client, {to_move: _random_replicas(client, between(client.rng, 2, REPLICAS_MAX))})
+                yield from reassign(client, {to_move: random_replicas(client, between(client.rng, 2, REPLICAS_MAX))})
         client.world.count("client operations")
     client.activity = "bringing replicas home"
-    home = {partition: _random_replicas(client, REPLICAS_MAX) for partition in partitions}
+    home = {partition: random_replicas(client, REPLICAS_MAX) for partition in partitions}
     while home:
         settled = yield from reassign(client, home)
         home = {partition: nodes for partition, nodes in home.items() if partition not in settled}
@@ -62,7 +62,7 @@ def reassign_partitions(client: Client) -> Program:
         yield client.pause()
 
 
-def _random_replicas(client: Client, count: int) -> tuple[int, ...]:
+def random_replicas(client: Client, count: int) -> tuple[int, ...]:
     """Return the ids of `count` random brokers on different machines, in random order. With fewer machines, return one
     broker of each."""
     machines = client.net.machines

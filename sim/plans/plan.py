@@ -134,6 +134,8 @@ class Plan:
     """Whether the phase after the faults has fewer operations and shorter waits. Its checks are the same."""
     durations: dict[str, int] = attrs.Factory(dict)
     """The constants of the core that are shorter than in production, in milliseconds (see `world/durations.py`)."""
+    slices: dict[str, int] = attrs.Factory(dict)
+    """The slots and slices of background work that are smaller than in production (see `world/slices.py`)."""
 
     @property
     def converts_voters(self) -> bool:
@@ -199,6 +201,8 @@ def to_json(plan: Plan, about: About | None = None) -> str:
         del data["short_ending"]
     if not plan.durations:
         del data["durations"]
+    if not plan.slices:
+        del data["slices"]
     fields = [f" {json.dumps(name)}: {_field_to_json(data[name])}" for name in sorted(data)]
     if about is not None:
         fields.insert(0, ' "about": ' + json.dumps(attrs.asdict(about), indent=1).replace("\n", "\n "))
@@ -247,6 +251,8 @@ def described(plan: Plan) -> list[str]:
     ]
     if plan.durations:
         lines.append("durations " + _options(plan.durations))
+    if plan.slices:
+        lines.append("slices " + _options(plan.slices))
     if plan.dead:
         lines.append("dead " + " ".join(plan.dead) + ", for good, when the faults stop")
     if plan.next_ack_ms:

@@ -1,4 +1,5 @@
-"""The workload `bandwidth` limits the link of each machine, so that faults meet messages that are partly sent."""
+"""The workload `bandwidth` limits the link of each machine and its line to the bucket, so that faults meet messages and
+objects that are partly sent."""
 
 from random import Random
 from typing import Final
@@ -6,6 +7,7 @@ from typing import Final
 import attrs
 
 from odradek.sim.plans.plan import Plan
+from odradek.sim.world import bucket_line
 from odradek.sim.world.randomness import chosen
 
 BYTES_PER_S: Final = (500_000, 1_000_000, 10_000_000)
@@ -13,5 +15,6 @@ BYTES_PER_S: Final = (500_000, 1_000_000, 10_000_000)
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Draw one bandwidth for all links."""
-    return attrs.evolve(plan, net=plan.net | {"bytes_per_s": chosen(rng, BYTES_PER_S)})
+    """Draw one bandwidth for all links. The lines to the bucket get half of it, unless they have one already."""
+    bytes_per_s = chosen(rng, BYTES_PER_S)
+    return attrs.evolve(plan, net={bucket_line.OPTION: bytes_per_s // 2} | plan.net | {"bytes_per_s": bytes_per_s})

@@ -16,6 +16,7 @@ FIXED: Final = {
     "config.broker._MINUTE_MS": "It is a unit.",
     "config.client_metrics.INTERVAL_MS": "It is the default of a setting.",
     "features.mirroring.client.settings.TOMBSTONES_MS_DEFAULT": "It is the default of a setting in Kafka.",
+    "features.tiering.cache.RESERVED_MS": "It outlasts the round of a client, which no seed shortens.",
     "limits.IDLE_FOREVER_MS": "It stands for no limit.",
     "records.validate.NO_LIMIT_MS": "It stands for no limit.",
     "connections.throttling.DELAY_MS_MAX": "It is the largest number that its field on the wire can hold.",
@@ -73,6 +74,8 @@ SHARES: Final = "features.share_partitions"
 TRANSACTIONS: Final = "features.transactions"
 SESSION: Final = "broker.session.timeout.ms"
 FETCH_WAIT: Final = "replica.fetch.wait.max.ms"
+EVIDENCE: Final = "features.tiering.evidence.EVIDENCE_MS"
+GATE_REVIEW: Final = "features.gate.service.REVIEW_MS"
 MARGIN: Final = 1.5
 """The factor between a wait at one node and the timeout of the request that causes it."""
 
@@ -114,6 +117,10 @@ RELATIONS: Final = (
     Relation(f"{SCHEMAS}.REFRESH_MS", f"{SCHEMAS}.STALE_MS"),
     Relation(f"{SCHEMAS}.SHORT_WAIT_MS", f"{SCHEMAS}.WAIT_MS"),
     Relation("features.tiering.bucket_health.FAILING_MS", "features.tiering.bucket_health.FORGET_MS"),
+    # Whatever waits for a read-back looks at its result before that expires.
+    Relation(GATE_REVIEW, EVIDENCE, 2),
+    Relation("replica.fetch.backoff.ms", EVIDENCE, 2),
+    Relation(FETCH_WAIT, EVIDENCE, 2),
     # These are the two ends of a range.
     Relation("requests.placement.HAND_OVER_MS_MIN", "requests.placement.HAND_OVER_MS_MAX"),
     Relation("trash.trash.CHECK_MS_MIN", "trash.trash.CHECK_MS"),

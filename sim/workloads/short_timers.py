@@ -51,7 +51,7 @@ def extend(plan: Plan, rng: Random) -> Plan:
     timers_ms = [ms for ms in after.values() if SHORTEST_MS <= ms <= plan.safety_ms // RUN_PER_TIMER]
     return attrs.evolve(
         configured(plan, settings, limits),
-        durations={name: ms for name, ms in changed.items() if name in all_durations()},
+        durations=plan.durations | {name: ms for name, ms in changed.items() if name in all_durations()},
         faults=tuple(_around_a_timer(fault, timers_ms, rng) for fault in plan.faults),
     )
 

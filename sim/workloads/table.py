@@ -18,6 +18,7 @@ from odradek.sim.workloads import (
     acls,
     aimed,
     audit,
+    backlog,
     bad_links,
     bad_machine,
     bandwidth,
@@ -111,6 +112,7 @@ SHARES_IF_DENSE: Final = {
     **{"compaction": 0.1, "tiering": 0.1, "crowd": 0.05, "mixed": 0.25, "shares": 0.05, "walkthroughs": 0.0},
     "least-rights": 0.15,
     **{"erasure": 0.05, "error-responses": 0.3, "reactions": 0.3, "index-files": 0.3, "portions": 0.1},
+    "backlog": 0.1,
     "conversion": 0.4,
     "full-nodes": 0.15,
     "monitoring": 0.4,
@@ -129,6 +131,7 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "acls": Workload(acls.extend, acls.attach, share=0.8, fits=acls.fits, needs=("access",)),
     "aimed": Workload(aimed.extend, share=0.5),
     "audit": Workload(audit.extend, audit.attach, share=0.25, fits=audit.fits),
+    "backlog": Workload(backlog.extend, backlog.attach, share=0.1, fits=backlog.fits, others=backlog.others),
     "bad-links": Workload(bad_links.extend, fits=bad_links.fits),
     "bad-machine": Workload(
         bad_machine.extend,

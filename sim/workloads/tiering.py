@@ -16,7 +16,7 @@ from odradek.sim.clients.client import Client, Program
 from odradek.sim.clients.compacted_topics import set_topic
 from odradek.sim.plans.plan import ClientPlan, Life, Plan, TopicPlan
 from odradek.sim.simulation import Simulation
-from odradek.sim.world import faults
+from odradek.sim.world import bucket_line, faults
 from odradek.sim.world.bucket import SimulatedBucket
 from odradek.sim.world.randomness import between, chosen, stream
 
@@ -91,7 +91,9 @@ def switch(client: Client) -> Program:
 
 def attach(run: Simulation) -> None:
     """Give the nodes of a run a simulated object store for tiered storage."""
-    bucket = SimulatedBucket(run.world)
+    bytes_per_s = run.plan.net.get(bucket_line.OPTION)
+    lines = bucket_line.BucketLines(run.world, run.net.machines, bytes_per_s) if bytes_per_s else None
+    bucket = SimulatedBucket(run.world, lines)
     for host in run.hosts.values():
         host.bucket = bucket
     Described(bucket)

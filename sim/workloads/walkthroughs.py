@@ -16,6 +16,7 @@ from odradek.sim.clients.client import Client, Program
 from odradek.sim.plans.plan import PORT, ClientPlan, Life, NodePlan, Plan
 from odradek.sim.simulation import Simulation
 from odradek.sim.world.durations import shortened
+from odradek.sim.world.slices import lowered
 
 if TYPE_CHECKING:
     from odradek.sim.walkthroughs.table import Walkthrough
@@ -91,7 +92,7 @@ def _play_all(run: Simulation, client: Client) -> Program:
 
     notes = next(iter(run.hosts.values())).notes
     for name in names_in(run.plan):
-        with shortened({}):  # A walkthrough checks the times that the manual names.
+        with shortened({}), lowered({}):  # A walkthrough checks the numbers that the manual names.
             played_notes = play(name, run.world)
         for text, count in played_notes.items():
             notes[NOTE_PREFIX + text] = notes.get(NOTE_PREFIX + text, 0) + count

@@ -7,12 +7,14 @@ process died.
 
 import re
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 from odradek.core.effects import Chunk, DeleteObject, FileSlice, GetObject, ObjectEffect, PutObject
 from odradek.core.events import DAMAGED, DENIED, LOCAL, MISSING, TIMED_OUT, UNAVAILABLE, ObjectDone, ObjectFailed
 from odradek.core.types import MS, Instant
 from odradek.sim.world import Violation, World
+from odradek.sim.world.bucket_line import BucketLines
 from odradek.sim.world.disk_timing import TimedDisk
 from odradek.sim.world.disturbances import DAMAGE_SENT, DELAYED, EVERY_MACHINE, UNTIL_ENDED, Part
 from odradek.sim.world.randomness import between, skewed
@@ -86,10 +88,13 @@ class GetHistory:
 
 
 class SimulatedBucket:
-    """This is the object store that all machines of a simulation share. It adds latency and faults to `Objects`."""
+    """This is the object store that all machines of a simulation share. It adds latency, bandwidth and faults to
+    `Objects`."""
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: World, lines: BucketLines | None = None) -> None:
         self.world = world
+        self.lines = lines
+        """The lines that carry the bytes of successful puts and gets; None if bytes take no time."""
         self.rng = world.stream("bucket")
         self.objects = Objects()
         self.on_change: list[Callable[[PutObject | DeleteObject], None]] = []
@@ -107,6 +112,11 @@ class SimulatedBucket:
         self._in_other_bucket: set[str] = set()
         self._deleted: set[str] = set()
         self._gets: dict[tuple[str, int], GetHistory] = {}
+
+    @property
+    def was_split(self) -> bool:
+        """Whether a machine has ever put an object into another bucket."""
+        return bool(self._in_other_bucket)
 
     def gets_of(self, disk: TimedDisk) -> GetHistory:
         """Return the history of the gets of the process that currently uses this disk."""
@@ -145,6 +155,13 @@ class SimulatedBucket:
                 gets.hindered_until = max(gets.hindered_until, self.world.now + LATENCY_MS_MAX * MS)
         return objects.perform(effect, bytes)  # type: ignore[arg-type]
 
+    def _carry(self, disk: TimedDisk, size: int, is_outgoing: bool, then: Callable[[], None]) -> None:
+        """Call `then` when the machine's line has carried `size` bytes."""
+        if self.lines is None or not size:
+            then()
+        else:
+            self.lines.transfer(disk, size, is_outgoing, then)
+
     def submit(self, effect: ObjectEffect, disk: TimedDisk, timeout_ms: int) -> None:
         """Start an effect of the process that uses this disk: draw its latency and its fault, and schedule its
         completion."""
@@ -180,7 +197,8 @@ class SimulatedBucket:
             if sent is not None:
                 if isinstance(effect, PutObject) and _is_corrupt(effect, disk, self.world.now):
                     self.corrupt.add(effect.name)
-                self.world.after((request_ms - 1) * MS, machine, lambda: arrive(sent))
+                travel = partial(self.world.after, (request_ms - 1) * MS, machine, lambda: arrive(sent))
+                self._carry(disk, 0 if why else _put_bytes(sent), True, travel)
             elif not why:
                 complete_after(ObjectFailed(effect.then, LOCAL), 0)
 
@@ -204,12 +222,21 @@ class SimulatedBucket:
                 for callback in self.on_change:
                     callback(sent)
             if not why:
-                complete_after(event, response_ms)
+                self._carry(disk, _received_bytes(sent, event), False, lambda: complete_after(event, response_ms))
 
         if why:
             complete_after(ObjectFailed(effect.then, why), min(request_ms + response_ms, timeout_ms))
         if arrives:
             self.world.after(MS, machine, leave)
+
+
+def _put_bytes(sent: ObjectEffect) -> int:
+    return sum(map(len, sent.chunks)) if isinstance(sent, PutObject) else 0
+
+
+def _received_bytes(sent: ObjectEffect, event: ObjectDone | ObjectFailed) -> int:
+    """Return the bytes that come back for a request. The driver reads each object back that it has put."""
+    return len(event.value) if isinstance(sent, GetObject) and isinstance(event, ObjectDone) else _put_bytes(sent)
 
 
 def _is_corrupt(effect: PutObject, disk: TimedDisk, now: Instant) -> bool:

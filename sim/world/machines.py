@@ -25,6 +25,11 @@ Path = tuple[str, str]
 """The names of a sender and a receiver. A fault may name a node, a client or a machine, or "*" for any of them."""
 
 
+def slice_bytes(bytes_per_s: int) -> int:
+    """Return the size of a whole slice on a link of this bandwidth."""
+    return max(PACKET_BYTES, bytes_per_s * SLICE_MS // 1000)
+
+
 class Link:
     """The link of one machine."""
 
@@ -65,6 +70,10 @@ class Machines:
         for link in self._links.values():
             link.bytes_per_s = self.bytes_per_s
 
+    def machine_of(self, node: str) -> str:
+        """Return the machine on which a node runs."""
+        return self._machine_of[node]
+
     def nodes_of(self, name: str) -> list[str]:
         """Return the nodes of the machine with this name. Any other name stands for itself."""
         return [node for node, machine in self._machine_of.items() if machine == name] or [name]
@@ -93,6 +102,11 @@ class Machines:
         limited = [(link, is_outgoing) for link, is_outgoing in directions if link is not None and link.bytes_per_s]
         if source == target or not limited:
             return size, now
-        bytes_per_s = min([link.bytes_per_s for link, _ in limited])
-        size = min(size, max(PACKET_BYTES, bytes_per_s * SLICE_MS // 1000))
+        size = min(size, slice_bytes(min([link.bytes_per_s for link, _ in limited])))
         return size, max([link.carry(size, is_outgoing, now) for link, is_outgoing in limited])
+
+    def occupy(self, machine: str, size: int, is_outgoing: bool, now: Instant) -> Instant:
+        """Queue `size` bytes on the link of a machine, and return when they have passed. They pass at once if the link
+        has no limit, or if a fault has changed its bandwidth."""
+        link = self._links[machine]
+        return link.carry(size, is_outgoing, now) if 0 < link.bytes_per_s == self.bytes_per_s else now

@@ -13,6 +13,7 @@ from odradek.core.features.tiering.layout import names
 from odradek.core.log.partition.log import Log
 from odradek.core.types import Instant, Offset
 from odradek.sim.checkers.obligations.deadlines import Pending
+from odradek.sim.checkers.obligations.subject import Subject
 from odradek.sim.world.host import Host
 
 READING_MS: Final = 10_000
@@ -21,11 +22,14 @@ them: the tiering work of other partitions, reading manifests and indexes, and t
 work."""
 
 
-def after_reading_back(pending: Pending, host: Host, log: Log, end: Offset) -> Pending:
-    """Return `pending` with the extra time that a tiered log needs before it discards its records below `end`."""
+def after_reading_back(pending: Pending, subject: Subject, log: Log, end: Offset) -> Pending:
+    """Return `pending` with the extra time that a tiered log needs before it discards its records below `end`. If
+    the line to the bucket has a bandwidth, the time for the bytes of other partitions follows from the backlog."""
+    host = subject.host
     if host.bucket is None or log.tier is None:
         return pending
-    return pending._replace(due_ms=pending.due_ms + READING_MS, excused_until=partial(_last_excuse, host, log, end))
+    reading_ms = READING_MS if host.bucket.lines is None else max(READING_MS, subject.backlog.longest_ms)
+    return pending._replace(due_ms=pending.due_ms + reading_ms, excused_until=partial(_last_excuse, host, log, end))
 
 
 def _last_excuse(host: Host, log: Log, end: Offset) -> Instant:

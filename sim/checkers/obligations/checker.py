@@ -20,11 +20,12 @@ from odradek.sim.checkers.account.risks import Risks
 from odradek.sim.checkers.clocks import ClockFaults
 from odradek.sim.checkers.excuses import damaged_at, has_damage
 from odradek.sim.checkers.leaders import LeaderChecks
+from odradek.sim.checkers.obligations import background, backlog
 from odradek.sim.checkers.obligations.damage import announced_gaps
 from odradek.sim.checkers.obligations.deadlines import Deadline, Deadlines, Pending, Scope, count_fulfilled
 from odradek.sim.checkers.obligations.replication import why_not_serving
 from odradek.sim.checkers.obligations.subject import CLUSTER_PARTS, Subject, disk_ms
-from odradek.sim.checkers.obligations.table import OBLIGATIONS, Obligation
+from odradek.sim.checkers.obligations.table import OBLIGATIONS, PROMISED_MS, Obligation
 from odradek.sim.checkers.refinement.fairness import enabled_actions, times_taken
 from odradek.sim.checkers.refinement.tie import Tie
 from odradek.sim.checkers.refinement.walk import Walk
@@ -80,6 +81,7 @@ class Obligations:
         self._whole_at: Instant = NEVER_DISTURBED
         """The last look at which that was true of all machines, and all replicas were in sync."""
         self._deadlines = Deadlines(watch.world)
+        self.backlog = backlog.Backlog()
         self._subjects: dict[str, Subject] = {}
         """The latest process of each machine."""
         self._group_requests: dict[str, list[bytes]] = {}
@@ -105,7 +107,15 @@ class Obligations:
         for log, gap in announced_gaps(host):
             self._repair_gaps.setdefault(log, set()).add(gap)
         self._subjects[host.name] = Subject(
-            host, host.node, self._hosts_by_id, self._clocks, requests, isr_requested_at, {}, self._repair_gaps
+            host,
+            host.node,
+            self._hosts_by_id,
+            self._clocks,
+            requests,
+            isr_requested_at,
+            {},
+            self._repair_gaps,
+            self.backlog,
         )
 
     def dies(self, host: Host, power: bool) -> None:
@@ -148,11 +158,14 @@ class Obligations:
         if self._watch.beyond:
             self._look_for_healing()
         self._clocks.look(are_nodes_serving)
+        serving = [subject for subject in subjects if subject.node.life.stage is Stage.SERVING]
+        self.backlog.update(work for subject in serving for kind in background.KINDS for work in kind(subject))
         for subject in subjects:
             for obligation in EACH_LOOK:
                 self._review(obligation, subject)
             self._group_requests[subject.host.name].clear()
         self._review_specifications()
+        self._review_backlog()
 
     def _review(self, obligation: Obligation, subject: Subject) -> None:
         host = subject.host
@@ -167,6 +180,13 @@ class Obligations:
             calm_from = self._calm_from(obligation.scope, host)
             deadline = Deadline(obligation.rule, calm_from, slack_ms, obligation.is_timeout, obligation.each_step)
             self._deadlines.review(owner, host.name, deadline, found)
+
+    def _review_backlog(self) -> None:
+        """Review all background work. Its scope is SERVICE. After damage, a node may rightly hold records until an
+        operator decides."""
+        calm_from = self._world.now + 1 if self._watch.beyond else self._cluster_calm_from(Scope.SERVICE)
+        deadline = Deadline(backlog.RULE, calm_from, PROMISED_MS + self._usual_delays_ms(Scope.SERVICE))
+        self._deadlines.review(backlog.RULE, "the cluster", deadline, self.backlog.pending())
 
     def _review_specifications(self) -> None:
         """Review the actions that the specifications do not allow to stay enabled. Their scope is SERVICE."""

@@ -98,4 +98,4 @@ def _keeps_damaged_log(subject: Subject, follower: Follower) -> Pending:
     log = follower.log
     due_ms = 0 if log.tier is None else 2 * subject.node.broker.config.remote_log_manager_task_interval_ms
     pending = Pending(follower, f"keeps the damaged {log.name}", due_ms)
-    return after_reading_back(pending, subject.host, log, log.extent[1])
+    return after_reading_back(pending, subject, log, log.extent[1])

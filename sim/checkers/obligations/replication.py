@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Final
 
-from odradek.core.controller.image import TOPIC_RESOURCE
+from odradek.core.controller.image import TOPIC_RESOURCE, Image
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.hand_over import Cause, HandOverPhase
@@ -65,7 +65,7 @@ def unfenced_brokers(subject: Subject) -> Iterator[Pending]:
 def leaderless_partitions(subject: Subject) -> Iterator[Pending]:
     """Every partition whose replicas all run has a leader, and every node learns of it."""
     for topic, index, state in subject.node.broker.metadata.image.partitions():
-        if state.leader < 0 and all(_runs(subject, node_id) for node_id in state.replicas):
+        if state.leader < 0 and all(runs(subject, node_id) for node_id in state.replicas):
             yield Pending((topic.topic_id, index), f"knows no leader of {topic.name}-{index}")
 
 
@@ -77,14 +77,20 @@ def elected_followers(subject: Subject) -> Iterator[Pending]:
         if type(replica) is Follower and state is not None and state.leader == broker.config.node_id:
             log = replica.log
             pending = Pending((log, state.leader_epoch), f"is elected, and does not lead {log.name}")
-            yield after_reading_back(pending, subject.host, log, log.end)
+            yield after_reading_back(pending, subject, log, log.end)
 
 
-def _runs(subject: Subject, node_id: int) -> bool:
+def runs(subject: Subject, node_id: int) -> bool:
+    """Return whether the node with this id has a process."""
     return node_id in subject.hosts and subject.hosts[node_id].node is not None
 
 
-def _followers(subject: Subject) -> Iterator[tuple[Follower, Leader]]:
+def is_throttled(image: Image, topic: str) -> bool:
+    """Return whether an operator has throttled the replication of a topic."""
+    return any(name.endswith(".throttled.replicas") for name in image.settings(TOPIC_RESOURCE, topic))
+
+
+def followers_with_leaders(subject: Subject) -> Iterator[tuple[Follower, Leader]]:
     """Yield each follower of the node with its running leader, unless an operator has throttled its topic."""
     broker = subject.node.broker
     image = broker.metadata.image
@@ -94,15 +100,14 @@ def _followers(subject: Subject) -> Iterator[tuple[Follower, Leader]]:
         if type(follower) is not Follower or host is None or host.node is None or not host.ready:
             continue
         leader = host.node.broker.replicas.by_log.get(follower.log.name)
-        settings = image.settings(TOPIC_RESOURCE, follower.name)
-        if type(leader) is Leader and not any(name.endswith(".throttled.replicas") for name in settings):
+        if type(leader) is Leader and not is_throttled(image, follower.name):
             yield follower, leader
 
 
 def missing_records(subject: Subject) -> Iterator[Pending]:
     """A follower that lacks records of its leader copies some. A third node matters only while one of the two lacks
     metadata. Long responses count while their bytes arrive, until each partition could have had two turns in them."""
-    pairs = list(_followers(subject))
+    pairs = list(followers_with_leaders(subject))
     earlier = dict(subject.passed_over)
     subject.passed_over.clear()
     for follower, leader in pairs:
@@ -140,7 +145,7 @@ def _last_slice_at(follower: Host, leader: Host) -> Instant:
 def absent_from_isr(subject: Subject) -> Iterator[Pending]:
     """A follower that has every committed record returns to the ISR. The leader learns that from its next fetch, so
     the time does not count while the one long response for which the follower waits is still arriving."""
-    for follower, leader in _followers(subject):
+    for follower, leader in followers_with_leaders(subject):
         if subject.host.plan.node_id not in leader.isr and follower.log.end >= leader.high_watermark:
             waiting = subject.passed_over.get(follower.log.name)
             is_first_response = waiting is not None and waiting.looks == 0

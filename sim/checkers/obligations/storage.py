@@ -13,7 +13,7 @@ from odradek.core.log.partition.tier import Tier, continues
 from odradek.core.log.store import partition_of
 from odradek.core.maintenance.compaction.cleaner import DOUBLINGS_MAX
 from odradek.core.replica.leader import Leader
-from odradek.core.types import Instant
+from odradek.core.types import Instant, Offset
 from odradek.sim.checkers.changes import Replica
 from odradek.sim.checkers.obligations.bucket_waits import after_reading_back
 from odradek.sim.checkers.obligations.deadlines import Pending
@@ -26,17 +26,21 @@ from odradek.sim.world.host import Host
 
 def expired_segments(subject: Subject) -> Iterator[Pending]:
     """A segment that retention has expired, or that lies before the log start, is deleted within two checks."""
-    host, broker = subject.host, subject.node.broker
+    due_ms = 2 * subject.node.broker.config.log_retention_check_interval_ms
+    for replica, why in expiring_replicas(subject):
+        log, oldest = replica.log, replica.log.segments[0]
+        key = (replica, oldest, why, log.generation, log.config, subject.host.skew_ms)
+        pending = Pending(key, f"keeps {oldest.file}, which is {why},", due_ms)
+        yield after_reading_back(pending, subject, log, oldest.next) if oldest.next > log.start else pending
+
+
+def expiring_replicas(subject: Subject) -> Iterator[tuple[Replica, str]]:
+    """Yield each replica that must delete its oldest segment, with the reason."""
     # A node that trusts its clock earlier than it must is taken at its word. Its doubts excuse nothing.
-    wall = host.now.wall if subject.must_expire or trusts_its_clock(subject) else 0
-    for replica in broker.replicas.by_log.values():
-        log = replica.log
-        if log.segments and (why := _why_expired(replica, wall)):
-            oldest = log.segments[0]
-            key = (replica, oldest, why, log.generation, log.config, host.skew_ms)
-            what = f"keeps {oldest.file}, which is {why},"
-            pending = Pending(key, what, 2 * broker.config.log_retention_check_interval_ms)
-            yield after_reading_back(pending, host, log, oldest.next) if oldest.next > log.start else pending
+    wall = subject.host.now.wall if subject.must_expire or trusts_its_clock(subject) else 0
+    for replica in subject.node.broker.replicas.by_log.values():
+        if replica.log.segments and (why := _why_expired(replica, wall)):
+            yield replica, why
 
 
 def trusts_its_clock(subject: Subject) -> bool:
@@ -100,6 +104,15 @@ def leftover_files(subject: Subject) -> Iterator[Pending]:
 def dirty_logs(subject: Subject) -> Iterator[Pending]:
     """A log whose closed segments are dirtier than `min.cleanable.dirty.ratio` gets a pass of compaction. After the
     world has killed a worker, the pause before the next pass may have its greatest length."""
+    for replica, worker_calm_from, due_ms in dirty_replicas(subject):
+        log = replica.log
+        key = (log, log.generation, log.cleaned.end, log.config, worker_calm_from)
+        yield Pending(key, f"has not compacted {log.name} from offset {log.cleaned.end}", due_ms)
+
+
+def dirty_replicas(subject: Subject) -> Iterator[tuple[Replica, Instant, int]]:
+    """Yield each replica that needs a pass of compaction, with the time since which the world has left the worker
+    alone, and with the milliseconds that the node may pause before the pass."""
     host, broker = subject.host, subject.node.broker
     if host.worker is None or not subject.must_expire or not level.reached(broker.metadata.image, level.COMPACTION):
         return
@@ -108,10 +121,8 @@ def dirty_logs(subject: Subject) -> Iterator[Pending]:
         return
     due_ms = broker.config.log_cleaner_backoff_ms << (0 if worker_calm_from == NEVER_DISTURBED else DOUBLINGS_MAX)
     for replica in broker.replicas.by_log.values():
-        log = replica.log
         if _is_dirty(replica, host.now.wall):
-            key = (log, log.generation, log.cleaned.end, log.config, worker_calm_from)
-            yield Pending(key, f"has not compacted {log.name} from offset {log.cleaned.end}", due_ms)
+            yield replica, worker_calm_from, due_ms
 
 
 def _is_dirty(replica: Replica, wall: int) -> bool:
@@ -169,6 +180,12 @@ def unnoticed_space(subject: Subject) -> Iterator[Pending]:
 
 def missing_uploads(subject: Subject) -> Iterator[Pending]:
     """The leader of a tiered partition uploads each closed segment below the last stable offset."""
+    for leader, first, _ in due_uploads(subject):
+        yield _in_the_bucket(subject, leader.log, first, f"has not uploaded {leader.log.name} from offset {first}")
+
+
+def due_uploads(subject: Subject) -> Iterator[tuple[Leader, Offset, Offset]]:
+    """Yield each leader that must upload closed segments, with their first offset and their end."""
     broker = subject.node.broker
     for leader in _tiered_leaders(subject):
         log, config = leader.log, broker.topics[leader.name].config
@@ -176,21 +193,27 @@ def missing_uploads(subject: Subject) -> Iterator[Pending]:
             continue
         uploaded_end = log.start if log.tier is None else log.tier.end
         stable = log.last_stable_offset(leader.high_watermark)
-        if any(uploaded_end < segment.next <= stable for segment in log.segments[:-1]):
-            yield _in_the_bucket(subject, log, uploaded_end, f"has not uploaded {log.name} from offset {uploaded_end}")
+        if ends := [segment.next for segment in log.segments[:-1] if uploaded_end < segment.next <= stable]:
+            yield leader, uploaded_end, ends[-1]
 
 
 def expired_uploads(subject: Subject) -> Iterator[Pending]:
     """`retention.bytes` and `retention.ms` also apply to the uploaded records. Retention deletes only whole segments,
     and none beyond the high watermark."""
+    for leader, tier, what in expiring_tiers(subject):
+        yield _in_the_bucket(subject, leader.log, tier.start, what)
+
+
+def expiring_tiers(subject: Subject) -> Iterator[tuple[Leader, Tier, str]]:
+    """Yield each leader that must remove uploaded records, with its tier and with what it keeps too much."""
     for leader in _tiered_leaders(subject):
         log, tier, config = leader.log, leader.log.tier, leader.log.config
         if tier is None or not config.deletes:
             continue
         if config.retention_bytes >= 0 and tier.size > config.retention_bytes + 2 * config.segment_bytes:
-            yield _in_the_bucket(subject, log, tier.start, f"keeps {tier.size} uploaded bytes of {log.name}")
+            yield leader, tier, f"keeps {tier.size} uploaded bytes of {log.name}"
         elif subject.must_expire and tier.end <= leader.high_watermark and _has_expired_upload(subject.host, log, tier):
-            yield _in_the_bucket(subject, log, tier.start, f"keeps expired uploads of {log.name} from {tier.start} on")
+            yield leader, tier, f"keeps expired uploads of {log.name} from {tier.start} on"
 
 
 def _has_expired_upload(host: Host, log: Log, tier: Tier) -> bool:

@@ -7,6 +7,7 @@ from odradek.core.base.offset_ranges import OffsetInterval
 from odradek.core.node import Node
 from odradek.core.types import MS, Instant
 from odradek.sim.checkers.clocks import ClockFaults
+from odradek.sim.checkers.obligations.backlog import Backlog
 from odradek.sim.world.disturbances import ALL_PARTS, Part
 from odradek.sim.world.host import Host
 
@@ -43,6 +44,8 @@ class Subject(NamedTuple):
     """The followers that lacked records at the last look, by the name of their log."""
     repair_gaps: Mapping[str, set[OffsetInterval]]
     """By log, the offsets at which the operator's repairs have left gaps on any machine."""
+    backlog: Backlog
+    """The background work that the whole cluster has left."""
 
     def steady_since(self, hosts: Iterable[Host]) -> Instant:
         """Return since when the world has left this node, these others, and the links among them alone."""

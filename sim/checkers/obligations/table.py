@@ -4,7 +4,7 @@ pending at a node, and give it a row here. The obligations of the specifications
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final, NamedTuple
 
-from odradek.sim.checkers.obligations import coordinators, damage, five_rules, replication, storage, timers
+from odradek.sim.checkers.obligations import backlog, coordinators, damage, five_rules, replication, storage, timers
 from odradek.sim.checkers.obligations.deadlines import AROSE, Pending, Scope
 from odradek.sim.checkers.obligations.subject import Subject
 from odradek.sim.checkers.refinement.fairness import declared_rules
@@ -97,5 +97,5 @@ CHECKED_ELSEWHERE: Final = ("CommitIsRestored", "DiscardedIsInTrash", "EraBegins
 
 def never_arose(tallies: Mapping[str, int]) -> list[str]:
     """Return the names of the obligations that never arose in the runs with these counters, so were not checked."""
-    rules = [*(obligation.rule for obligation in OBLIGATIONS), *CHECKED_ELSEWHERE, *declared_rules()]
+    rules = [*(obligation.rule for obligation in OBLIGATIONS), backlog.RULE, *CHECKED_ELSEWHERE, *declared_rules()]
     return [rule for rule in dict.fromkeys(rules) if not tallies.get(AROSE + rule)]

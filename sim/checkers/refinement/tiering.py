@@ -153,6 +153,20 @@ class TierWalk:
             self.serving = False
             self.take("Elect", max(1, leader), epoch + 1)
 
+    def follow_reconciliation(self, tier: Tier) -> None:
+        """If a leader has replaced the manifest by one that it has found in its bucket, make that the specification's
+        tier. Such a tier has a higher number than its manifest. `specs/BucketInventory.tla` specifies that step; here
+        the invariants judge its result from the next action on."""
+        manifest = names.parse_name(tier.manifest)
+        if manifest is None or tier.number in (self.tier.number, manifest.number):
+            return
+        self.tier = tier
+        needs, records = self._read_manifest(tier.manifest, tier.end)
+        live = frozenset(record for record in records if record[0] >= tier.start)
+        adopted = Fn(number=tier.number, start=tier.start, end=tier.end, needs=frozenset(needs), recs=live)
+        still_open = frozenset(proposal for proposal in self.walk["proposals"] if proposal["number"] > tier.number)
+        self.walk.set_variables({"tier": adopted, "proposals": still_open})
+
     def _drop_rival_proposals(self, tier: Tier) -> None:
         """Among the specification's proposals with the same number as `tier`, keep only the one with the manifest that
         the controller accepted. There can be two, because a leader that restarts within its epoch uploads the same
@@ -391,4 +405,6 @@ class Tiers(Tie):
             if state is None:
                 raise Violation("TierEndsWithItsTopic", f"{log_name(partition)} has a tier, and does not exist")
             if partition in self.walks:
+                if self.bucket.was_split:  # A leader then lacks the decided manifest, and may have a rival of it.
+                    self.walks[partition].follow_reconciliation(tier)
                 self.walks[partition].follow_metadata(tier, state.leader, state.leader_epoch)

@@ -13,7 +13,7 @@ from odradek.sim.canaries.hunt import plan_of
 from odradek.sim.canaries.omissions import OMISSION_CANARIES, cluster, with_workload
 from odradek.sim.canaries.scene_builder import Scene
 from odradek.sim.checkers import standstill
-from odradek.sim.checkers.obligations import checker
+from odradek.sim.checkers.obligations import background, checker
 from odradek.sim.checkers.obligations.table import never_arose
 from odradek.sim.clients.share_consumers import DEAD_LETTERS
 from odradek.sim.plans.plan import configured
@@ -154,6 +154,7 @@ OMISSIONS = {
 
 @pytest.mark.parametrize("rule", OMISSIONS)
 def test_an_omission_is_found_by_its_obligation(rule, monkeypatch):
+    monkeypatch.setattr(background, "KINDS", ())  # Work that does not advance does not end either.
     if rule.startswith("PartitionReplication."):  # Other checks would find these omissions sooner.
         monkeypatch.setattr(standstill, "check_resolved", lambda node, leader: None)
         monkeypatch.setattr(checker, "EACH_LOOK", ())
