@@ -96,6 +96,7 @@ def _tolerated(judge: Judge, runs: list[Run]) -> list[str]:
         example = f"In seed {runs[number].seed}, {judge.sentence(difference)}"
         texts = {
             "duplicates": f"{share}; --exactly-once forbids them",
+            "warning": f"{share}, has duplicates that only a check shows which is newer than the approved file",
             "wrong total": f"{share}, counts an input twice; --strict forbids that. {example}",
             "wrong order": f"{share}; --strict forbids that. {example}",
             "note": f"{share}, differs after a fault; as bookkeeping, it may. {example}",
@@ -108,5 +109,6 @@ def _labels(judge: Judge, difference: Difference) -> list[str]:
     if judge.has_role(difference.target, Role.BOOKKEEPING):
         return ["note"]
     if difference.rule == DUPLICATE:
-        return ["duplicates"] * (not difference.target.allows_duplicates) + ["wrong total"] * difference.inflates_total
+        label = "warning" if judge.demands.exactly_once else "duplicates"  # Otherwise that run would have failed.
+        return [label] * (not difference.target.allows_duplicates) + ["wrong total"] * difference.inflates_total
     return ["wrong order"] * (difference.rule == WRONG_ORDER and (WRONG_ORDER, difference.target) not in judge.flaws)

@@ -43,8 +43,8 @@ OF_ANOTHER_INPUT: Final = "unusual for this input"
 class RunOutcomes:
     """This class judges the inputs of one `run`, in which `Origins.labelled` has marked each effect with its inputs.
     `withdrawn` has the differences that a further run without faults has shown too, so that they prove nothing. From
-    the `cleaned` tables the service removes old rows, so a missing row proves nothing there. `allowed` are
-    those outcomes of the approved file."""
+    the `cleaned` tables the service removes old rows, so a missing row proves nothing there. `allowed` has
+    the outcomes that the approved file allows."""
 
     def __init__(
         self,
@@ -257,7 +257,7 @@ class RunOutcomes:
         states = set(summary.states).difference(*(other.states for other in usual))
         if summary.is_log_line or any(map(UNDER_WAY.search, meanings(states))):
             return False
-        if self._usual.outcome(result) in self._allowed:
+        if Judged(self._usual.outcome(result), Kind.NEW, result.is_confirmed).is_among(self._allowed):
             return True
         if not usual:
             return self._assignments[summary.target] != NOTIFICATIONS

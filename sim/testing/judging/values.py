@@ -14,6 +14,7 @@ from typing import NamedTuple
 from odradek.sim.testing.judging.fields import Fields, field_label, paths_of
 from odradek.sim.testing.judging.model import Judged, Observation, Target
 from odradek.sim.testing.judging.origins import ORIGIN
+from odradek.sim.testing.judging.per_input import PATHS_MAX
 from odradek.sim.testing.judging.summaries import SAMPLES_MIN, VALUES_MAX, Summary, label_of
 from odradek.sim.testing.judging.usual import Effects, Usual
 
@@ -29,7 +30,8 @@ class Constants(NamedTuple):
 
     @classmethod
     def of(cls, effects: Sequence[Fields], varying: Set[str] = frozenset(), names_vary: bool = False) -> "Constants":
-        seen = {path: _values(effects, path) for path in paths_of(effects)}
+        seen = {path: _values(effects, path) for path in paths_of(effects)[:PATHS_MAX]}
+        names_vary |= len(seen) == PATHS_MAX
         varying = varying | {ORIGIN.path} | {path for path in seen if len(seen[path]) > 1}
         is_complete = not names_vary and all(sum(path in effect for effect in effects) > 1 for path in seen)
         return cls({path: min(seen[path]) for path in seen if path not in varying}, varying, is_complete)
@@ -109,7 +111,7 @@ class Values:
         repeated = {index: own for index, own in by_input.items() if len(own) > 1}
         varying = {
             path
-            for path in paths_of(effects)
+            for path in paths_of(effects)[:PATHS_MAX]
             if any(len({_values(alike, path) for alike in own}) > 1 for own in repeated.values())
         }
         common = Constants.of(effects, compared)

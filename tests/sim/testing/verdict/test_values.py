@@ -233,12 +233,15 @@ def test_a_file_spares_only_what_is_harmless_newer_than_it_and_allowed_without_i
 def test_a_repeated_log_line_is_a_duplicate_unless_the_file_is_older_than_that_check(release, rules, tmp_path):
     text = FILES[release] + USUAL.splitlines()[1].replace("usual", "allowed") + "; topic alerts\n"
     run = observe(SHOP, all_of(SHOP, writes(ALERTS), writes(ALERTS)))
+    judge = judge_with(text, tmp_path, exactly_once=True)
 
-    assert failing_rules(judge_with(text, tmp_path, exactly_once=True), run) == rules
+    assert failing_rules(judge, run) == rules
+    assert rules or "warning:     alerts, in 1 of 1 run, has duplicates" in verdict(judge, run)[1]
 
 
-def test_a_line_of_the_file_can_call_a_doubtful_effect_a_replacement(tmp_path):
-    run = observe(SHOP, partial(row, "declined"))
+@pytest.mark.parametrize("status", [201, 500])
+def test_a_line_of_the_file_can_call_a_doubtful_effect_a_replacement(status, tmp_path):
+    run = observe(SHOP, partial(row, "declined"), status)
 
     assert failing_rules(judge_with(FILES[8], tmp_path), run) == {LOSS}
     assert failing_rules(judge_with(FILES[8] + "allowed: 201; row orders {status: declined}", tmp_path), run) == set()
