@@ -67,11 +67,8 @@ def kafka_broker() -> Iterator[Broker]:
     """One broker for the whole run (each xdist worker has its own).  `kafka_broker.bootstrap_servers` is its
     address.
     """
-    from odradek.io.base.system_support import UNIX, USE_WSL  # noqa: PLC0415 - see the invariant
     from odradek.io.testing import Broker  # noqa: PLC0415 - see the invariant
 
-    if not UNIX:
-        pytest.fail(f"odradek: {USE_WSL}", pytrace=False)
     with Broker(faults=True) as broker:
         yield broker
 

@@ -8,9 +8,6 @@ process neither stops a broker, nor removes its files, nor keeps it alive.
 """
 
 import os
-import selectors
-import shutil
-import signal
 import socket
 import subprocess
 import tempfile
@@ -23,10 +20,11 @@ from random import Random
 from types import TracebackType
 from typing import TYPE_CHECKING
 
+from odradek.io.base.file_calls import remove_tree
 from odradek.io.base.forking.starter import Child, Starter
 from odradek.io.base.launcher import UnfitHost, freeze_support
 from odradek.io.base.private_files import DIRECTORY_MODE, private_opener
-from odradek.io.base.system_support import UNIX, USE_WSL
+from odradek.io.base.processes import processes
 from odradek.io.broker.process import ERROR_LOG_VARIABLE, SERVE, START_CLIENT_ID, STOP_TIMEOUT_S, escaped
 
 if TYPE_CHECKING:
@@ -68,8 +66,7 @@ class Broker:
     Acknowledged records survive `kill()` and `restart()`, which keeps the port and the data; with durability "sync"
     they would also survive a power failure.  Any number of brokers may run at the same time.
 
-    `home` is a directory to keep: the data is in it, and nothing is removed.  On Windows the constructor raises
-    `BrokerFailed`.
+    `home` is a directory to keep: the data is in it, and nothing is removed.
     """
 
     def __init__(
@@ -82,7 +79,6 @@ class Broker:
         home: str | None = None,
         faults: bool = False,
     ) -> None:
-        _require_unix()
         self.config = {**(WITH_FAULTS if faults else {}), **(config or {})}
         self.durability = _chosen(self.config, "durability", durability) or "replicated"
         self.command = tuple(command)
@@ -183,7 +179,7 @@ class Broker:
         if "listeners" in self.config or "advertised.listeners" in self.config:
             for warning in self._settle_addresses():
                 warnings.warn(warning, stacklevel=2)
-        with open(self._settings_file(), "w", encoding="utf-8", opener=private_opener) as file:
+        with open(self._settings_file(), "w", encoding="utf-8", newline="", opener=private_opener) as file:
             file.write(SETTINGS_HEAD)
             file.writelines(f"{escaped(name)}={escaped(value)}\n" for name, value in self.config.items())
         command = [*self.command, *self._options()]
@@ -207,26 +203,25 @@ class Broker:
                 raise BrokerFailed(f"the broker ended with exit code {code}: {self.last_words()}")
 
     def ask_to_stop(self) -> None:
-        """Send SIGTERM to the broker, without waiting. A paused broker is resumed, so that it can stop."""
+        """Request an orderly stop (SIGTERM), without waiting. A paused broker is resumed, so that it can stop."""
         if self._process is not None and not self._is_inherited:
-            self._process.send_signal(signal.SIGTERM)
-            self._process.send_signal(signal.SIGCONT)
+            processes.request_stop(self._process)
 
     def kill(self) -> None:
         """End the broker at once, like a crash (SIGKILL)."""
         if self._process is not None and not self._is_inherited:
-            self._process.kill()
+            processes.kill(self._process)
             self._wait_for_exit()
 
     def pause(self) -> None:
         """Suspend the process (SIGSTOP): connections stay open, and no request is answered until `resume`."""
         assert self._process is not None, "the broker does not run"
-        self._process.send_signal(signal.SIGSTOP)
+        processes.suspend(self._process)
 
     def resume(self) -> None:
         """Continue the broker's process after `pause` (SIGCONT)."""
         assert self._process is not None, "the broker does not run"
-        self._process.send_signal(signal.SIGCONT)
+        processes.resume(self._process)
 
     def restart(self) -> None:
         """Start again with the same port and data; a running broker is stopped first."""
@@ -312,9 +307,7 @@ class Broker:
         line = b""
         deadline = time.monotonic() + READY_TIMEOUT_S
         while not line.endswith(b"\n"):
-            with selectors.DefaultSelector() as selector:  # A large host has descriptors that `select` refuses.
-                selector.register(process.stdout, selectors.EVENT_READ)
-                readable = selector.select(max(0.0, deadline - time.monotonic()))
+            readable = processes.wait_until_readable(process.stdout.fileno(), deadline - time.monotonic())
             more = os.read(process.stdout.fileno(), 4096) if readable else b""
             if not more:
                 why = "ended at start" if readable else f"was not ready after {READY_TIMEOUT_S:.0f} s"
@@ -330,7 +323,7 @@ class Broker:
         try:
             return process.wait(STOP_TIMEOUT_S)
         except subprocess.TimeoutExpired:
-            process.kill()
+            processes.kill(process)
             return process.wait()
         finally:
             for pipe in (process.stdin, process.stdout):
@@ -515,7 +508,7 @@ def _listeners_with_quorum(shared: dict[str, str], quorum_ports: Sequence[int]) 
 def _remove_own_directory(path: str, creator_pid: int) -> None:
     """Remove a temporary directory, unless this process is a fork of the one that has created it."""
     if os.getpid() == creator_pid:
-        shutil.rmtree(path, ignore_errors=True)
+        remove_tree(path)
 
 
 def _runs_serve(node: Broker) -> bool:
@@ -581,12 +574,6 @@ def held_port() -> socket.socket:
     While the socket is open, the system assigns the port to no other process, but a server that binds this port number
     explicitly can listen on it.
     """
-    _require_unix()
-    from odradek.io.base.system import system  # noqa: PLC0415 - Windows can import this module, but not that one
+    from odradek.io.base.system import system  # noqa: PLC0415 - start-up time
 
     return system.held_port()
-
-
-def _require_unix() -> None:
-    if not UNIX:
-        raise BrokerFailed(USE_WSL)

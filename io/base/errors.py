@@ -1,4 +1,4 @@
-"""The two errors that end a command with one line of text."""
+"""The two errors that end a command with one line of text, and the error of a file that another program holds."""
 
 
 class Usage(Exception):
@@ -14,3 +14,8 @@ def reason(error: OSError) -> str:
     if isinstance(error, TimeoutError):
         return "no response in time"
     return (error.strerror or str(error) or type(error).__name__).lower()
+
+
+class FileHeld(OSError):
+    """Another program has a file open in a way that forbids this call, as virus scanners do on Windows. The call has
+    changed nothing, and can be repeated."""

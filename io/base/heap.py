@@ -13,10 +13,13 @@ KEPT_BYTES = 4 << 20
 """So much free memory stays at the top of a heap."""
 ARENAS = 2
 
+NO_GLIBC = (ImportError, OSError, AttributeError, TypeError)
+"""The errors of a Python without ctypes, and of other C libraries. The last one is that of Windows."""
+
 
 def trim() -> None:
     """Call glibc's `malloc_trim`."""
-    with suppress(ImportError, OSError, AttributeError):
+    with suppress(*NO_GLIBC):
         import ctypes  # noqa: PLC0415 - a Python may lack it
 
         ctypes.CDLL(None).malloc_trim(ctypes.c_size_t(0))
@@ -28,7 +31,7 @@ def keep_little() -> None:
     By default, glibc gives each thread a heap of its own, and keeps in each heap twice the largest block that was ever
     freed. A few dozen threads that transfer objects then hold hundreds of megabytes.
     """
-    with suppress(ImportError, OSError, AttributeError):
+    with suppress(*NO_GLIBC):
         import ctypes  # noqa: PLC0415 - a Python may lack it
 
         mallopt = ctypes.CDLL(None).mallopt

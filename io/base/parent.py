@@ -13,6 +13,8 @@ end of the thread that started this process.
 
 The starter may end before this process has run its first line. Its child then already has the parent that adopts
 orphans, so `_is_adopted` looks for other evidence.
+
+Windows does not show the pipes of other processes, so there a launcher is recognized only by its arguments.
 """
 
 import os
@@ -20,6 +22,7 @@ import signal
 import stat
 import sys
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -60,6 +63,36 @@ def end_with_parent(argument: str = "--exit-with-parent") -> None:
     """
     import threading  # noqa: PLC0415 - start-up time
 
+    if sys.platform == "win32":
+        from odradek.io.base.windows.ancestry import starter_watch  # noqa: PLC0415
+
+        has_ended = starter_watch(argument, LAUNCHERS_MAX)
+        had_ended = has_ended
+    else:
+        had_ended, has_ended = _starter_watch(argument)
+
+    def watch() -> None:
+        if had_ended():
+            with suppress(OSError):
+                print("odradek: the process that started this one has ended already", file=sys.stderr, flush=True)
+        else:
+            while not has_ended():
+                time.sleep(LOOK_S)
+        _terminate_self()
+
+    threading.Thread(target=watch, name="parent", daemon=True).start()
+
+
+def _terminate_self() -> None:
+    if sys.platform == "win32":
+        signal.raise_signal(signal.SIGTERM)  # There `os.kill` ends a process without running its handler.
+    else:
+        os.kill(os.getpid(), signal.SIGTERM)
+
+
+def _starter_watch(argument: str) -> tuple[Callable[[], bool], Callable[[], bool]]:
+    """Return two checks of the starter and the launchers: whether one had ended before this call, and whether one has
+    ended since."""
     pipes = [descriptor for descriptor in (STANDARD_INPUT, STANDARD_OUTPUT) if _is_pipe(descriptor)]
     links = _links_to_starter(argument, pipes)
 
@@ -67,16 +100,7 @@ def end_with_parent(argument: str = "--exit-with-parent") -> None:
         has_lost_a_pipe = any(map(_has_lost_its_other_end, pipes))
         return [link for link in links if link.is_certain or has_lost_a_pipe]
 
-    def watch() -> None:
-        if any(map(_is_adopted, links_that_count())):
-            with suppress(OSError):
-                print("odradek: the process that started this one has ended already", file=sys.stderr, flush=True)
-        else:
-            while not any(map(_is_broken, links_that_count())):
-                time.sleep(LOOK_S)
-        os.kill(os.getpid(), signal.SIGTERM)
-
-    threading.Thread(target=watch, name="parent", daemon=True).start()
+    return lambda: any(map(_is_adopted, links_that_count())), lambda: any(map(_is_broken, links_that_count()))
 
 
 def _links_to_starter(argument: str, pipes: list[int]) -> list[_Link]:

@@ -8,6 +8,8 @@ import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from odradek.io.base.file_calls import file_calls
+
 OTHER_USERS = 0o007
 FILE_MODE = 0o660
 DIRECTORY_MODE = 0o770
@@ -15,7 +17,7 @@ DIRECTORY_MODE = 0o770
 
 def private_opener(path: str, flags: int) -> int:
     """An `opener` for the built-in `open`."""
-    return os.open(path, flags, FILE_MODE)
+    return file_calls.open(path, flags, FILE_MODE)
 
 
 @contextmanager

@@ -1,19 +1,23 @@
 """This module declares the operations that differ between operating systems, and selects their implementation as
 `system`.
 
-Invariant: the code above this module is the same on every system.
+With `file_calls.py`, `processes.py`, `signals.py`, `parent.py` and `private_sockets.py`, it forms the layer that knows
+the systems.
+
+Invariant: the code above this layer is the same on every system, except that it refuses what is not ported.
 """
 
 import os
 import select
 import socket
+import sys
 from collections.abc import Callable
 from typing import Protocol
 
 
 class Poller(Protocol):
-    """A `Poller` waits for descriptors, and reports each as long as it is ready. A closed descriptor need not be
-    removed."""
+    """A `Poller` waits for descriptors, and reports each as long as it is ready. A socket that is still
+    registered is closed with `System.close_polled`."""
 
     def register(self, fd: int, events: int, /) -> None: ...
     def modify(self, fd: int, events: int, /) -> None: ...
@@ -46,10 +50,22 @@ class System(Protocol):
     BROKEN: int
     """The poller event for a failed descriptor. On a system without such an event, an error is reported as the event
     that the descriptor waits for: READ or WRITE."""
+    CONNECTING: int
+    """The result of `connect_ex` for a non-blocking socket that has begun to connect."""
+    HAS_SENDMSG: bool
 
     def poller(self) -> Poller: ...
 
     def bell(self) -> Bell: ...
+
+    def close_polled(self, poller: Poller, sock: socket.socket, /) -> None:
+        """Close a socket, so that the poller no longer reports it."""
+
+    def reuse_address(self, sock: socket.socket, /) -> None:
+        """Let a socket bind to a port that only the closed connections of an earlier server still use."""
+
+    def socket_error(self, code: int, /) -> OSError:
+        """Return the exception for a result of `connect_ex`, or for a value of SO_ERROR."""
 
     def sync_file(self, fd: int, /) -> None:
         """Return when everything written to the file survives a power failure.  Raises OSError."""
@@ -80,6 +96,9 @@ class System(Protocol):
     def unsent_bytes(self, sock: socket.socket, /) -> int:
         """Return the bytes in the kernel's send queue that the peer has not acknowledged; 0 if that is unknown."""
 
+    def yield_processor(self) -> None:
+        """Let another thread that is ready run first."""
+
     def boot_id(self) -> str:
         """Identifies the current boot of the operating system; empty if unknown.  Containers on one machine have the
         same id, as they share its page cache."""
@@ -103,7 +122,11 @@ class System(Protocol):
 
 
 system: System
-if hasattr(select, "epoll") and hasattr(os, "eventfd"):
+if sys.platform == "win32":
+    from odradek.io.base.windows import system as system_windows
+
+    system = system_windows
+elif hasattr(select, "epoll") and hasattr(os, "eventfd"):
     from odradek.io.base import system_linux
 
     system = system_linux

@@ -16,6 +16,8 @@ from functools import cache, partial
 READ = select.EPOLLIN
 WRITE = select.EPOLLOUT
 BROKEN = select.EPOLLERR | select.EPOLLHUP
+CONNECTING = errno.EINPROGRESS
+HAS_SENDMSG = True
 
 WRITE_ONLY = 2
 """The flag WRITE of sync_file_range."""
@@ -29,6 +31,7 @@ NO_WRITE_BACK = (errno.EINVAL, errno.ENOSYS, errno.EOPNOTSUPP, errno.EPERM, errn
 sync_file = os.fdatasync
 sync_directory = os.fsync
 send_file = os.sendfile
+yield_processor = os.sched_yield
 
 
 def write_back(fd: int, at: int, size: int, /, flags: int = WRITE_AND_WAIT) -> None:
@@ -81,6 +84,18 @@ def bell() -> Bell:
     return Bell()
 
 
+def close_polled(poller: object, sock: socket.socket, /) -> None:
+    sock.close()  # The kernel removes it from the poller.
+
+
+def reuse_address(sock: socket.socket, /) -> None:
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+
+
+def socket_error(code: int, /) -> OSError:
+    return OSError(code, os.strerror(code))
+
+
 def unsent_bytes(sock: socket.socket, /) -> int:
     try:
         return int.from_bytes(fcntl.ioctl(sock, termios.TIOCOUTQ, bytes(4)), sys.byteorder)  # SIOCOUTQ in tcp(7).
@@ -128,6 +143,6 @@ def held_port() -> socket.socket:
     """Reserve a free port with a socket that is bound with SO_REUSEADDR and never listens. A server with the same
     option can still bind to the port and listen."""
     sock = socket.socket()
-    sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    reuse_address(sock)
     sock.bind(("127.0.0.1", 0))
     return sock

@@ -5,15 +5,18 @@ import contextlib
 import errno
 import fcntl
 import os
-import random
 import resource
 import selectors
 import socket
 import subprocess
 
+from odradek.io.base.ports import held_by_udp
+
 READ = selectors.EVENT_READ
 WRITE = selectors.EVENT_WRITE
 BROKEN = 0
+CONNECTING = errno.EINPROGRESS
+HAS_SENDMSG = True
 
 FULL_SYNC = getattr(fcntl, "F_FULLFSYNC", None)
 """macOS's call that also flushes the cache of the disk, which its fsync does not (fsync(2), fcntl(2))."""
@@ -32,10 +35,6 @@ BOOT_ID = ("/usr/sbin/sysctl", "-n", "kern.bootsessionuuid")
 
 PIECE_BYTES = 256 * 1024
 BLOCK_BYTES = 4096
-
-PORTS = range(20_000, 32_768)
-"""The ports from which `held_port` chooses. They are below those that macOS and Linux give to sockets that bind to port
-0."""
 
 
 class Poller:
@@ -92,6 +91,18 @@ def poller() -> Poller:
 
 def bell() -> Bell:
     return Bell()
+
+
+def close_polled(poller: object, sock: socket.socket, /) -> None:
+    sock.close()  # The kernel removes it from the poller.
+
+
+def reuse_address(sock: socket.socket, /) -> None:
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+
+
+def socket_error(code: int, /) -> OSError:
+    return OSError(code, os.strerror(code))
 
 
 def sync_file(fd: int, /) -> None:
@@ -166,20 +177,5 @@ def raise_file_limit() -> int:
     return limit
 
 
-def held_port() -> socket.socket:
-    """Reserve a free TCP port against other callers of this function, and return the socket that holds it. That is a
-    UDP socket with the same port number, because on macOS a bound TCP socket would keep the intended server from
-    binding too. The TCP port is tested without SO_REUSEADDR: with that option, macOS would accept a port on which
-    another program listens for all addresses."""
-    for port in random.Random().sample(PORTS, len(PORTS)):  # The global generator belongs to the test.
-        sock = socket.socket(type=socket.SOCK_DGRAM)
-        try:
-            sock.bind(("127.0.0.1", port))
-            with socket.socket() as server:
-                server.bind(("127.0.0.1", port))
-            return sock
-        except OSError as error:
-            sock.close()
-            if error.errno != errno.EADDRINUSE:
-                raise
-    raise OSError(errno.EADDRINUSE, f"no port from {PORTS.start} to {PORTS.stop - 1} is free")
+yield_processor = os.sched_yield
+held_port = held_by_udp

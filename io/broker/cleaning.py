@@ -15,6 +15,7 @@ from threading import Lock, Thread
 from odradek.core.effects import Clean
 from odradek.core.events import Done, Event, Failed
 from odradek.io.base.launcher import launch
+from odradek.io.base.processes import processes
 from odradek.io.base.program import module_command
 from odradek.io.broker.files import temporary
 
@@ -57,7 +58,7 @@ class Cleaning:
         with self._lock:
             self._stopped = True
             if self.process is not None:
-                self.process.kill()
+                processes.kill(self.process)
 
     def close(self) -> None:
         """Stop the worker process and its thread. The callback `wake` is not called after this."""
@@ -117,7 +118,7 @@ class Cleaning:
             process, self.process = self.process, None
         if process is None:
             return None
-        process.kill()
+        processes.kill(process)
         with contextlib.suppress(OSError), process:
             process.wait()
         return process.returncode

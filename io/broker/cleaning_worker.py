@@ -20,13 +20,13 @@ from odradek.core.maintenance.compaction.copying import clean
 from odradek.core.maintenance.compaction.job import CleaningJob, CleaningResult
 from odradek.core.maintenance.compaction.streams import DamagedInput
 from odradek.core.types import Buffer, FileName
+from odradek.io.base.file_calls import file_calls, patiently
 from odradek.io.base.private_files import FILE_MODE
+from odradek.io.base.processes import processes
 from odradek.io.base.system import system
 from odradek.io.broker.cleaning import unfinished
 from odradek.io.broker.disk import read_at, write_all
 from odradek.io.broker.files import FILE_FLAGS, Files, OpenFile, check
-
-NICENESS = 10
 
 SYNC_BYTES = 8 * MIB
 """The output file is synced each time this many bytes have been written, so that the broker's own syncs never wait
@@ -51,7 +51,7 @@ class WorkerFiles:
 
     def read(self, file: FileName, at: int, size: int) -> bytes:
         self._pace(size)
-        opened = self._files.existing(file)
+        opened = patiently(lambda: self._files.existing(file))
         try:
             return b"" if opened is None else read_at(opened.fd, at, size)
         except OSError as error:
@@ -61,12 +61,14 @@ class WorkerFiles:
 
     def write(self, file: FileName, data: Buffer) -> None:
         self._pace(len(data))
-        space = os.statvfs(self._files.root)
+        space = file_calls.statvfs(self._files.root)
         spare = min(SPARE_BYTES, space.f_blocks * space.f_frsize // SPARE_PART)
         if space.f_blocks and space.f_bavail * space.f_frsize - len(data) < spare:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         if self._output is None:
-            fd = os.open(self._temporary, FILE_FLAGS | os.O_CREAT | os.O_EXCL, FILE_MODE, dir_fd=self._files.root)
+            fd = file_calls.open(
+                self._temporary, FILE_FLAGS | os.O_CREAT | os.O_EXCL, FILE_MODE, dir_fd=self._files.root
+            )
             self._output = OpenFile(file, fd, 0)
         write_all(self._output, [data])
         self._unsynced += len(data)
@@ -83,7 +85,8 @@ class WorkerFiles:
         parent, _, base_name = file.rpartition("/")
         directory = self._files.open_directory(parent)
         try:
-            os.rename(self._temporary, base_name, src_dir_fd=self._files.root, dst_dir_fd=directory)
+            root = self._files.root
+            patiently(lambda: file_calls.rename(self._temporary, base_name, src_dir_fd=root, dst_dir_fd=directory))
             system.sync_directory(directory)
         finally:
             os.close(directory)
@@ -91,7 +94,7 @@ class WorkerFiles:
     def close(self) -> None:
         if self._output is not None:
             os.close(self._output.fd)
-            os.unlink(self._temporary, dir_fd=self._files.root)
+            file_calls.unlink(self._temporary, dir_fd=self._files.root)
         self._files.close()
 
     def _pace(self, size: int) -> None:
@@ -116,7 +119,7 @@ def perform(root: str, job: CleaningJob) -> CleaningResult | str:
 
 def _listen(jobs: SimpleQueue[CleaningJob]) -> None:
     try:
-        with open(0, "rb", closefd=False) as pipe:
+        with processes.standard_input() as pipe:
             while True:
                 jobs.put(pickle.load(pipe))
     finally:
@@ -126,7 +129,7 @@ def _listen(jobs: SimpleQueue[CleaningJob]) -> None:
 def main(root: str) -> None:
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # A terminal sends it to the broker too, which ends this process.
     with contextlib.suppress(OSError):
-        os.nice(NICENESS)
+        processes.lower_priority()
     jobs: SimpleQueue[CleaningJob] = SimpleQueue()
     Thread(target=_listen, args=(jobs,), daemon=True).start()
     try:

@@ -14,6 +14,7 @@ from typing import Final
 from zlib import crc32
 
 from odradek.core.records import INTERPRETED
+from odradek.io.base.system_support import UNIX
 
 _MODULES_BY_PACKAGE: Final = {
     "core": "node types",
@@ -104,8 +105,9 @@ def own_build() -> BuildFinder | None:
 
 
 def could_be_used() -> bool:
-    """Whether the node of this process runs interpreted, although the user has not demanded that."""
-    return not INTERPRETED and not any(isinstance(finder, BuildFinder) for finder in sys.meta_path)
+    """Whether the node of this process runs interpreted, although the user has not demanded that, and `odradek
+    compile` works on this system."""
+    return UNIX and not INTERPRETED and not any(isinstance(finder, BuildFinder) for finder in sys.meta_path)
 
 
 def why_unused() -> str:

@@ -5,7 +5,6 @@ Invariant: nothing is written to a directory that contains other data, except pl
 """
 
 import contextlib
-import fcntl
 import os
 import re
 from typing import NoReturn
@@ -16,6 +15,7 @@ from odradek.core.errors import Unusable as Unusable  # noqa: PLC0414 - re-expor
 from odradek.core.security.sasl.records import UserScramCredentialRecord
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.structs import decode_struct, encode_struct
+from odradek.io.base.file_calls import file_calls, lock, patiently
 from odradek.io.base.private_files import DIRECTORY_MODE, FILE_MODE, private_opener
 from odradek.io.base.properties import BadProperties, parse
 from odradek.io.base.system import system
@@ -195,22 +195,23 @@ def _marker(path: str) -> dict[str, str] | None:
 
 def _lock(path: str) -> int:
     try:
-        fd = os.open(os.path.join(path, LOCK), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, FILE_MODE)
+        flags = os.O_RDWR | os.O_CREAT | file_calls.O_NOFOLLOW
+        fd = patiently(lambda: file_calls.open(os.path.join(path, LOCK), flags, FILE_MODE))
     except OSError as error:
         _refuse(path, error)
     try:
-        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        lock(fd)
     except BlockingIOError:
-        holder = os.pread(fd, 32, 0).decode("ascii", "replace").strip()
+        holder = file_calls.pread(fd, 32, 0).decode("ascii", "replace").strip()
         os.close(fd)
         holder_name = f"process {holder}" if holder.isdigit() else "another process"
         raise Unusable(f"the data directory {path} is in use by {holder_name}: stop it, {ANOTHER}") from None
     except OSError as error:  # Some network file systems have no locks.
         os.close(fd)
         _refuse(path, error)
-    if re.fullmatch(rb"[0-9\0]{0,10}\n?", os.pread(fd, 32, 0)):  # Any other content is that of another program.
-        os.ftruncate(fd, 0)
-        os.pwrite(fd, f"{os.getpid()}\n".encode(), 0)
+    if re.fullmatch(rb"[0-9\0]{0,10}\n?", file_calls.pread(fd, 32, 0)):  # Any other content is that of another program.
+        file_calls.ftruncate(fd, 0)
+        file_calls.pwrite(fd, f"{os.getpid()}\n".encode(), 0)
     return fd
 
 
@@ -222,14 +223,14 @@ def _write(path: str, name: str, data: bytes) -> None:
             file.write(data)
             file.flush()
             system.sync_file(file.fileno())
-        os.rename(temporary_path, os.path.join(path, name))
+        patiently(lambda: file_calls.rename(temporary_path, os.path.join(path, name)))
         _sync_directory(path)
     except OSError as error:
         _refuse(path, error)
 
 
 def _sync_directory(path: str) -> None:
-    fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    fd = file_calls.open(path, os.O_RDONLY | file_calls.O_DIRECTORY)
     try:
         system.sync_directory(fd)
     finally:

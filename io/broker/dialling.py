@@ -5,11 +5,10 @@ Invariant: unless it is cancelled, each attempt ends once and within its time, w
 reason for the failure.
 """
 
-import os
 import socket
 from collections import deque
 from collections.abc import Callable, Sequence
-from errno import EADDRNOTAVAIL, EAFNOSUPPORT, ECONNREFUSED, EINPROGRESS, ENETUNREACH, ENOTCONN, ETIMEDOUT
+from errno import EADDRNOTAVAIL, EAFNOSUPPORT, ECONNREFUSED, ENETUNREACH, ENOTCONN, ETIMEDOUT
 from typing import Any, Final
 
 import trio
@@ -159,13 +158,13 @@ class Dialler:
                 continue
             sock.setblocking(False)
             code = sock.connect_ex(address)
-            if code in (0, EINPROGRESS):
+            if code in (0, system.CONNECTING):
                 attempt.sock = sock
                 attempt.until = now + (attempt.by - now) // (len(attempt.addresses) + 1)
                 self.by_fd[sock.fileno()] = attempt
                 self.poller.register(sock.fileno(), system.WRITE)
                 return
-            attempt.address_failed(OSError(code, os.strerror(code)))
+            attempt.address_failed(system.socket_error(code))
             sock.close()
         del self.attempts[attempt.dial.conn]
         self.failed(attempt.dial, attempt.why, attempt.was_refused)
@@ -226,7 +225,7 @@ def _peer(sock: socket.socket) -> tuple[str, int]:
     ENOTCONN while it is still being opened."""
     code = sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
     if code:
-        raise OSError(code, os.strerror(code))
+        raise system.socket_error(code)
     peer = sock.getpeername()
     if peer == sock.getsockname():
         # No process listens there, and the system gave this port to this very socket.

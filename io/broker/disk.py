@@ -9,13 +9,14 @@ file ended then, and it keeps the file open.  Only a truncation could change the
 When descriptors are scarce, an effect whose file cannot be opened waits (`Disk.waiting`) until another file is closed.
 The least recently used files are synced in the background and then closed; effects on such a file wait meanwhile.
 
+An effect whose file another program holds waits too, and is repeated (`held_files.py`).
+
 The completions of one file keep their order among the inline effects, and among the syncs of one kind (commit or
 background).  A sync in flight does not delay the completion of a later append or read, so no response waits for a sync
 that it does not need.
 """
 
 import errno
-import os
 from collections import deque
 from collections.abc import Callable
 from functools import partial
@@ -25,12 +26,24 @@ from odradek.core.effects import Append, FileSlice, HardLink, List, Read, Releas
 from odradek.core.events import Done, Event, Failed
 from odradek.core.types import Buffer, FileName, Instant, made
 from odradek.io.base import page_cache
+from odradek.io.base.errors import FileHeld
+from odradek.io.base.file_calls import file_calls
 from odradek.io.broker.disk_operations import DiskOperations
 from odradek.io.broker.failed_sync import forget_last_run, record_failure
 from odradek.io.broker.files import NO_DESCRIPTOR, Files, OpenFile, check, parents
+from odradek.io.broker.held_files import HeldFiles
 from odradek.io.broker.presence import Presence
 from odradek.io.broker.reading import Readers, ReadJob
-from odradek.io.broker.syncing import CloseJob, Health, Job, ReplaceJob, Syncer, SyncJob
+from odradek.io.broker.syncing import (
+    HELD_AFTER_WRITE,
+    HELD_BEFORE_WRITE,
+    CloseJob,
+    Health,
+    Job,
+    ReplaceJob,
+    Syncer,
+    SyncJob,
+)
 
 IOV_MAX: Final = 1024
 """The kernel's limit on the number of buffers in one `writev`."""
@@ -125,7 +138,9 @@ class Disk:
         """Whether `flush` has pending work other than writing appends."""
         self.held: dict[FileName, deque[Named]] = {}
         """The postponed effects of each file that is being replaced, is being closed, or is waiting for a file
-        descriptor or a read."""
+        descriptor, a read or another program."""
+        self.held_files = HeldFiles(wake)
+        """The files that other programs hold."""
         self.replacing: dict[FileName, None] = {}
         self.waiting: dict[FileName, None] = {}
         """Files that wait for a descriptor, in the order in which they get one."""
@@ -238,7 +253,7 @@ class Disk:
                 if self._waits_for_page(effect, file, effect.size):
                     return
                 self._before_change(file)
-                os.ftruncate(file.fd, effect.size)
+                file_calls.ftruncate(file.fd, effect.size)
                 file.size = effect.size
                 file.written += 1
                 if file.pins > 1:
@@ -263,6 +278,7 @@ class Disk:
             self._wait_or_fail(effect, error)
             return
         self.presence.forget(effect.file)
+        self.files.forget(effect.file)  # Windows replaces no file that is open.
         directories = parents(effect.file)
         self.files.changed_entry(directories[0])
         self.replacing[effect.file] = None
@@ -279,9 +295,13 @@ class Disk:
         the removal durable."""
         if self._hold_or_fail(effect):
             return
+        check(effect.file)
+        directory = parents(effect.file)[0]
+        if directory in self.held_files.removing_in:
+            self._wait_for_holder(effect)
+            return
         try:
             self._open_written(effect.file)
-            directory = parents(effect.file)[0]
             file = self.files.remove(effect.file, keep=any(parents(name)[0] == directory for name in self.replacing))
         except OSError as error:
             self._wait_or_fail(effect, error)
@@ -318,7 +338,7 @@ class Disk:
         if self.health.dead:
             self.events.append(Failed(effect.then, "EIO"))
             return
-        if self.waiting or self.closing or self.awaited_reads:
+        if self.held:
             self.lists.append(effect)
             return
         self._write_all()
@@ -367,7 +387,7 @@ class Disk:
             return None
         self.files.existing(name)  # The file now counts as recently used.
         try:
-            data = os.pread(file.fd, size, at)
+            data = file_calls.pread(file.fd, size, at)
         except OSError:
             return None
         return data if len(data) == size else None
@@ -422,19 +442,21 @@ class Disk:
             # These steps can free a descriptor without a thread, so no wake-up would come for the files that wait.
             if not self.waiting or self.system_exhausted or not self.files.room():
                 break
-        if self.lists and not (self.waiting or self.closing or self.awaited_reads):
+        if self.lists and not self.held:
             lists, self.lists = self.lists, []
             for effect in lists:
                 self.list(effect)
 
     def collect(self) -> None:
-        """Move the completions of both sync threads to `events`."""
+        """Move the completions of both sync threads to `events`, and repeat the effects on held files."""
+        if self.held_files.attempts:
+            self.held_files.retry(self.held.__contains__)
         for syncer in (self.commit, self.behind):
             for job, why in syncer.take():
                 if isinstance(job, SyncJob):
                     self._synced(job, why)
                 elif isinstance(job, ReplaceJob):
-                    self._replaced(job, why)
+                    self._replaced(job, why, syncer)
                 else:
                     self.files.open -= 1
 
@@ -459,8 +481,8 @@ class Disk:
 
     @property
     def busy(self) -> bool:
-        """Whether a thread has jobs, or work waits for `flush`."""
-        queued = self.dirty or self.syncs[0] or self.syncs[1] or self.replaces or self.waiting
+        """Whether a thread has jobs, or work waits for `flush` or for another program."""
+        queued = self.dirty or self.syncs[0] or self.syncs[1] or self.replaces or self.held
         return bool(
             queued or self.readers.submitted or self.readers.finished or self.commit.waiting or self.behind.waiting
         )
@@ -480,6 +502,7 @@ class Disk:
 
     def close(self, by: Instant | None = None) -> None:
         """Finish the jobs of the sync threads, as far as possible before the time `by`. Then close every file."""
+        self.held_files.close()
         self.readers.close()
         self.commit.close(by)
         self.behind.close(by)
@@ -647,7 +670,7 @@ class Disk:
         self.owed = True
         if file.size > size:
             try:
-                os.ftruncate(file.fd, size)
+                file_calls.ftruncate(file.fd, size)
             except OSError:
                 self.health.fail()
             file.size = size
@@ -679,8 +702,12 @@ class Disk:
         for then in job.thens:
             self.events.append(made(Done, (then, None)))
 
-    def _replaced(self, job: ReplaceJob, why: str) -> None:
-        self.files.forget(job.name)
+    def _replaced(self, job: ReplaceJob, why: str, syncer: Syncer) -> None:
+        if why in (HELD_BEFORE_WRITE, HELD_AFTER_WRITE):
+            again: list[Job] = [job._replace(is_written=why == HELD_AFTER_WRITE)]
+            self.held_files.add(job.name, partial(syncer.submit, again))
+            return
+        self.held_files.forget(job.name)
         if not why:
             self.files.entries_durable(job.directories)
         self.events.append(Failed(job.then, why) if why else Done(job.then))
@@ -697,13 +724,21 @@ class Disk:
             del self.held[file.name]
 
     def _wait_or_fail(self, effect: Named, error: OSError) -> None:
-        """Handle an error in performing an effect. If no descriptor is free, the effect waits for one; any other error
-        fails it."""
-        if error.errno in NO_DESCRIPTOR and self.files.open:
+        """Handle an error in performing an effect. The effect waits if another program holds its file, or if no
+        descriptor is free. Any other error fails it."""
+        if isinstance(error, FileHeld):
+            self._wait_for_holder(effect)
+        elif error.errno in NO_DESCRIPTOR and self.files.open:
             self.system_exhausted |= self.files.open < self.files.limit
             self._wait_for_descriptor(effect)
         else:
             self.events.append(Failed(effect.then, self._reason(error)))
+
+    def _wait_for_holder(self, effect: Named) -> None:
+        self.held[effect.file] = deque([effect])
+        self.held_files.add(effect.file, partial(self._release, effect.file))
+        if isinstance(effect, Remove):
+            self.held_files.removing_in.add(parents(effect.file)[0])
 
     def _wait_for_descriptor(self, effect: Named) -> None:
         self.held[effect.file] = deque([effect])
@@ -721,13 +756,13 @@ class Disk:
 
 def read_at(fd: int, at: int, size: int) -> bytes:
     """At most `size` bytes from byte `at`; fewer only at the end of the file."""
-    data = os.pread(fd, size, at)
+    data = file_calls.pread(fd, size, at)
     if len(data) == size or not data:
         return data
     pieces = [data]
     bytes_read = len(data)
     while bytes_read < size:
-        data = os.pread(fd, size - bytes_read, at + bytes_read)
+        data = file_calls.pread(fd, size - bytes_read, at + bytes_read)
         if not data:
             break
         pieces.append(data)
@@ -739,14 +774,14 @@ def write_all(file: OpenFile, chunks: list[Buffer]) -> None:
     """Append all chunks to the file. `file.size` is kept up to date, so it shows how much was written even if this
     raises."""
     if len(chunks) == 1:
-        wrote = os.writev(file.fd, chunks)
+        wrote = file_calls.writev(file.fd, chunks)
         file.size += wrote
         if wrote == len(chunks[0]):
             return
         chunks = [memoryview(chunks[0])[wrote:]]
     while chunks:
         group = chunks[:IOV_MAX]
-        wrote = os.writev(file.fd, group)
+        wrote = file_calls.writev(file.fd, group)
         file.size += wrote
         if wrote == sum(map(len, group)):
             chunks = chunks[IOV_MAX:]

@@ -9,7 +9,6 @@ its end everything that can be done is done, except for the frames of connection
 have had their share of it.
 """
 
-import os
 import socket
 import time
 from collections.abc import Awaitable, Callable, Sized
@@ -26,9 +25,11 @@ from odradek.core.limits import Limits
 from odradek.core.log.commit.fullness import FULL
 from odradek.core.types import MS, ConnId, Instant, Now, made
 from odradek.io.base.clock import now as look
+from odradek.io.base.file_calls import file_calls
 from odradek.io.base.system import page_cache_id, system
 from odradek.io.broker.disk import Disk
 from odradek.io.broker.guest import Guest
+from odradek.io.broker.held_files import FILE_IS_HELD
 from odradek.io.broker.net import BROKEN, READ, WRITE, Connection, Network
 from odradek.io.broker.request_time import RequestTime
 
@@ -290,7 +291,7 @@ class Hub:
         self.measure_from = mono + SPACE_MEASURED_MS * MS
         self._check_files(mono)
         with suppress(OSError):
-            space = os.statvfs(self.disk.root)
+            space = file_calls.statvfs(self.disk.root)
             self._feed(SpaceMeasured(space.f_frsize * space.f_blocks, space.f_frsize * space.f_bavail))
 
     def _check_files(self, mono: Instant) -> None:
@@ -300,13 +301,15 @@ class Hub:
         if measured is not None:
             self._feed(measured)
         self.disk.set_time(mono // (1000 * MS))
+        if (held := self.disk.held_files.to_report()) is not None:
+            self.tell(FILE_IS_HELD, level="warning", file=held)
         if not self.disk.check_files():
             self._halt(Halt("the data directory failed: EIO"))
 
     def _report_missing_inodes(self) -> None:
         """Log it if the disk, which has just refused a write as full, has run out of inodes."""
         with suppress(OSError):
-            space = os.statvfs(self.disk.root)
+            space = file_calls.statvfs(self.disk.root)
             if space.f_favail < FEW_INODES < space.f_files:
                 self.tell(NO_INODES, level="error", inodes=space.f_files, free_bytes=space.f_frsize * space.f_bavail)
 
@@ -470,7 +473,7 @@ class Hub:
         while time.monotonic() < sleep_from:
             if ready := poll(0):
                 return ready
-            os.sched_yield()
+            system.yield_processor()
         return poll(wait_s - awake_s)
 
     def _clean(self, effect: Clean) -> None:

@@ -10,6 +10,7 @@ import contextlib
 import os
 
 from odradek.core.log.files.marker import FAILURE_MARKER, MARKER
+from odradek.io.base.file_calls import file_calls
 from odradek.io.base.system import system
 
 
@@ -17,7 +18,7 @@ def record_failure(root: str) -> None:
     """Leave a sign of the failure for the next process, which must not take the logs for complete. That needs no
     working sync, because the sign matters only as long as the page cache does."""
     try:
-        os.rename(os.path.join(root, MARKER), os.path.join(root, FAILURE_MARKER))
+        file_calls.rename(os.path.join(root, MARKER), os.path.join(root, FAILURE_MARKER))
     except OSError:
         with contextlib.suppress(OSError):
             os.unlink(os.path.join(root, MARKER))
@@ -27,7 +28,7 @@ def forget_last_run(root: int) -> None:
     """Remove the marker from the directory with the descriptor `root`, so that the next process does not take the logs
     for complete. Unlike `record_failure`, this does not blame the disk."""
     with contextlib.suppress(OSError):
-        os.unlink(MARKER, dir_fd=root)
+        file_calls.unlink(MARKER, dir_fd=root)
 
 
 def drop_unwritten_pages(root: str) -> None:

@@ -16,12 +16,14 @@ from threading import Lock
 
 from odradek.core.errors import Broken
 from odradek.core.types import Buffer, FileName
+from odradek.io.base.errors import FileHeld
+from odradek.io.base.file_calls import file_calls
 from odradek.io.base.private_files import DIRECTORY_MODE, FILE_MODE
 
 NEVER_CUT = 1 << 62
 NEVER_APPENDED = -(1 << 30)
-FILE_FLAGS = os.O_RDWR | os.O_APPEND | os.O_NOFOLLOW | os.O_CLOEXEC
-DIRECTORY_FLAGS = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
+FILE_FLAGS = os.O_RDWR | os.O_APPEND | file_calls.O_NOFOLLOW
+DIRECTORY_FLAGS = os.O_RDONLY | file_calls.O_DIRECTORY | file_calls.O_NOFOLLOW
 NAME_BYTES_MAX = 255
 NO_DESCRIPTOR = (errno.EMFILE, errno.ENFILE)
 """The errors for a lack of descriptors, which closing another file resolves."""
@@ -103,7 +105,7 @@ class Files:
 
     def __init__(self, root: str, limit: int) -> None:
         assert limit >= 1
-        self.root = os.open(root, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        self.root = file_calls.open(root, os.O_RDONLY | file_calls.O_DIRECTORY)
         self.limit = limit
         self.open = 0
         """The number of open descriptors, including those of files that left the table and are still in use."""
@@ -177,7 +179,7 @@ class Files:
             above, _, last = directory.rpartition("/")
             fd = self.open_directory(above)
             try:
-                os.mkdir(last, DIRECTORY_MODE, dir_fd=fd)
+                file_calls.mkdir(last, DIRECTORY_MODE, dir_fd=fd)
             except FileExistsError:
                 pass
             else:
@@ -187,10 +189,10 @@ class Files:
 
     def open_directory(self, path: str) -> int:
         """A descriptor of a directory below the root, opened without following links.  The caller closes it."""
-        fd = os.open(".", DIRECTORY_FLAGS, dir_fd=self.root)
+        fd = file_calls.open(".", DIRECTORY_FLAGS, dir_fd=self.root)
         for part in path.split("/") if path else ():
             try:
-                below = os.open(part, DIRECTORY_FLAGS, dir_fd=fd)
+                below = file_calls.open(part, DIRECTORY_FLAGS, dir_fd=fd)
             finally:
                 os.close(fd)
             fd = below
@@ -228,7 +230,7 @@ class Files:
         above = file.parents[0]
         directory = self.open_directory(above)
         try:
-            os.unlink(name.rpartition("/")[2], dir_fd=directory)
+            file_calls.unlink(name.rpartition("/")[2], dir_fd=directory)
         finally:
             os.close(directory)
         self.changed_entry(above)
@@ -251,7 +253,7 @@ class Files:
             target = self.open_directory(target_path)
             stack.callback(os.close, target)
             try:
-                os.link(source_name, target_name, src_dir_fd=source, dst_dir_fd=target, follow_symlinks=False)
+                file_calls.link(source_name, target_name, src_dir_fd=source, dst_dir_fd=target, follow_symlinks=False)
             except OSError:
                 if target_path:
                     self._remove_directory(target_path)
@@ -262,7 +264,9 @@ class Files:
         above, _, last = path.rpartition("/")
         fd = self.open_directory(above)
         try:
-            os.rmdir(last, dir_fd=fd)
+            file_calls.rmdir(last, dir_fd=fd)
+        except FileHeld:
+            return  # An empty directory does no harm, and no listing shows it.
         except OSError as error:
             if error.errno not in (errno.ENOTEMPTY, errno.EEXIST):
                 raise
@@ -282,14 +286,15 @@ class Files:
             path = todo.pop()
             fd = self.open_directory(path)
             try:
-                for name in os.listdir(fd):
-                    status = os.stat(name, dir_fd=fd, follow_symlinks=False)
+                for name in file_calls.listdir(fd):
                     relative_path = f"{path}/{name}" if path else name
                     if is_temporary(name):
-                        os.unlink(name, dir_fd=fd)
-                    elif name.startswith(".") or relative_path in DRIVERS_OWN:
+                        with contextlib.suppress(FileHeld, FileNotFoundError):  # The next start tries again.
+                            file_calls.unlink(name, dir_fd=fd)
+                    if name.startswith(".") or relative_path in DRIVERS_OWN:
                         continue
-                    elif stat.S_ISDIR(status.st_mode):
+                    status = file_calls.stat(name, dir_fd=fd, follow_symlinks=False)
+                    if stat.S_ISDIR(status.st_mode):
                         todo.append(relative_path)
                     elif stat.S_ISREG(status.st_mode):
                         entries.append((relative_path, status.st_size))
@@ -346,7 +351,7 @@ class Files:
         except FileNotFoundError:
             return None
         try:
-            fd = os.open(last, FILE_FLAGS | flags, FILE_MODE, dir_fd=directory)
+            fd = file_calls.open(last, FILE_FLAGS | flags, FILE_MODE, dir_fd=directory)
         except FileNotFoundError:
             return None
         finally:

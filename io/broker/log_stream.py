@@ -7,11 +7,13 @@ share it.
 
 import atexit
 import os
-import select
 import threading
 from typing import TextIO
 
+from odradek.io.base.processes import processes
+
 BACKLOG_BYTES_MAX = 4 * 1024 * 1024
+PIECE_BYTES = 4096
 EXIT_WAIT_S = 2.0
 """For how long the end of the process waits for the backlog."""
 
@@ -36,7 +38,7 @@ class LogStream:
             if len(self._backlog) + len(data) > BACKLOG_BYTES_MAX:
                 raise BlockingIOError
             if not self._backlog:
-                while data and (written := self._write_some(data, timeout_s=0)):
+                while data and (written := self._write_some(data, wait=False)):
                     data = data[written:]
                 if data:
                     threading.Thread(target=self._write_backlog, name="log", daemon=True).start()
@@ -51,11 +53,11 @@ class LogStream:
         with self._changed:
             return self._changed.wait_for(lambda: not self._backlog, timeout_s)
 
-    def _write_some(self, data: bytes, timeout_s: float | None) -> int:
+    def _write_some(self, data: bytes, wait: bool) -> int:
         """Write as many bytes as a writable pipe takes without blocking, and return their number."""
-        _, writable, _ = select.select((), (self._descriptor,), (), timeout_s)
+        size = processes.writable_bytes(self._descriptor, wait)
         try:
-            return os.write(self._descriptor, data[: select.PIPE_BUF]) if writable else 0
+            return os.write(self._descriptor, data[:size]) if size else 0
         except BlockingIOError:  # The parent has made the descriptor non-blocking, and another process was first.
             return 0
 
@@ -67,9 +69,9 @@ class LogStream:
                 if not self._backlog:
                     self._changed.notify_all()
                     return
-                data = bytes(self._backlog[: select.PIPE_BUF])
+                data = bytes(self._backlog[:PIECE_BYTES])
             try:
-                written = self._write_some(data, timeout_s=None)
+                written = self._write_some(data, wait=True)
             except OSError:  # The reader has gone, so the backlog is dropped. The next `write` raises the error.
                 written = BACKLOG_BYTES_MAX
 

@@ -58,7 +58,7 @@ def bind(host: str, port: int, queues: bool = True, ipv6_only: bool = False) -> 
     sock = socket.socket(family, socket.SOCK_STREAM)
     try:
         sock.setblocking(False)
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        system.reuse_address(sock)
         if ipv6_only:
             sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
         sock.bind((host, port))
@@ -558,7 +558,7 @@ class Network:
         conn.backlog.clear()
         self.events.append(Closed(conn.id))
         self.tell("connection closed", level=level, conn=conn.id, peer=f"{host}:{conn.peer[1]}", why=why)
-        conn.sock.close()
+        system.close_polled(self.poller, conn.sock)
 
     # Time --------------------------------------------------------------------------------------------------------
 

@@ -13,6 +13,7 @@ from typing import Any, TextIO
 from odradek.core.base.notes import AUDIT_LINE, LOG_LINES_DROPPED
 from odradek.core.config.operating import LEVELS
 from odradek.io.base.errors import Failed
+from odradek.io.base.file_calls import file_calls
 from odradek.io.broker.log_stream import LogStream
 from odradek.io.broker.process import ERROR_LOG_VARIABLE
 from odradek.io.broker.warning_rate import WarningRate
@@ -55,7 +56,7 @@ class Notes:
         if not path:
             return
         try:
-            self._error_log = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o666)
+            self._error_log = file_calls.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o666)
         except OSError as error:
             raise Failed(f"{ERROR_LOG_VARIABLE}: cannot open {path}: {error.strerror}") from None
         weakref.finalize(self, os.close, self._error_log)

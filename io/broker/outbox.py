@@ -256,7 +256,7 @@ class Outbox:
             total += len(chunk)
             if total >= self.piece_bytes:
                 break
-        if total > JOIN_BYTES_MAX:
+        if total > JOIN_BYTES_MAX and system.HAS_SENDMSG:
             sent = sock.sendmsg(buffers)
         else:
             sent = sock.send(buffers[0] if len(buffers) == 1 else b"".join(buffers))

@@ -16,6 +16,7 @@ from odradek.core.log.files.inventory import FILE_NAME
 from odradek.core.log.journal.journal import JOURNAL_NAME
 from odradek.core.log.store import partition_of
 from odradek.core.types import FileName
+from odradek.io.base.file_calls import file_calls
 from odradek.io.broker.files import OpenFile
 
 JOURNAL_FOLDER: Final = "journal"
@@ -96,7 +97,7 @@ class Presence:
         if isinstance(file, OpenFile):
             file.change_is_known = False
         try:
-            status = os.stat(file.name, dir_fd=self._root, follow_symlinks=False)
+            status = file_calls.stat(file.name, dir_fd=self._root, follow_symlinks=False)
         except (FileNotFoundError, NotADirectoryError):
             return f"{self._path_of(file)} was removed or moved"
         if isinstance(file, OpenFile) and file.fd >= 0 and not _is_same_file(file, status):

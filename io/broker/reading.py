@@ -11,7 +11,6 @@ bounds the memory of their results, however many jobs wait.
 """
 
 import errno
-import os
 from collections import OrderedDict, deque
 from collections.abc import Callable
 from queue import SimpleQueue
@@ -20,6 +19,7 @@ from typing import Final
 
 from odradek.core.errors import Broken
 from odradek.core.types import FileName
+from odradek.io.base.file_calls import file_calls
 from odradek.io.broker.disk_operations import DiskOperations
 from odradek.io.broker.files import OpenFile
 
@@ -56,7 +56,7 @@ class ReadJob:
         """Read the bytes, and wait for the disk if necessary."""
         try:
             while (done := len(self.data)) < self.size:
-                piece = os.pread(self.file.fd, self.size - done, self.at + done)
+                piece = file_calls.pread(self.file.fd, self.size - done, self.at + done)
                 if not piece:
                     return
                 self.data += piece

@@ -8,7 +8,6 @@ import argparse
 import errno
 import gc
 import os
-import shutil
 import signal
 import socket
 import sys
@@ -34,12 +33,13 @@ from odradek.core.controller.identity import Identity, new_identity
 from odradek.core.kernel.machine_settings import bounded_by
 from odradek.core.limits import Limits
 from odradek.core.types import VERSION
-from odradek.io.base import heap
+from odradek.io.base import heap, signals
 from odradek.io.base.errors import Failed
+from odradek.io.base.file_calls import remove_tree
 from odradek.io.base.parent import end_with_parent
+from odradek.io.base.processes import processes
 from odradek.io.base.properties import BadProperties, read_properties
 from odradek.io.base.repeated_options import warn_of_repeats
-from odradek.io.base.signals import drain, endings
 from odradek.io.base.system import system
 from odradek.io.base.words import unrecognized
 from odradek.io.broker import compiled
@@ -75,9 +75,6 @@ CHECK_ADDRESSES = "check the addresses in the settings"
 LOCALHOST = "localhost"
 LOOPBACKS = ("127.0.0.1", "::1")
 """The addresses of `localhost`."""
-
-PARENT_LOOK_S = 0.5
-"""Time between two checks of the parent process, if the system does not report its end."""
 
 KAFKA_LINES = """
 [node {0}] Transitioning from RECOVERY to RUNNING.
@@ -123,24 +120,20 @@ class _AddUsers(argparse.Action):
 
 def main(argv: list[str], declarations: Declarations | None = None) -> int:
     """Serve until a signal stops the node; returns the exit code."""
-    # Signals wait until a node can handle them: no file stays half written or half removed.
-    before = signal.pthread_sigmask(signal.SIG_BLOCK, endings())
-    try:
-        args = options(argv)
-        return serve(args, declarations(args) if declarations else None)
-    except Failed as error:
-        print(f"odradek: {error}", file=sys.stderr)
-        return 1
-    except CannotStart as error:
-        print(f"odradek: {error}", file=sys.stderr)
-        return error.code
-    except Exception:
-        traceback.print_exc()
-        print("odradek: stopped by an internal error, shown above: please report it", file=sys.stderr)
-        return 1
-    finally:
-        drain()
-        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+    with signals.blocked():  # They wait until a node can handle them: no file stays half written or half removed.
+        try:
+            args = options(argv)
+            return serve(args, declarations(args) if declarations else None)
+        except Failed as error:
+            print(f"odradek: {error}", file=sys.stderr)
+            return 1
+        except CannotStart as error:
+            print(f"odradek: {error}", file=sys.stderr)
+            return error.code
+        except Exception:
+            traceback.print_exc()
+            print("odradek: stopped by an internal error, shown above: please report it", file=sys.stderr)
+            return 1
 
 
 def options(argv: list[str]) -> argparse.Namespace:
@@ -251,7 +244,7 @@ def serve(args: argparse.Namespace, create: Callable[[str, bool], list[str]] | N
             claim.release()
     finally:
         if to_delete is not None:
-            shutil.rmtree(to_delete, ignore_errors=True)
+            remove_tree(to_delete)
     if why and config.logger_format == "json":
         notes.tell("stopped", level="error", why=why)
         return 1
@@ -407,22 +400,21 @@ class _NodeRunner:
             self.hub.listen(sock, sock in quorum, name)
         self.report()
         why = self.hub.run(lambda: self._run_tasks(owned, to_delete))
-        for number in endings():
+        for number in signals.endings():
             signal.signal(number, signal.SIG_IGN)  # Unlike a handler, this still holds while the interpreter exits.
         return why or self._failure
 
     async def _run_tasks(self, owned: bool, to_delete: str | None) -> None:
-        stop_signals = endings()
+        stop_signals = signals.endings()
         for number in stop_signals:
             # trio restores this handler at the end, so that a late signal does not interrupt the clean-up.
             signal.signal(number, lambda *_: None)
-        with trio.open_signal_receiver(*stop_signals) as signals:
-            signal.pthread_sigmask(signal.SIG_UNBLOCK, stop_signals)
+        with trio.open_signal_receiver(*stop_signals) as arriving:
+            signals.unblock()
             async with trio.open_nursery() as nursery:
-                nursery.start_soon(self._handle_signals, signals, to_delete)
+                nursery.start_soon(self._handle_signals, arriving, to_delete)
                 if owned:
-                    nursery.start_soon(self._stop_when_orphaned, 0)
-                    nursery.start_soon(self._stop_when_orphaned, system.parent_end())
+                    nursery.start_soon(self._follow_owner)
                 if self.populate is not None:
                     nursery.start_soon(self._populate, self.populate)
                 for task in self.tasks:
@@ -453,28 +445,21 @@ class _NodeRunner:
         except OSError:
             return  # Standard output is closed.
 
-    async def _handle_signals(self, signals: AsyncIterator[int], to_delete: str | None) -> None:
+    async def _handle_signals(self, arriving: AsyncIterator[int], to_delete: str | None) -> None:
         """Stop the node at the first signal, and end the process at once at the second."""
         stopping = False
-        async for number in signals:
+        async for number in arriving:
             if stopping:
                 if to_delete is not None:
-                    shutil.rmtree(to_delete, ignore_errors=True)
+                    remove_tree(to_delete)
                 os._exit(128 + number)
             stopping = True
             self.hub.stop()
             self.report()
 
-    async def _stop_when_orphaned(self, fd: int | None) -> None:
-        """Stop the node when `fd` becomes readable, which means the end of stdin or of the parent process. If `fd` is
-        None, poll the id of the parent process instead."""
-        if fd is not None:
-            await trio.lowlevel.wait_readable(fd)
-        else:
-            parent = os.getppid()
-            while os.getppid() == parent:
-                await trio.sleep(PARENT_LOOK_S)
-        self.orphaned = True
+    async def _follow_owner(self) -> None:
+        """Stop the node when the process that owns it has ended, or requests that."""
+        self.orphaned = await processes.wait_for_owner()
         self.hub.stop()
 
 

@@ -22,6 +22,8 @@ from odradek.core.errors import Broken
 from odradek.core.log.journal.journal import JOURNAL_NAME
 from odradek.core.metrics.durations import Durations
 from odradek.core.types import FileName, Instant
+from odradek.io.base.errors import FileHeld
+from odradek.io.base.file_calls import file_calls
 from odradek.io.base.private_files import FILE_MODE
 from odradek.io.base.system import system
 from odradek.io.broker.disk_operations import DiskOperations
@@ -57,6 +59,10 @@ NO_DESCRIPTOR_LEFT = (
     " the program that uses up those of the system. No data is lost"
 )
 
+HELD_BEFORE_WRITE = "held before the write"
+HELD_AFTER_WRITE = "held after the write"
+"""The results of a replacement that must be repeated, because another program holds the old or the new file."""
+
 Directories = tuple[tuple[str, int], ...]
 """The paths of directories to sync, each with the count of its changes that the sync makes durable."""
 
@@ -79,6 +85,9 @@ class ReplaceJob(NamedTuple):
     data: bytes
     directories: Directories
     then: Any
+    is_written: bool = False
+    """Whether an earlier attempt has written and synced the new file. Writing it again would only attract the virus
+    scanner that has held it."""
 
 
 class CloseJob(NamedTuple):
@@ -328,14 +337,20 @@ class Syncer:
         if self.health.dead:
             return "EIO"
         parent, _, base_name = job.name.rpartition("/")
+        is_written = job.is_written
         try:
             directory = self.files.open_directory(parent)
             try:
-                self._write_anew(directory, base_name, job.data)
+                if not is_written:
+                    self._write_temporary(directory, temporary(base_name), job.data)
+                    is_written = True
+                file_calls.rename(temporary(base_name), base_name, src_dir_fd=directory, dst_dir_fd=directory)
                 if self.health.has_failed:  # The other thread failed meanwhile: this job may have restored the marker.
                     self.health.remove_marker()
             finally:
                 os.close(directory)
+        except FileHeld:
+            return HELD_AFTER_WRITE if is_written else HELD_BEFORE_WRITE
         except OSError as error:
             if error.errno in (errno.ENOSPC, errno.EDQUOT):
                 return "ENOSPC"
@@ -344,10 +359,9 @@ class Syncer:
             return errno.errorcode.get(error.errno or 0, "EIO")
         return self._sync_directories(job.directories)
 
-    def _write_anew(self, directory: int, base_name: str, data: bytes) -> None:
-        temporary_name = temporary(base_name)
-        flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_NOFOLLOW | os.O_CLOEXEC
-        fd = os.open(temporary_name, flags, FILE_MODE, dir_fd=directory)
+    def _write_temporary(self, directory: int, temporary_name: str, data: bytes) -> None:
+        flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC | file_calls.O_NOFOLLOW
+        fd = file_calls.open(temporary_name, flags, FILE_MODE, dir_fd=directory)
         try:
             view = memoryview(data)
             try:
@@ -355,13 +369,12 @@ class Syncer:
                     view = view[os.write(fd, view) :]
             except OSError:
                 with contextlib.suppress(OSError):
-                    os.unlink(temporary_name, dir_fd=directory)
+                    file_calls.unlink(temporary_name, dir_fd=directory)
                 raise
             if self._sync_fd(fd, Lock(), system.sync_file):
                 raise OSError(errno.EIO, "sync failed")
         finally:
             os.close(fd)
-        os.rename(temporary_name, base_name, src_dir_fd=directory, dst_dir_fd=directory)
 
     def _close(self, file: OpenFile) -> None:
         """Close the descriptor of a removed file, which frees its blocks. No other reference to the file remains. The
@@ -384,4 +397,4 @@ class Syncer:
             if os.fstat(journal.fd).st_nlink == 0:
                 for size in reversed(range(FREED_BYTES, journal.size, FREED_BYTES)):
                     with self._timed("removal", journal.name):
-                        os.ftruncate(journal.fd, size)
+                        file_calls.ftruncate(journal.fd, size)

@@ -13,18 +13,15 @@ from odradek.io.base import quick_crc32c
 from odradek.io.base.parent import remember_parent
 from odradek.io.base.private_files import private_umask
 from odradek.io.base.program import hide_python_warnings
-from odradek.io.base.signals import endings
-from odradek.io.base.system_support import UNIX, USE_WSL
+from odradek.io.base.signals import block
+from odradek.io.base.system_support import UNIX, not_ported, write_as_on_unix
 from odradek.io.base.words import command_first, suggestion
 from odradek.io.cli.shared.command_table import COMMANDS, COMMANDS_BY_TASK
 
 SIMULATOR = "To test your own service against simulated faults, use the separate command sim: see sim --help."
 
-NEED_UNIX = (
-    *(["serve"], ["dev"], ["run"], ["harness"], ["format"], ["log"], ["compile"]),
-    *(["cluster", "dev"], ["cluster", "serve"], ["cluster", "add-controller"]),
-)
-"""The commands that work only on Unix, because they run a node or use its data directory."""
+NEED_UNIX = (["compile"], ["cluster", "serve"])
+"""The commands that are not ported to Windows."""
 
 WRITE_DATA_FILES = ("backup", "export", "log", "restore", "sql")
 """The commands that write records into files. A node gives its files their modes itself."""
@@ -69,15 +66,18 @@ def main(argv: list[str] | None = None) -> int:
             advice = "the simulator is a separate command: run sim --help"
         print(f"odradek: no command {ascii(name)[:80]}: {advice}", file=sys.stderr)
         return 2
-    if not UNIX and any(argv[: len(words)] == words for words in NEED_UNIX):
-        print(f"odradek: {USE_WSL}", file=sys.stderr)
-        return 1
+    for words in NEED_UNIX:
+        if not UNIX and argv[: len(words)] == words:
+            print(f"odradek: {not_ported(' '.join(words))}", file=sys.stderr)
+            return 1
     if name == "serve":
         if own_process and not _use_build():
             return 1
         gc.set_threshold(*STARTING_GC_THRESHOLDS)
-        if own_process:  # Signals wait until a node can handle them.
-            signal.pthread_sigmask(signal.SIG_BLOCK, endings())
+        if own_process:
+            block()  # Signals wait until a node can handle them.
+            write_as_on_unix(sys.stdout)
+            write_as_on_unix(sys.stderr)
     try:
         command = import_module(COMMANDS[name][0])
     except KeyboardInterrupt:

@@ -1,6 +1,7 @@
-"""On Windows, clients and the simulator work, and everything that needs a broker says what to do.
+"""On Windows, clients and the simulator work, and what is not ported says what to do.
 
-The commands run in the imitation of `sitecustomize.py`, against a broker that does not.
+The commands run in the imitation of `sitecustomize.py`, against a broker that does not. The imitation has none of the
+calls of Windows that a node needs, so `tests/long/windows/` tests nodes under Wine.
 """
 
 import json
@@ -13,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from odradek.io.base.system_support import USE_WSL
+from odradek.io.base.system_support import not_ported
 from odradek.io.testing import Broker
 from odradek.sim.terminal import PIPE_CLOSED
 
@@ -55,11 +56,11 @@ def output(*argv, **more):
     return done.stdout
 
 
-@pytest.mark.parametrize("command", ["serve", "format --config x", "cluster dev", "cluster add-controller -c x"])
-def test_a_command_that_needs_a_node_says_what_to_do(command):
+@pytest.mark.parametrize("command", ["compile", "cluster serve"])
+def test_a_command_that_is_not_ported_says_what_to_do(command):
     done = python(*ODRADEK, *command.split())
 
-    assert (done.returncode, done.stderr.decode().splitlines()) == (1, [f"odradek: {USE_WSL}"])
+    assert (done.returncode, done.stderr.decode().splitlines()) == (1, [f"odradek: {not_ported(command)}"])
     assert os.listdir() == []
 
 
@@ -118,26 +119,10 @@ def test_the_manual_is_printed_in_utf_8_whatever_the_code_page(monkeypatch):
     assert "¹".encode() in output(*ODRADEK, "manual", r"docs\reference\permissions.md")
 
 
-def test_only_tests_that_use_a_fixture_fail_and_they_say_what_to_do():
-    Path("test_mine.py").write_text("def test_unrelated(): pass\ndef test_with_kafka(kafka_topic): pass\n")
-    environment = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
-    report = python("-m", "pytest", "-p", "pytest_odradek", env=environment).stdout.decode()
+def test_a_shim_that_is_not_ported_says_what_to_do():
+    done = python("-m", "odradek.io.cli.shims.tools", "kafka-server-stop")
 
-    assert "1 passed, 1 error" in report
-    assert f"odradek: {USE_WSL}" in report.splitlines()
-    assert "pytest_odradek.py" not in report
-
-
-def test_the_classes_for_tests_can_be_imported_and_raise_what_to_do():
-    code = """
-from odradek.io.testing import Broker, BrokerFailed, Cluster
-for kind in Broker, Cluster:
-    try:
-        kind()
-    except BrokerFailed as error:
-        print(error)
-"""
-    assert output("-c", code).decode().splitlines() == [USE_WSL, USE_WSL]
+    assert (done.returncode, done.stderr.decode().splitlines()) == (1, [f"odradek: {not_ported('kafka-server-stop')}"])
 
 
 def test_a_seed_runs_and_its_history_can_be_checked():

@@ -19,6 +19,7 @@ from typing import IO, TYPE_CHECKING, TypeAlias
 from odradek.io.base.forking import inheritance
 from odradek.io.base.forking.inheritance import Inheritance
 from odradek.io.base.launcher import for_this_host, is_frozen, launch, launching
+from odradek.io.base.processes import processes
 from odradek.io.base.program import module_command
 
 if TYPE_CHECKING:
@@ -65,9 +66,9 @@ class Starter:
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=stderr,
-            start_new_session=True,
             env=environment,
             cwd=directory or None,
+            **processes.OWN_SESSION,
         )
 
     def warm_up(self, environment: Mapping[str, str]) -> None:

@@ -4,13 +4,12 @@ Invariant: a metric that the operating system does not report is left out.
 """
 
 import os
-import resource
-import sys
 import time
 from collections.abc import Iterator
 from contextlib import suppress
 
 from odradek.core.metrics.metric import Kind, Metric, Table
+from odradek.io.base.processes import processes
 
 PROC = "/proc/self"
 STARTED = time.time()
@@ -25,10 +24,6 @@ def _read_proc(file: str, field: bytes, unit: int = 1) -> int | None:
             return next((int(line.split()[1]) * unit for line in lines if line.startswith(field)), None)
     except OSError:
         return None
-
-
-def _peak_bytes(_: object) -> int:
-    return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * (1 if sys.platform == "darwin" else 1024)
 
 
 def _descriptors(_: object) -> Iterator[int]:
@@ -50,9 +45,11 @@ PROCESS = Table(
     each=(
         Metric("process_cpu_seconds_total", "Processor time.", lambda _: time.process_time(), Kind.COUNTER),
         Metric("process_start_time_seconds", "When the process started, in Unix time.", lambda _: STARTED),
-        Metric("process_max_fds", "Limit of descriptors.", lambda _: resource.getrlimit(resource.RLIMIT_NOFILE)[0]),
+        Metric("process_max_fds", "Limit of descriptors.", lambda _: processes.file_limit()),
         Metric("process_resident_memory_bytes", "Resident memory.", lambda _: _read_proc("status", b"VmRSS:", 1024)),
-        Metric("odradek_peak_memory_bytes", "The highest resident memory so far.", _peak_bytes),
+        Metric(
+            "odradek_peak_memory_bytes", "The highest resident memory so far.", lambda _: processes.peak_memory_bytes()
+        ),
         Metric(
             f"{DISK}_read_bytes", "Bytes read from disks.", lambda _: _read_proc("io", b"read_bytes:"), Kind.COUNTER
         ),

@@ -14,6 +14,7 @@ from itertools import islice
 
 from odradek.core.events import DENIED, MISSING, UNAVAILABLE
 from odradek.core.types import Buffer
+from odradek.io.base.file_calls import file_calls
 from odradek.io.base.private_files import DIRECTORY_MODE, private_opener
 from odradek.io.base.system import system
 from odradek.io.broker.files import is_temporary, parents, temporary
@@ -73,7 +74,7 @@ class DirectoryStore:
             try:
                 for above in reversed(parents(name)[:-1]):
                     self._make(above)
-                os.rename(draft, self._path(name))
+                file_calls.rename(draft, self._path(name))
                 return
             except FileNotFoundError:
                 if not left:
@@ -141,7 +142,7 @@ class DirectoryStore:
 
 
 def _sync(directory: str) -> None:
-    fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    fd = file_calls.open(directory, os.O_RDONLY | file_calls.O_DIRECTORY)
     try:
         system.sync_directory(fd)
     finally:

@@ -10,6 +10,7 @@ from pathlib import Path
 from odradek.core.config.remote import URL, bucket_address, check_store
 from odradek.core.config.setting import ConfigError
 from odradek.io.base.installer import install_command
+from odradek.io.base.system_support import UNIX, not_ported
 from odradek.io.broker.objects.directory import DirectoryStore
 from odradek.io.broker.objects.store import ObjectStore
 
@@ -19,6 +20,8 @@ def open_store(properties: Mapping[str, str], timeout_ms: int, data_dir: str = "
 
     A node passes its `data_dir`. In that case the directory of a `file://` store is created if it is missing.
     """
+    if not UNIX:
+        raise ConfigError(URL, not_ported("tiered storage"))
     check_store(properties)
     address = bucket_address(properties[URL])
     if address.scheme == "file":

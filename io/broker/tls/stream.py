@@ -5,13 +5,13 @@ same bytes again, so its queue and its deadlines work as without TLS.
 """
 
 import errno
-import os
 import socket
 import ssl
 from collections.abc import Callable
 from contextlib import suppress
 
 from odradek.core.types import Buffer
+from odradek.io.base.file_calls import file_calls
 
 OVERHEAD_BYTES = 512
 """An upper bound on the bytes that TLS record headers and authentication tags add to one piece of plaintext."""
@@ -143,9 +143,9 @@ class TlsStream:
     def send_file(self, fd: int, at: int, size: int) -> int:
         """Read one piece of a file and send it. The arguments and the result are those of `System.send_file`."""
         try:
-            data = b"" if self._pending_plain_bytes else os.pread(fd, min(size, self._piece_bytes), at)
+            data = b"" if self._pending_plain_bytes else file_calls.pread(fd, min(size, self._piece_bytes), at)
         except OSError:
-            data = os.pread(fd, min(size, BLOCK_BYTES - at % BLOCK_BYTES), at)  # Good blocks before a bad one.
+            data = file_calls.pread(fd, min(size, BLOCK_BYTES - at % BLOCK_BYTES), at)  # Good blocks before a bad one.
         return self.send(data)
 
     def end(self) -> None:

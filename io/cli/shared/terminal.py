@@ -6,7 +6,6 @@ Invariant: the user never sees a traceback. Exit code 2 is for an invalid comman
 
 import argparse
 import errno
-import io
 import os
 import select
 import signal
@@ -26,7 +25,7 @@ from odradek.io.base.named_files import inherited_descriptor
 from odradek.io.base.properties import BadProperties, read_properties
 from odradek.io.base.repeated_options import warn_of_repeats
 from odradek.io.base.signals import endings
-from odradek.io.base.system_support import UNIX
+from odradek.io.base.system_support import UNIX, write_as_on_unix
 from odradek.io.base.words import MOVED_VERBS, command_first, suggestion, unrecognized
 from odradek.io.cli.shared import profile_files
 from odradek.io.client import Client
@@ -330,8 +329,7 @@ def run(command: Callable[[list[str]], int], argv: Sequence[str]) -> int:
     """Run a subcommand, and convert whatever ends it to an exit code."""
     if sys.stdout is None or sys.stderr is None:
         return 1  # The descriptor is closed: no message can be printed.
-    if not UNIX and isinstance(sys.stdout, io.TextIOWrapper):  # `print` must write the same bytes as `put`.
-        sys.stdout.reconfigure(encoding="utf-8", errors="replace", newline="\n")
+    write_as_on_unix(sys.stdout)  # `print` must write the same bytes as `put`.
     with _orderly_end(), notices.listening(_print_notice):
         return _run(command, argv)
 

@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.program import hide_python_warnings
+from odradek.io.base.system_support import UNIX, not_ported
 from odradek.io.cli.shared.terminal import run
 from odradek.io.cli.shims.options import cause
 from odradek.io.client.errors import ClientError
@@ -94,6 +95,8 @@ def _tool(argv: list[str]) -> int:
         raise Failed(f"name one of {', '.join(TOOLS)}")
     tool = TOOLS[argv[0]]
     module, name = tool.function.split(".")
+    if module == "node" and not UNIX:
+        raise Failed(not_ported(argv[0]))
     try:
         return getattr(import_module(f"odradek.io.cli.shims.{module}"), name)(argv[1:]) or 0
     except Usage as error:

@@ -64,7 +64,7 @@ def _serve(cluster: Cluster, declared: Declared, args: argparse.Namespace) -> in
 
 
 def node_control(cluster: Cluster) -> NodeControl | None:
-    """Open the Unix socket on which the running cluster receives commands such as `odradek cluster dev restart 2`. If
+    """Open the socket on which the running cluster receives commands such as `odradek cluster dev restart 2`. If
     that fails, warn and return None, because the cluster is still useful without the socket."""
     try:
         return NodeControl(cluster)

@@ -1,18 +1,14 @@
 """Commands such as `odradek cluster dev restart 2` control the nodes of a running `cluster dev`.
 
-The command sends one line over a Unix socket, and the response begins with "ok" or "no".
-
-Invariant: the socket is in a directory that only this user can enter.
+The command sends one line over a socket that only this user can reach, and whose name is the port of the first node.
+The response begins with "ok" or "no".
 """
 
-import os
 import select
-import socket
-import stat
-import tempfile
 from contextlib import suppress
 
 from odradek.io.base.errors import Failed
+from odradek.io.base.private_sockets import PrivateListener, connect
 from odradek.io.cli.shared.terminal import Parser, int_range
 from odradek.io.testing import Broker, BrokerFailed, Cluster
 
@@ -41,10 +37,10 @@ def control(argv: list[str]) -> int:
         "--port", "--base-port", type=int_range(1, 65_535), default=9092, help="the port of its node 1 (9092)"
     )
     args = parser.parse_args(argv)
-    with socket.socket(socket.AF_UNIX) as sock:
-        sock.settimeout(RESPONSE_S_MAX)
-        if sock.connect_ex(_path(args.port)):
-            raise Failed(f"no odradek cluster dev runs on port {args.port}: start it, or use --port")
+    sock = connect(str(args.port), RESPONSE_S_MAX)
+    if sock is None:
+        raise Failed(f"no odradek cluster dev runs on port {args.port}: start it, or use --port")
+    with sock:
         sock.sendall(f"{args.verb} {' '.join(map(str, args.nodes))}\n".encode())
         with sock.makefile(encoding="utf-8") as response:
             word, _, text = response.read().partition(" ")
@@ -54,38 +50,21 @@ def control(argv: list[str]) -> int:
     return 0
 
 
-def _path(port: int) -> str:
-    home = os.path.join(tempfile.gettempdir(), f"odradek.{os.getuid()}")
-    os.makedirs(home, mode=0o700, exist_ok=True)
-    status = os.lstat(home)
-    if status.st_uid != os.getuid() or not stat.S_ISDIR(status.st_mode) or status.st_mode & 0o077:
-        raise PermissionError(f"{home} is not a private directory of this user: remove it")
-    return os.path.join(home, str(port))
-
-
 class NodeControl:
     """This is the socket on which a running `cluster dev` receives commands. Creating it may raise OSError."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._nodes = {str(number): node for number, node in enumerate(cluster.nodes, 1)}
-        self._path = _path(cluster.nodes[0].port)
-        with suppress(FileNotFoundError):  # This cluster has the port, so the socket is that of an earlier one.
-            os.unlink(self._path)
-        self._socket = socket.socket(socket.AF_UNIX)
-        self._socket.bind(self._path)
-        self._socket.listen()
+        self._listener = PrivateListener(str(cluster.nodes[0].port))
 
     def close(self) -> None:
-        self._socket.close()
-        with suppress(OSError):
-            os.unlink(self._path)
+        self._listener.close()
 
     def serve(self, wait_s: float) -> None:
         """Carry out the next command, if one arrives within the time-out."""
-        if not select.select([self._socket], [], [], wait_s)[0]:
+        if not select.select([self._listener.socket], [], [], wait_s)[0]:
             return
-        with self._socket.accept()[0] as peer, peer.makefile("rb") as request, suppress(OSError):
-            peer.settimeout(REQUEST_S_MAX)
+        with suppress(OSError), self._listener.accept(REQUEST_S_MAX) as peer, peer.makefile("rb") as request:
             verb, _, numbers = request.readline(1000).decode("latin-1").partition(" ")
             try:
                 response = f"ok {self._execute(verb, list(dict.fromkeys(numbers.split())))}"

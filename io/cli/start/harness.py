@@ -13,6 +13,7 @@ import sys
 
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.parent import end_with_parent
+from odradek.io.base.processes import processes
 from odradek.io.cli.shared.terminal import Parser, run
 from odradek.io.testing import warm_up
 
@@ -44,9 +45,10 @@ def _harness(argv: list[str]) -> int:
     from odradek.io.cli.start.harness_requests import Harness, Request  # noqa: PLC0415 - while the fork server loads
 
     harness = Harness()
+    requests = processes.standard_input()
     os.chdir("/")  # The test may remove its directory.
     try:
-        while line := sys.stdin.buffer.readline(REQUEST_BYTES_MAX + 1):
+        while line := requests.readline(REQUEST_BYTES_MAX + 1):
             if len(line) > REQUEST_BYTES_MAX:
                 raise Failed(f"a request is longer than {REQUEST_BYTES_MAX} bytes")
             if line.endswith(b"\n"):  # Otherwise the test process has ended while it was writing.

@@ -9,7 +9,6 @@ Invariant: after `kill_all`, no node is created or launched, and no directory is
 """
 
 import os
-import signal
 import tempfile
 import threading
 import warnings
@@ -18,6 +17,7 @@ from contextlib import contextmanager, suppress
 from typing import Any, ClassVar
 
 from odradek.io.base.errors import Failed
+from odradek.io.base.processes import processes
 from odradek.io.testing import Broker
 
 
@@ -61,13 +61,12 @@ class OpenNodes:
             yield
 
     def kill_all(self) -> None:
-        """Kill all nodes without waiting. A thread that waits for one of them then fails quickly."""
+        """Kill all nodes. A thread that waits for one of them then fails quickly."""
         with self._lock:
             self._is_ending = True
         for node in list(self.nodes):
             if (pid := node.pid) is not None and node.exit_code is None:
-                with suppress(ProcessLookupError):
-                    os.kill(pid, signal.SIGKILL)
+                processes.kill_by_id(pid)
 
     def close_all(self) -> None:
         for node in list(self.nodes):
@@ -87,7 +86,7 @@ class HarnessNode(Broker):
         self.environment = self.test_environment
         self.launch_warnings: list[str] = []
         """The Python warnings of the latest launch, such as one about a listener that the broker does not open."""
-        temporary = self.test_environment.get("TMPDIR", "/tmp")
+        temporary = processes.temporary_folder(self.test_environment)
         with self.open_nodes.unless_ending():
             # The TMPDIR of an earlier test may be gone.
             tempfile.tempdir = temporary if os.path.isabs(temporary) and os.access(temporary, os.W_OK) else None

@@ -15,6 +15,8 @@ from itertools import count
 from urllib.parse import parse_qsl, urlencode
 
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.processes import processes
+from odradek.io.base.system_support import UNIX
 from odradek.io.cli.shared.terminal import put
 from odradek.io.cli.start.harness_cluster import HarnessCluster, Specification
 from odradek.io.cli.start.harness_nodes import OpenNodes
@@ -64,10 +66,19 @@ class Request:
 
     def pairs(self, name: str) -> dict[str, str]:
         """The values of a field that has the form NAME=VALUE."""
-        parts = [text.partition("=") for text in self.texts(name)]
-        if not all(key and separator for key, separator, _ in parts):
-            raise Usage(f"each {name} must have the form NAME=VALUE")
-        return {key: value for key, _, value in parts}
+        return _pairs(name, self.texts(name))
+
+    def variables(self, name: str) -> dict[str, str]:
+        """Like `pairs` for an environment, but without the hidden variables of Windows, such as `=C:=C:\\work`."""
+        visible = [text for text in self.texts(name) if UNIX or not text.startswith("=")]
+        return processes.variables(_pairs(name, visible))
+
+
+def _pairs(name: str, texts: list[str]) -> dict[str, str]:
+    parts = [text.partition("=") for text in texts]
+    if not all(key and separator for key, separator, _ in parts):
+        raise Usage(f"each {name} must have the form NAME=VALUE")
+    return {key: value for key, _, value in parts}
 
 
 def _number(name: str, text: str, minimum: int, maximum: int) -> int:
@@ -97,7 +108,7 @@ class Harness:
             return
         if request.text("verb") == "start":
             with suppress(Usage):  # The request's own thread reports it.
-                self._open_nodes.note_first_environment(request.pairs("harness-env") or request.pairs("env"))
+                self._open_nodes.note_first_environment(request.variables("harness-env") or request.variables("env"))
         thread = threading.Thread(target=self._serve, args=(request,), name="request", daemon=True)
         thread.start()
         self._threads.append(thread)
@@ -148,7 +159,7 @@ class Harness:
             registry=bool(_number("registry", request.text("registry", "0"), 0, 1)),
             ports=[_number("a port", text, 0, PORT_MAX) for text in request.texts("port")],
         )
-        node_class = self._open_nodes.node_class(request.text("directory"), request.pairs("env"))
+        node_class = self._open_nodes.node_class(request.text("directory"), request.variables("env"))
         with self._starting:
             if len(self._clusters) >= CLUSTERS_MAX:
                 raise Failed(f"{CLUSTERS_MAX} clusters are running: close each when its test ends")

@@ -7,15 +7,14 @@ import argparse
 import os
 import shutil
 import signal
-import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 
 from odradek.io.base.errors import Failed, Usage
-from odradek.io.base.signals import endings
+from odradek.io.base.processes import processes
 from odradek.io.cli.shared.terminal import BROKERS_VARIABLE, SECURITY, Parser, run, warn
 from odradek.io.cli.start.local_brokers import add_options, new_brokers, nodes_of, owning, showing_warnings
 from odradek.io.cli.start.starting import prepare, print_ready, provide, ready_json
@@ -129,29 +128,10 @@ def _execute(command: list[str], environment: dict[str, str]) -> int | None:
     """Run the command, forwarding signals to it, and return its exit code as a shell reports it; None if it cannot
     be run. The brokers run until the command has ended, even after a signal."""
     try:
-        child = subprocess.Popen(command, env=environment, close_fds=False)
+        return processes.run_in_foreground(command, environment)
     except OSError as error:
         print(f"odradek: cannot run {ascii(command[0])[:80]}: {error.strerror}", file=sys.stderr)
         return None
-
-    def forward(number: int, frame: object) -> None:
-        if number not in (signal.SIGINT, signal.SIGQUIT) or not _in_foreground():
-            child.send_signal(number)
-
-    for number in (*endings(), signal.SIGQUIT, signal.SIGUSR1, signal.SIGUSR2):
-        signal.signal(number, forward)
-    code = child.wait()
-    return code if code >= 0 else 128 - code
-
-
-def _in_foreground() -> bool:
-    """Whether this process is in the foreground of a terminal.
-
-    If so, the terminal sends ^C to the command too, and many programs abort when they receive a second SIGINT.
-    """
-    with suppress(OSError), open("/dev/tty", "rb", buffering=0) as terminal:
-        return os.tcgetpgrp(terminal.fileno()) == os.getpgrp()
-    return False
 
 
 def _parser() -> argparse.ArgumentParser:

@@ -4,7 +4,6 @@ contract in `core/effects.py`.
 Invariant: a file that is replaced or removed is durably so when the call returns, and is never seen in part.
 """
 
-import fcntl
 import os
 import shutil
 from collections.abc import Iterable, Iterator, Sequence
@@ -20,8 +19,10 @@ from odradek.core.log.files.trash_names import EntryOrigin, Reason
 from odradek.core.offline.ports import Row, StoppedNode, WritableDisk
 from odradek.core.offline.survey import Survey
 from odradek.core.types import Buffer, FileName, NodeId, Now
+from odradek.io.base.file_calls import file_calls, lock, patiently
 from odradek.io.base.properties import parse
 from odradek.io.base.system import page_cache_id, system
+from odradek.io.base.system_support import UNIX
 from odradek.io.broker.datadir import LOCK, MARKER, DataDir, Unusable, read_identity
 from odradek.io.broker.files import DRIVERS_OWN, temporary
 from odradek.io.tools.formats.jsonlines import row_line
@@ -43,7 +44,7 @@ def is_in_use(root: Path) -> bool:
     from starting."""
     try:
         with (root / LOCK).open("rb") as file:
-            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+            lock(file.fileno(), is_shared=True)
     except BlockingIOError:
         return True
     except FileNotFoundError:
@@ -68,7 +69,7 @@ def claimed(root: Path) -> Iterator["DurableFiles"]:
     """Lock the data directory while the block runs, so that no node can start on it, and yield its files. Raises
     `Unusable`."""
     used = root / LOCK if (root / LOCK).exists() else root / MARKER
-    if used.stat().st_uid != os.geteuid():
+    if UNIX and used.stat().st_uid != os.geteuid():
         raise Unusable(f"{root} belongs to another user: run this as that user, or the node cannot use the new files")
     claim = DataDir(str(root), owner(root)[0])
     try:
@@ -87,7 +88,7 @@ class DurableFiles(WritableDisk):
         """Read up to `size` bytes at position `at`, as the effect `Read` does."""
         try:
             with (self.root / file).open("rb", buffering=0) as opened:
-                return os.pread(opened.fileno(), size, at)
+                return file_calls.pread(opened.fileno(), size, at)
         except FileNotFoundError:
             return b""
 
@@ -98,13 +99,13 @@ class DurableFiles(WritableDisk):
             opened.writelines(chunks)
             opened.flush()
             system.sync_file(opened.fileno())
-        draft.replace(path)
+        patiently(lambda: file_calls.rename(str(draft), str(path)))
         self._sync_folders(path)
 
     def remove(self, file: FileName) -> None:
         path = self.root / file
         if path.exists():
-            path.unlink()
+            patiently(lambda: file_calls.unlink(str(path)))
             self._sync_folders(path)
 
     def sync(self, file: FileName) -> None:
@@ -171,7 +172,7 @@ class DurableFiles(WritableDisk):
 
     def _sync_folders(self, path: Path) -> None:
         for folder in path.relative_to(self.root).parents:
-            descriptor = os.open(self.root / folder, os.O_RDONLY | os.O_DIRECTORY)
+            descriptor = file_calls.open(str(self.root / folder), os.O_RDONLY | file_calls.O_DIRECTORY)
             try:
                 system.sync_directory(descriptor)
             finally:

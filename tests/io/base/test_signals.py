@@ -4,6 +4,7 @@ import signal
 
 import pytest
 
+from odradek.io.base import signals
 from odradek.io.base.signals import drain, endings
 
 
@@ -37,3 +38,21 @@ def test_signals_that_arrived_while_the_process_finishes_are_forgotten():
         signal.pthread_sigmask(signal.SIG_SETMASK, before)
 
     assert left == set()
+
+
+def test_without_signal_masks_a_signal_waits_in_a_handler(monkeypatch):
+    monkeypatch.setattr(signals, "CAN_BLOCK", False)
+    monkeypatch.setattr(signals, "endings", lambda: (signal.SIGUSR1,))
+    handled = []
+    before = signal.getsignal(signal.SIGUSR1)
+    try:
+        signals.block()
+        signal.raise_signal(signal.SIGUSR1)
+        signal.signal(signal.SIGUSR1, lambda number, _: handled.append(number))
+        assert handled == []
+
+        signals.unblock()
+    finally:
+        signal.signal(signal.SIGUSR1, before)
+
+    assert handled == [signal.SIGUSR1]

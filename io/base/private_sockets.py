@@ -1,0 +1,84 @@
+"""A private socket lets the processes of one user reach a server by a name, and keeps other users out.
+
+Invariant: the name is a file in a directory that only this user can enter. On Unix, that file is the socket. Python on
+Windows has no Unix sockets, so there the file has a port of 127.0.0.1, and a secret that each client sends first.
+"""
+
+import hmac
+import os
+import socket
+import stat
+import sys
+import tempfile
+from contextlib import suppress
+
+SECRET_BYTES = 32
+
+
+class PrivateListener:
+    """The server's end of a private socket. It replaces an earlier one of the same name. Raises OSError."""
+
+    def __init__(self, name: str) -> None:
+        self._path = _path(name)
+        with suppress(FileNotFoundError):
+            os.unlink(self._path)
+        self._secret = b""
+        if sys.platform == "win32":
+            self.socket = socket.create_server(("127.0.0.1", 0))
+            self._secret = os.urandom(SECRET_BYTES)
+            with open(self._path, "xb") as file:
+                file.write(self._secret + str(self.socket.getsockname()[1]).encode())
+        else:
+            self.socket = socket.socket(socket.AF_UNIX)
+            self.socket.bind(self._path)
+            self.socket.listen()
+
+    def accept(self, timeout_s: float) -> socket.socket:
+        """Return the next connection, with this timeout. Raises OSError, also if its client lacks the secret."""
+        peer = self.socket.accept()[0]
+        try:
+            peer.settimeout(timeout_s)
+            if self._secret and not hmac.compare_digest(peer.recv(SECRET_BYTES), self._secret):
+                raise PermissionError("the client does not have the secret")
+        except OSError:
+            peer.close()
+            raise
+        return peer
+
+    def close(self) -> None:
+        self.socket.close()
+        with suppress(OSError):
+            os.unlink(self._path)
+
+
+def connect(name: str, timeout_s: float) -> socket.socket | None:
+    """Connect to a private socket, and return None if no server has it. Raises OSError."""
+    path = _path(name)
+    if sys.platform == "win32":
+        try:
+            with open(path, "rb") as file:
+                secret = file.read(SECRET_BYTES)
+                sock = socket.create_connection(("127.0.0.1", int(file.read())), timeout_s)
+        except (OSError, ValueError):
+            return None
+        sock.sendall(secret)
+    else:
+        sock = socket.socket(socket.AF_UNIX)
+        sock.settimeout(timeout_s)
+        if sock.connect_ex(path):
+            sock.close()
+            return None
+    return sock
+
+
+def _path(name: str) -> str:
+    if sys.platform == "win32":  # Each user has a temporary folder of their own.
+        home = os.path.join(tempfile.gettempdir(), "odradek")
+        os.makedirs(home, mode=0o700, exist_ok=True)
+    else:
+        home = os.path.join(tempfile.gettempdir(), f"odradek.{os.getuid()}")
+        os.makedirs(home, mode=0o700, exist_ok=True)
+        status = os.lstat(home)
+        if status.st_uid != os.getuid() or not stat.S_ISDIR(status.st_mode) or status.st_mode & 0o077:
+            raise PermissionError(f"{home} is not a private directory of this user: remove it")
+    return os.path.join(home, name)
