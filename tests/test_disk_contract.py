@@ -7,10 +7,11 @@ whose power can be cut (tests/powercut), where the platform lets us mount that.
 
 import errno
 import os
-import signal
 import subprocess
 import sys
 import threading
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, contextmanager
 from typing import Any, ClassVar, Protocol
 
 import pytest
@@ -21,6 +22,8 @@ from odradek.core.effects import Append, Effect, HardLink, List, Read, Remove, R
 from odradek.core.errors import Broken
 from odradek.core.events import Done, Event, Failed
 from odradek.core.log.journal.journal import journal_file
+from odradek.io.base.errors import FileHeld
+from odradek.io.base.file_calls import file_calls
 from odradek.io.base.system import system
 from odradek.io.broker.disk import Disk
 from odradek.sim.world import World
@@ -47,6 +50,9 @@ class ContractDisk(Protocol):
     def fail_next_sync(self) -> None:
         """The next sync of a file fails once, as a lost write does; one after it would succeed."""
 
+    def holding(self, name: str) -> AbstractContextManager[None]:
+        """During the block another program holds this file, and `perform` returns when only that delays effects."""
+
     def close(self) -> None:
         """The test is over."""
 
@@ -60,6 +66,7 @@ class RealDisk:
         self.root = root
         self.patch = monkeypatch
         self.bell = threading.Event()
+        self.is_holding = False
         self.disk = self.opened()
 
     def opened(self) -> Disk:
@@ -71,7 +78,7 @@ class RealDisk:
             disk.acts[type(effect)](effect)
             assert not any(isinstance(e, Done) and e.then is effect for e in disk.events)
         disk.flush()
-        while disk.busy:
+        while disk.busy and not (self.is_holding and self.waits_only_for_holder()):
             assert self.bell.wait(60)
             self.bell.clear()
             disk.collect()
@@ -80,13 +87,45 @@ class RealDisk:
         self.patch.undo()
         return came
 
+    def waits_only_for_holder(self) -> bool:
+        disk = self.disk
+        in_threads = disk.commit.waiting or disk.behind.waiting or disk.readers.submitted or disk.readers.finished
+        return not in_threads and disk.held.keys() == disk.held_files.attempts.keys()
+
+    @contextmanager
+    def holding(self, name: str) -> Iterator[None]:
+        """On Windows an open file is enough. On Unix, the calls fail as they would there."""
+        self.is_holding = True
+        with open(os.path.join(self.root, name), "rb") as file, pytest.MonkeyPatch.context() as patch:
+            unlink, rename = file_calls.unlink, file_calls.rename
+
+            def refuse_if_held(name: str, dir_fd: int) -> None:
+                if name in os.listdir(dir_fd) and os.path.samestat(
+                    os.stat(name, dir_fd=dir_fd), os.fstat(file.fileno())
+                ):
+                    raise FileHeld(errno.EBUSY, "held")
+
+            def unlink_unless_held(name: str, *, dir_fd: int) -> None:
+                refuse_if_held(name, dir_fd)
+                unlink(name, dir_fd=dir_fd)
+
+            def rename_unless_held(name: str, to: str, *, src_dir_fd: int, dst_dir_fd: int) -> None:
+                refuse_if_held(to, dst_dir_fd)
+                rename(name, to, src_dir_fd=src_dir_fd, dst_dir_fd=dst_dir_fd)
+
+            if sys.platform != "win32":
+                patch.setattr(file_calls, "unlink", unlink_unless_held)
+                patch.setattr(file_calls, "rename", rename_unless_held)
+            yield
+        self.is_holding = False
+
     def kill(self) -> None:
         abandoned, self.disk = self.disk, self.opened()
         abandoned.close()
 
     def full_after(self, size: int) -> None:
         left = size
-        whole = os.writev
+        whole = file_calls.writev
 
         def writev(fd: int, buffers: list[Any]) -> int:
             nonlocal left
@@ -96,7 +135,7 @@ class RealDisk:
             left -= len(data)
             return whole(fd, [data])
 
-        self.patch.setattr(os, "writev", writev)
+        self.patch.setattr(file_calls, "writev", writev)
 
     def fail_next_sync(self) -> None:
         whole, failures = system.sync_file, [OSError(errno.EIO, "lost write")]
@@ -193,8 +232,14 @@ class SimulatedDisk:
     def fail_next_sync(self) -> None:
         self.timed_disk.armed["fsync_fail"] = 1
 
+    @contextmanager
+    def holding(self, name: str) -> Iterator[None]:
+        self.timed_disk.held_files.files = name
+        yield
+        self.timed_disk.held_files.heal()
+
     def close(self) -> None:
-        """Nothing is held."""
+        """Nothing is open."""
 
 
 def by_then(events):
@@ -578,6 +623,64 @@ def test_any_sequence_of_effects_does_what_a_dictionary_of_files_would(disks, ba
     assert contents(disk, *model) == list(model.values())
 
 
+# -- files that another program holds
+
+
+@pytest.mark.parametrize(
+    ("change", "content"), [(Remove("d/f", 2), b"later"), (Replace("d/f", b"new, ", 2), b"new, later")]
+)
+def test_a_held_file_delays_its_removal_or_replacement_and_what_follows_on_that_file(disk, change, content):
+    disk.perform(Append("d/f", (b"old",), 1))
+
+    with disk.holding("d/f"):
+        meanwhile = disk.perform(change, Append("d/f", (b"later",), 3), Sync("d/f", 4), Read("d/f", 0, 99, 5))
+
+    assert meanwhile == []
+    assert by_then(disk.perform()) == [Done(2), Done(3), Done(4), Done(5, content)]
+
+
+def test_a_held_file_delays_no_other_file(disk):
+    disk.perform(Append("d/f", (b"old",), 1), Append("e/f", (b"old",), 2), Append("g", (b"old",), 3))
+
+    with disk.holding("d/f"):
+        disk.perform(Remove("d/f", 4))
+        meanwhile = disk.perform(Append("d/g", (b"x",), 5), Sync("d/g", 6), Remove("e/f", 7), Replace("g", b"new", 8))
+
+    assert by_then(meanwhile) == [Done(5), Done(6), Done(7), Done(8)]
+    assert disk.perform() == [Done(4)]
+
+
+def test_a_held_file_is_still_read_written_and_cut(disk):
+    disk.perform(Append("f", (b"old",), 1))
+
+    with disk.holding("f"):
+        came = disk.perform(Truncate("f", 1, 2), Append("f", (b"ne",), 3), Sync("f", 4), Read("f", 0, 9, 5))
+
+    assert by_then(came) == [Done(2), Done(3), Done(4), Done(5, b"one")]
+
+
+def test_no_removal_in_the_same_folder_and_no_listing_passes_a_held_removal(disk):
+    disk.perform(*(Append(f"d/{number}", (b"x",), number) for number in range(3)))
+
+    with disk.holding("d/0"):
+        meanwhile = disk.perform(Remove("d/0", 3)) + disk.perform(Remove("d/1", 4), List(5))
+
+    assert meanwhile == []
+    assert by_then(disk.perform()) == [Done(3), Done(4), Done(5, (("d/2", 1),))]
+
+
+@pytest.mark.parametrize("change", [Remove("d/f", 2), Replace("d/f", b"new", 2)])
+def test_a_kill_leaves_a_held_file_as_it_was(disk, change):
+    disk.perform(Append("d/f", (b"old",), 1))
+
+    with disk.holding("d/f"):
+        disk.perform(change, Append("d/f", (b"later",), 3))
+        disk.kill()
+
+    assert disk.perform(List(4)) == [Done(4, (("d/f", 3),))]
+    assert contents(disk, "d/f") == [b"old"]
+
+
 # -- power cuts
 
 
@@ -701,7 +804,7 @@ def test_after_any_sequence_of_effects_a_power_cut_leaves_what_the_last_syncs_co
 
 
 KILLED = """
-import os, signal, sys
+import os, sys
 from odradek.core.effects import Append, Replace
 from odradek.io.broker.disk import Disk
 from odradek.io.base.system import system
@@ -709,12 +812,12 @@ disk = Disk(sys.argv[1], lambda: None, 8)
 disk.append(Append("t/0", (b"acknowledged",), 1))
 disk.flush()
 print([event.then for event in disk.events], flush=True)
-os.kill(os.getpid(), signal.SIGKILL)
+os.kill(os.getpid(), 9)
 """
 
 
 def test_what_a_killed_process_was_told_is_done_is_there(tmp_path):
     ended = subprocess.run([sys.executable, "-c", KILLED, str(tmp_path)], capture_output=True, check=False)
 
-    assert (ended.returncode, ended.stdout) == (-signal.SIGKILL, b"[1]\n")
+    assert (abs(ended.returncode), ended.stdout.strip()) == (9, b"[1]")  # On Windows the code is positive.
     assert (tmp_path / "t" / "0").read_bytes() == b"acknowledged"

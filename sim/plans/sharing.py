@@ -14,7 +14,7 @@ from typing import Final
 from odradek.sim.plans.draw import SAFETY_MS, SAFETY_MS_MIN, draw_plan
 from odradek.sim.plans.plan import Plan
 from odradek.sim.workloads import dense
-from odradek.sim.workloads.table import DRAWN, WORKLOADS, extended, known
+from odradek.sim.workloads.table import DRAWN, IN_FLEETS, WORKLOADS, extended, known
 from odradek.sim.world.randomness import between, chosen, stream
 
 SHARE_MIN: Final = 0.05
@@ -42,7 +42,7 @@ def length_of(seed: str, safety_ms: int | None) -> int:
 
 def shared_workloads(seeds: Iterable[str], safety_ms: int | None, nodes: int) -> Iterator[tuple[str, ...]]:
     """Yield the value of `--workload` for each seed of a fleet."""
-    spent = dict.fromkeys(WORKLOADS, 0)
+    spent = dict.fromkeys(IN_FLEETS, 0)
     total = 0
     for seed in seeds:
         plan = draw_plan(seed, length_of(seed, safety_ms), nodes=nodes)

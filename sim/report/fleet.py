@@ -27,7 +27,7 @@ from odradek.sim.report.marks import marks
 from odradek.sim.report.reached import unreached
 from odradek.sim.run import OK, UNFINISHED, Outcome, perform
 from odradek.sim.workloads import dense
-from odradek.sim.workloads.table import WORKLOADS
+from odradek.sim.workloads.table import IN_FLEETS, WORKLOADS
 from odradek.sim.workloads.walkthroughs import NOTE_PREFIX
 from odradek.sim.world import TOOK_EFFECT
 from odradek.sim.world.aiming import PAIR
@@ -223,7 +223,7 @@ def workload_lines(results: list[SeedResult]) -> list[str]:
         times_ns = [result.cpu_ns for result in results if name in result.workloads]
         if times_ns:
             lines.append(f"{len(times_ns):>10,} {sum(times_ns) / 1e9:>8,.0f} {sum(times_ns) / whole_ns:>6.0%}  {name}")
-        else:
+        elif name in IN_FLEETS:
             without_seeds.append(name)
     return [*lines, f"workloads without a seed: {', '.join(without_seeds) or 'none'}"]
 

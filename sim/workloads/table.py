@@ -33,6 +33,7 @@ from odradek.sim.workloads import (
     error_responses,
     fast_ending,
     full_nodes,
+    held_files,
     hung_reads,
     index_files,
     insync,
@@ -105,6 +106,8 @@ class Workload(NamedTuple):
     """The workloads without which it never fits. A fleet names them together with it."""
     is_last: bool = False
     """Whether it extends a plan after the others have, because it changes the clients that they add."""
+    is_for_production: bool = True
+    """Whether its faults occur on the systems that run production. A fleet shares its time among these workloads."""
 
 
 SHARES_IF_DENSE: Final = {
@@ -153,6 +156,7 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "error-responses": Workload(error_responses.extend, share=0.3, fits=error_responses.fits),
     "fast-ending": Workload(fast_ending.extend, fast_ending.attach, share=0.85),
     "full-nodes": Workload(full_nodes.extend, full_nodes.attach, share=0.25, fits=full_nodes.fits, is_last=True),
+    "held-files": Workload(held_files.extend, share=0.0, is_for_production=False),
     "hung-reads": Workload(hung_reads.extend, share=0.25),
     "index-files": Workload(index_files.extend, share=0.3),
     "insync": Workload(insync.extend, insync.attach, share=0.25, fits=insync.fits),
@@ -217,6 +221,8 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "wrong-clocks": Workload(wrong_clocks.extend, fits=wrong_clocks.fits, needs=("dense",)),
     "zombies": Workload(zombies.extend, zombies.attach, share=0.6, fits=zombies.fits, needs=("transactions",)),
 }
+
+IN_FLEETS: Final = tuple(name for name, workload in WORKLOADS.items() if workload.is_for_production)
 
 
 def extended(plan: Plan, names: Iterable[str]) -> Plan:

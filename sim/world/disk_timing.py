@@ -20,6 +20,7 @@ from odradek.core.types import FileName, Instant, made
 from odradek.sim.world import World
 from odradek.sim.world.disk import MISREAD, Disk
 from odradek.sim.world.disturbances import DELAYED, UNTIL_ENDED, Part
+from odradek.sim.world.held_files import HeldFiles
 from odradek.sim.world.hung_reads import HungReads
 from odradek.sim.world.randomness import between, skewed
 
@@ -109,6 +110,7 @@ class TimedDisk:
         self.slow_factor = 1
         self.hung_until: Instant = 0
         self.hung_reads = HungReads(world, name, deliver)
+        self.held_files = HeldFiles(world, name)
         self._suspended: list[Job] | None = None
         """While the disk hangs until `resume`: the jobs that are overdue, in their order."""
         self._suspends_only_syncs = False
@@ -232,12 +234,20 @@ class TimedDisk:
 
     def complete(self, job: Job) -> None:
         """Perform an effect, and deliver its completion to the node."""
+        held = self.held_files
+        if held.first_waiting and held.queues(job.effect, job.number, partial(self._complete_late, job)):
+            return
         if self.hung_reads.reads and self.hung_reads.postpones(job.effect, job.end):
             return
         if self._suspended is not None and (type(job.effect) is Sync or not self._suspends_only_syncs):
             self._suspended.append(job)
             self.world.disturbances.record(self.name, Part.DISK_SPEED, HUNG, UNTIL_ENDED)
             return
+        if held.files or held.first_waiting:
+            file = self.disk.files.get(getattr(job.effect, "file", ""))
+            exists = file is not None and file.cache is not None
+            if held.blocks(job.effect, job.number, exists, partial(self._complete_late, job)):
+                return
         lane = job.lane
         if type(job.effect) is Sync:
             first = lane.syncing.popleft()
@@ -266,6 +276,12 @@ class TimedDisk:
             self.world.count("append done with the next")
             return  # The completion of that effect, success or failure, also stands for this one.
         self.deliver(event)
+
+    def _complete_late(self, job: Job) -> None:
+        """Complete a job that has waited for a held file, unless an earlier one has ended its process."""
+        if job.life == self.life:
+            self.slowest = max(self.slowest, self.world.now - job.due)
+            self.complete(job)
 
     def _hangs(self, job: Job, event: Event) -> bool:
         """Return whether the job is a read that hangs. Its completion `event` is then delivered after the fault."""
@@ -427,11 +443,13 @@ class TimedDisk:
         self.life += 1
         pending = self.pending
         for name in sorted(self.lanes):
-            self._half_done(self.lanes[name])
+            if name not in self.held_files.first_waiting:
+                self._half_done(self.lanes[name])
         if pending:
             self.world.count("crash with effects pending")
         self.lanes.clear()
         self.hung_reads.forget()
+        self.held_files.forget()
         self.stuck.clear()
         self.fatal_error = self.halt_reason = ""
         self.world.disturbances.end(self.name, Part.DISK_SPEED, FAILING)

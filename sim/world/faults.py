@@ -20,6 +20,7 @@ from odradek.sim.world.bucket import BUCKET_FAULTS
 from odradek.sim.world.disturbances import RESOLVER, Part
 from odradek.sim.world.error_responses import ErrorResponses
 from odradek.sim.world.formatting import format_for_joining
+from odradek.sim.world.held_files import HOLD_FILES
 from odradek.sim.world.host import Host
 from odradek.sim.world.hung_reads import HANG_READS, NEXT_FILE
 from odradek.sim.world.net import ACCEPT_NONE, LOSE_LARGE, PROXY_RESTART, Net, ResolverFault
@@ -357,6 +358,7 @@ class Faults:
             timed_disk.armed.clear()
             timed_disk.slow_until = timed_disk.hung_until = 0
             timed_disk.hung_reads.heal()
+            timed_disk.held_files.heal()
             host.end_pause()
             self.world.after((100 if self.plan.short_ending else 2500) * MS, "fault", partial(self.up, host))
 
@@ -463,6 +465,15 @@ def _draw_hung_reads(rng: Random) -> Options:
 def _hang_reads(faults: Faults, host: Host, options: Options) -> None:
     host.timed_disk.hung_reads.files = str(options["files"])
     faults.world.after(int(options["ms"]) * MS, "fault", host.timed_disk.hung_reads.heal)
+
+
+def _draw_held_files(rng: Random) -> Options:
+    return {"ms": between(rng, 100, 15_000), "files": chosen(rng, ("*", "*", "*.log", "journal/*", NEXT_FILE))}
+
+
+def _hold_files(faults: Faults, host: Host, options: Options) -> None:
+    host.timed_disk.held_files.files = str(options["files"])
+    faults.world.after(int(options["ms"]) * MS, "fault", host.timed_disk.held_files.heal)
 
 
 def _full(faults: Faults, host: Host, options: Options) -> None:
@@ -620,6 +631,7 @@ KINDS: Final[dict[str, Kind]] = {
     "slow": Kind(6, False, lambda rng: {"ms": between(rng, 100, 5000), "factor": chosen(rng, (5, 50))}, _slow),
     "hang": Kind(2, False, _during(100, 4000), _hang),
     HANG_READS: Kind(0, False, _draw_hung_reads, _hang_reads),
+    HOLD_FILES: Kind(0, False, _draw_held_files, _hold_files),
     "full": Kind(4, False, lambda rng: {"ms": between(rng, 100, 6000), "room": between(rng, 0, 3000)}, _full),
     "write_eio": Kind(2, False, _none, _armed("write_eio")),
     "fsync_fail": Kind(2, False, _none, _armed("fsync_fail")),

@@ -66,6 +66,8 @@ class Mounted:
 @cache
 def why_not_here() -> str:
     """Why no power can be cut on this machine; empty where it can."""
+    if sys.platform == "win32":
+        return "Windows has no FUSE"
     try:
         Mounted().close()
     except NotHere as why:

@@ -10,7 +10,7 @@ from odradek.sim.report.marks import marks
 from odradek.sim.run import OK, perform
 from odradek.sim.workloads.aimed import NOTES
 from odradek.sim.workloads.index_files import SEGMENT_BYTES_MIN
-from odradek.sim.workloads.table import DRAWN, WORKLOADS, extended
+from odradek.sim.workloads.table import DRAWN, IN_FLEETS, extended
 from odradek.sim.world import TOOK_EFFECT
 from odradek.sim.world.aiming import AFTER_US
 from odradek.sim.world.faults import AFTER_NOTE, ON_NOTER
@@ -19,7 +19,7 @@ from odradek.sim.world.faults import AFTER_NOTE, ON_NOTER
 def test_every_workload_is_drawn_by_some_seeds_and_left_out_by_others():
     drawn = [draw_plan(str(seed), nodes=3, workloads=(DRAWN,)).workloads for seed in range(600)]
 
-    assert all(0 < sum(name in names for names in drawn) < len(drawn) for name in WORKLOADS.keys() - {"walkthroughs"})
+    assert all(0 < sum(name in names for names in drawn) < len(drawn) for name in {*IN_FLEETS} - {"walkthroughs"})
 
 
 def test_a_drawn_plan_is_the_plan_with_its_workloads_named():

@@ -11,7 +11,7 @@ import pytest
 
 from odradek.sim.plans.draw import command_options, draw_plan
 from odradek.sim.plans.sharing import shared_workloads
-from odradek.sim.workloads.table import WORKLOADS
+from odradek.sim.workloads.table import IN_FLEETS
 
 SEEDS = [str(number) for number in range(1, 13)]
 NODES = 3
@@ -27,7 +27,7 @@ def fleet():
 def test_the_fleet_has_every_workload(fleet):
     plans = [draw_plan(seed, SAFETY_MS, nodes=NODES, workloads=names) for seed, names in fleet.items()]
 
-    assert {name for plan in plans for name in plan.workloads} == set(WORKLOADS)
+    assert {name for plan in plans for name in plan.workloads} == set(IN_FLEETS)
 
 
 @pytest.fixture

@@ -4,7 +4,7 @@ import pytest
 
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.plans.sharing import shared_workloads
-from odradek.sim.workloads.table import DRAWN, WORKLOADS
+from odradek.sim.workloads.table import DRAWN, IN_FLEETS
 
 
 def fleet_of(first, count, nodes):
@@ -18,7 +18,7 @@ def workloads_of(fleet, nodes):
 
 @pytest.mark.parametrize("first", [1, 1000])
 def test_every_workload_has_a_seed_among_the_first_of_a_fleet(first):
-    assert workloads_of(fleet_of(first, 16, nodes=3), nodes=3) == set(WORKLOADS)
+    assert workloads_of(fleet_of(first, 16, nodes=3), nodes=3) == set(IN_FLEETS)
 
 
 def test_most_seeds_run_as_they_are_drawn_although_some_workloads_never_fit_one_node():
