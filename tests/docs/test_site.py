@@ -169,6 +169,11 @@ def test_a_browser_follows_an_address_to_its_heading(site, page, address, headin
         ("InconsistentGroupProtocol", "#inconsistent_?group_?protocol"),  # No page spells it like this.
         ("how do I purge my topics", "#purge-a-topic"),
         ("How do I nack a message?", "#retry-a-failed-message"),
+        ("reproduce a failing seed", "failing-seed/"),
+        ("stop the broker", "single-node/"),
+        ("back up my data", "/backup/"),
+        ("uninstall", "#uninstall"),
+        ("how much memory does it need", "sizing/"),
         ("decomission a broker", "add-remove-nodes/"),  # It has a typing mistake.
         ("authoriza", "acls/|#not-authorized|authorization"),  # The reader is still typing.
     ],
