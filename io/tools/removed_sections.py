@@ -9,6 +9,11 @@ REMOVED_SECTIONS: dict[str, tuple[str, ...]] = {
         "a-fresh-broker-for-each-test",
         "commands-from-far-away",
     ),
+    "docs/reference/simulation.md": (
+        "details",
+        "excused-inputs",
+        "roles",
+    ),
     "docs/using/clients.md": (
         "assignors-several-libraries-in-one-group",
         "automatic-and-manual-commits",
