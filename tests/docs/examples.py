@@ -15,7 +15,6 @@ A command that serves until ^C goes on in the background as soon as it is ready 
 """
 
 import json
-import re
 from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
@@ -79,9 +78,6 @@ WITH_OWN_TESTS = {
     "docs/operating/enabling-acls.md": "restarts three nodes twice; tests/soak/test_enabling_acls.py runs it",
 }
 """The pages whose blocks other tests run, with the reasons."""
-
-WITH_PATTERNS = ("docs/using/simulation.md", "docs/using/simulation-scenarios.md")
-"""In the output of these pages, `...` still stands for any text."""
 
 
 def examples(name: str, root: Path = ROOT) -> list[Block]:
@@ -197,13 +193,8 @@ class Page:
         for command, shown in output.transcript(block.text):
             printed = self.shell(command)
             all_printed += printed
-            if self.name in WITH_PATTERNS:
-                pattern = ".*".join(map(re.escape, self.session.local(shown).split("...")))
-                assert re.fullmatch(pattern, printed, re.DOTALL), f"`{command}` printed\n{printed}"
             outputs.append(self.session.as_in_docs(printed, block.text))
-            assert (
-                output.is_renewing() or self.name in WITH_PATTERNS or output.matches(shown, outputs[-1], self.varying)
-            ), (
+            assert output.is_renewing() or output.matches(shown, outputs[-1], self.varying), (
                 f"`{command}` printed\n{outputs[-1]}\n{self.name} shows\n{shown}\n"
                 f"If the new output is right, run `python -m tests.docs --output {self.name}`."
             )

@@ -6,7 +6,7 @@ from contextlib import ExitStack
 import pytest
 
 from tests.docs import output
-from tests.docs.examples import WITH_PATTERNS, Page
+from tests.docs.examples import Page
 from tests.docs.markdown import ROOT, blocks
 from tests.docs.test_examples import NAMES
 
@@ -78,7 +78,7 @@ def test_a_renewal_writes_the_addresses_and_commands_of_the_page(tmp_path, monke
 
 def test_an_ellipsis_in_a_transcript_is_a_whole_line():
     """This also covers the transcripts that no test runs."""
-    pages = {name: blocks((ROOT / name).read_text("utf-8")) for name in NAMES if name not in WITH_PATTERNS}
+    pages = {name: blocks((ROOT / name).read_text("utf-8")) for name in NAMES}
     transcripts = [
         (name, block.text) for name, found in pages.items() for block in found if block.language == "console"
     ]

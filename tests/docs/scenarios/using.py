@@ -14,6 +14,8 @@ from tests.support.lake import catalog_properties, configured
 from tests.support.waiting import wait_until
 
 DAY_MS = 86_400_000
+NUMBERS = r"\d+"
+"""In the report on a service, the offsets and counts depend on the release of its client library."""
 
 
 def getting_started(page):
@@ -76,12 +78,13 @@ def integration_tests(page):
 
 
 def simulation(page):
+    page.varying = [NUMBERS]
     quick = "--untraced --quiet-seconds 3"
-    page.replace("samples.jsonl --minutes 0", f"samples.jsonl --minutes 0 {quick}")
     page.replace("--seeds 20", f"--seeds 1 --faults kill --nodes 1 --count 30 {quick}")
     verdict = page.run()
 
     assert re.search(r"(?s)no proven loss\nchecked: +invoices, for each of 60 inputs.*survived:.*outage:", verdict)
+    assert re.search(r"(?s)Data was lost: .*Cause: .* committed past it", verdict)
     assert 'name="seed 0"' in page.shell("cat results.xml")
 
 
@@ -106,6 +109,7 @@ def failing_seed(page):
 
 def simulation_scenarios(page):
     require(find_postgres)
+    page.varying = [NUMBERS]
     reports = page.run().split("found it\n")
 
     advice = ["commit after processing", "commit after processing", "Send an idempotency key", "only after the ack"]
