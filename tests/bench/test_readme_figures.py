@@ -56,7 +56,7 @@ def git(checkout, *arguments):
 @pytest.fixture
 def checkout(tmp_path):
     folder = tmp_path / "checkout"
-    (folder / "core/log").mkdir(parents=True)
+    (folder / "core/log/partition").mkdir(parents=True)
     (folder / "core/log/partition/log.py").write_text("committed = True\n")
     git(folder, "init")
     git(folder, "add", ".")
