@@ -191,9 +191,17 @@ class BulkOperator:
     def _wait_for_work(self) -> Program:
         self._client.activity = "waiting for the background work on its topic"
         yield Sleep(2 * LOOK_MS)
-        backlog = self._run.obligations.backlog
-        while (topic := self._topic) and backlog.has_work_for(topic.topic_id) and not self._run.faults.beyond:
+        while self._may_have_work() and not self._run.faults.beyond:
             yield Sleep(LOOK_MS)
+
+    def _may_have_work(self) -> bool:
+        """Return whether work for the topic is left, or may be: the backlog lacks that of a broker which is down."""
+        topic, run = self._topic, self._run
+        if topic is None:
+            return False
+        is_moving = any(state.adding or state.removing for state in topic.partitions)
+        is_broker_down = any(host.node is None or not host.ready for host in run.hosts.values() if host.plan.is_broker)
+        return is_moving or is_broker_down or run.obligations.backlog.has_work_for(topic.topic_id)
 
     # The acts ----------------------------------------------------------------------------------------------------
 
