@@ -47,6 +47,7 @@ MOVED = {
     "docs/using/hosted-kafka.md": "docs/using/msk-and-confluent-cloud.md",
     "docs/using/http-services.md": "docs/using/http-logins-and-proxies.md",
     "docs/using/moving-tests.md": "docs/using/migrating-tests.md",
+    "docs/using/simulation-libraries.md": "docs/using/clients.md",
     "docs/using/tests.md": "docs/using/integration-tests.md",
     "docs/using/values.md": "docs/using/serialization.md",
 }

@@ -1,7 +1,7 @@
 """This module knows the bugs that the simulator has found in client libraries, and a way around each.
 
 An event of the kind `DEFECT` has one of these bugs as its tag. `wire.py` recognises those of aiokafka, and
-`SkippedBrokers` here that of kafkajs. The manual's page `PAGE` describes them all.
+`SkippedBrokers` here that of kafkajs. The manual's section at `PAGE` describes them all.
 """
 
 from typing import Any, Final
@@ -9,7 +9,7 @@ from typing import Any, Final
 from odradek.core.wire.frames import Request
 from odradek.sim.testing.observing.observed import Partition
 
-PAGE: Final = "docs/using/simulation-libraries.md"
+PAGE: Final = "docs/using/clients.md#bugs-in-client-libraries"
 STALE_LEADER: Final = "stale leader"
 ERROR_AS_NO_OFFSET: Final = "error as no offset"
 SKIPPED_BROKER: Final = "skipped broker"
