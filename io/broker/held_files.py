@@ -2,8 +2,9 @@
 
 On Windows, a virus scanner, an indexer or an editor can forbid the removal, the replacement or the opening of a file
 for as long as it has the file open. Kafka halts then (KAFKA-1194). Here the effect waits, and so do the effects that
-must follow it: the later ones on the same file, the later removals in the same folder, and listings. So a log loses its
-segments in the order that the node chose. The system does not report when a file is free, so a timer wakes the hub.
+must follow it: the later ones on the same file, the later removals in the same folder, and listings. So the segments of
+a log are deleted in the order that the node chose. The system does not report when a file is free, so a timer wakes the
+hub.
 """
 
 from collections.abc import Callable
@@ -14,8 +15,8 @@ from typing import Final
 from odradek.core.types import FileName
 
 FIRST_RETRY_S: Final = 0.01
-LAST_RETRY_S: Final = 0.5
-"""The time between two attempts doubles from the first value to the last. Most programs hold a file only briefly."""
+LONGEST_RETRY_S: Final = 0.5
+"""The time between two attempts doubles from the first value to the second. Most programs hold a file only briefly."""
 
 REPORT_AFTER_S: Final = 5.0
 FILE_IS_HELD: Final = "another program holds a file, and the node waits for it: exclude the data directory from scans"
@@ -26,9 +27,9 @@ class HeldFiles:
 
     def __init__(self, wake: Callable[[], None]) -> None:
         self.attempts: dict[FileName, Callable[[], None]] = {}
-        """For each such file, the function that performs its effects again, in the order in which they failed."""
+        """For each held file, the function that performs its effects again. The file that failed first comes first."""
         self.removing_in: set[str] = set()
-        """The folders in which a removal waits."""
+        """The folders in which a removal waits. The disk adds them, and postpones later removals there."""
         self._wake = wake
         self._timer: Timer | None = None
         self._is_due = False
@@ -54,7 +55,7 @@ class HeldFiles:
         self.removing_in.clear()
         self._is_due = False
         self._timer = None
-        self._retry_s = min(2 * self._retry_s, LAST_RETRY_S)
+        self._retry_s = min(2 * self._retry_s, LONGEST_RETRY_S)
         for name, attempt in attempts.items():
             attempt()
             if not is_waiting(name):
@@ -68,7 +69,8 @@ class HeldFiles:
             self._is_reported = False
 
     def to_report(self) -> FileName | None:
-        """Return the file that has been held longest, once, if that has lasted for `REPORT_AFTER_S`."""
+        """Return the file that has been held longest, if that has lasted for `REPORT_AFTER_S`. After one report, return
+        None until no file is held any more."""
         oldest = next(iter(self._since), None)
         if oldest is None or self._is_reported or monotonic() - self._since[oldest] < REPORT_AFTER_S:
             return None

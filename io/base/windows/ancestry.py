@@ -2,6 +2,9 @@
 
 Windows never gives an orphan another parent, and reuses process ids quickly. So the id of a parent counts only if that
 process is older than its child. An open handle keeps the id of its process from being reused.
+
+The *starter* of a broker is the program that wants it, such as a test. A *launcher* is a process between the two that
+only passes the arguments on, such as `odradek.exe`.
 """
 
 import _winapi
@@ -37,6 +40,7 @@ class Process:
 
     @property
     def created_at(self) -> int:
+        """When the process was created, in units of 100 ns."""
         created, *others = (ctypes.c_uint64() for _ in range(4))
         api.GetProcessTimes(self.handle, ctypes.byref(created), *map(ctypes.byref, others))
         return created.value
@@ -45,7 +49,7 @@ class Process:
         return _winapi.WaitForSingleObject(self.handle, wait_ms) == _winapi.WAIT_OBJECT_0
 
     def parent(self) -> "Process | None":
-        """Return the parent, or None if it cannot be watched. Raises ProcessLookupError if it has ended."""
+        """Return the parent, or None if there is none or it denies access. Raises ProcessLookupError if it ended."""
         pid = self._basic_information().parent_pid
         try:
             parent = Process(pid) if pid else None
@@ -92,7 +96,7 @@ def starter_watch(argument: str, launchers_max: int) -> Callable[[], bool]:
 def _launchers_and_starter(argument: str, launchers_max: int) -> list[Process]:
     """Return the ancestors of this process up to its starter. Raises ProcessLookupError if one of them has ended.
 
-    An ancestor is a launcher if its command line has the word `argument`.
+    An ancestor is a launcher if its command line contains `argument`, the flag that it has passed on to this process.
     """
     ancestors: list[Process] = []
     process = Process(os.getpid())

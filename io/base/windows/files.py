@@ -1,7 +1,7 @@
 """This module has the calls on files that Python's `os` has on Unix, with the same names and the same meaning.
 
 * Every handle is binary, and lets other handles read, write, rename and delete its file.
-* No read uses the position of a handle, and each append goes to the end of the file: threads share that position.
+* Threads share the file pointer of a handle, so no call uses it. A read names its offset, and an append the file's end.
 * Windows may keep the name of a deleted file for as long as the file is open. So a file or a folder first gets a
   temporary name in the root of the data directory. Its own name is then free at once, and its folder can be removed.
 * A descriptor of a folder stands for its path. Paths have the prefix that lifts the limit of 260 characters.
@@ -43,7 +43,7 @@ END_OF_FILE_INFO = 6
 AT_THE_END = (1 << 64) - 1
 LOCK_WITHOUT_WAITING, LOCK_EXCLUSIVELY = 1, 2
 LOCKED_BYTE = 1 << 30
-"""A lock keeps other processes from reading its range, so it covers a byte far behind the content."""
+"""A lock keeps other processes from reading its range, so it covers a byte far beyond the file's end."""
 
 ACCESS_DENIED, SHARING_VIOLATION, LOCK_VIOLATION, END_OF_FILE, USER_MAPPED_FILE = 5, 32, 33, 38, 1224
 NO_FOLDER_SYNC = (1, 50, 87)
@@ -55,7 +55,7 @@ EXTENDED = "\\\\?\\"
 class _Folder(NamedTuple):
     path: str
     root: str
-    """The folder that was opened by its path, and from which this one was reached."""
+    """The data directory that contains this folder. Files get their temporary names there before they are deleted."""
 
 
 class Space(NamedTuple):
@@ -116,7 +116,8 @@ def ftruncate(fd: int, size: int, /) -> None:
 
 
 def rename(name: str, to: str, *, src_dir_fd: int | None = None, dst_dir_fd: int | None = None) -> None:
-    """Rename a file, and replace the file `to`. Any handle of that file is in the way, also one of this process."""
+    """Rename a file, and replace the file `to`. Windows replaces no open file, so this fails while any process has `to`
+    open, even this one."""
     target = _path(to, dst_dir_fd)
     with _noticing_holders(target, SHARING_VIOLATION, ACCESS_DENIED):
         os.replace(_path(name, src_dir_fd), target)
@@ -169,7 +170,8 @@ def lock(fd: int, *, is_shared: bool = False) -> None:
 
 
 def remove_tree(path: str) -> None:
-    """Files that are still open, such as the log of this process, are moved out of the tree and vanish later."""
+    """Remove a folder with its contents. Files that are still open, such as the log of this process, are moved out of
+    it, and vanish when they are closed."""
     shutil.rmtree(path, ignore_errors=True)
     root = _path(path, None)
     for folder, _, names in os.walk(root):
@@ -197,7 +199,7 @@ def sync_folder(fd: int, /) -> None:
             handle = api.CreateFile(path, READ_AND_WRITE, SHARE_ALL, None, OPEN_EXISTING, BACKUP_SEMANTICS, None)
         _flush_and_close(handle)
     except FileNotFoundError:
-        return  # It was removed meanwhile; the folder above shows that.
+        return  # It was removed meanwhile; the sync of its parent makes that durable.
     except OSError as error:
         if error.winerror not in NO_FOLDER_SYNC:
             raise

@@ -1,9 +1,12 @@
 """What a node must do with a damaged replica, and with one that the operator has repaired. `table.py` has the rule
 and the deadline of each.
 
-A *gap* is a range of offsets at which `odradek log repair` has replaced damaged batches by batches without records. A
-replica that a gap concerns needs the controller and other replicas, so it has the longer deadline of the cluster. Which
-replicas those are follows from the files that the repair has left, and never from what the node believes.
+A *gap* is a range of offsets at which `odradek log repair` has replaced damaged batches by batches without records.
+
+A node normally empties a damaged log within a second (`damaged_replicas`). If a gap lies within the log, the node must
+first hear from the controller and from other replicas. Such logs have a longer deadline, which runs only while the
+whole cluster is undisturbed (`unreported_gaps`, `redundant_damaged_logs`). Where the gaps are follows from the files
+that the repair has left, and never from what the node believes.
 """
 
 from collections.abc import Iterator
@@ -30,7 +33,8 @@ def announced_gaps(host: Host) -> list[tuple[str, OffsetInterval]]:
 
 
 def damaged_replicas(subject: Subject) -> Iterator[Pending]:
-    """A follower knows whether it may be elected, and a damaged one on which nothing depends empties its log."""
+    """A damaged follower empties its log once it can no longer be elected. So every follower must also know whether
+    it is in the ISR or the ELR."""
     unreported = _logs_with_unreported_gaps(subject)
     for follower, state in _followers_of_a_leader(subject):
         log = follower.log
@@ -43,16 +47,16 @@ def damaged_replicas(subject: Subject) -> Iterator[Pending]:
 
 
 def unreported_gaps(subject: Subject) -> Iterator[Pending]:
-    """A node reports the gaps of a repaired log to the active controller. The replica has no role until then."""
+    """A node reports the gaps of a repaired log to the active controller. Until then the replica is idle."""
     logs = _logs_with_unreported_gaps(subject)
     if logs and not why_not_serving(subject.host):
         for log in sorted(logs):
             yield Pending(log, f"has not reported the gaps that a repair has left in {log}")
 
 
-def spare_copies(subject: Subject) -> Iterator[Pending]:
-    """A damaged log may be the last copy of the records at a gap. It is emptied once its leader has all of them.
-    Otherwise the operator must decide, and `ServiceReturns` demands at the end of the run that no log stays damaged."""
+def redundant_damaged_logs(subject: Subject) -> Iterator[Pending]:
+    """A damaged log that overlaps a gap is emptied once its leader has all records of that gap. Otherwise it may be
+    their last copy, and the operator must decide. `ServiceReturns` demands at the end that no log stays damaged."""
     if not subject.repair_gaps or why_not_serving(subject.host):
         return
     for follower, state in _followers_of_a_leader(subject):
@@ -77,7 +81,7 @@ def _followers_of_a_leader(subject: Subject) -> Iterator[tuple[Follower, Partiti
 
 def _logs_with_unreported_gaps(subject: Subject) -> set[str]:
     """Return the logs for which the file of a gap is still on the disk. The node removes it when the metadata has the
-    gap, which needs a feature level."""
+    gap. Below the feature level `GATE` the metadata has no gaps, and the node waits for nothing."""
     if not subject.repair_gaps or not level.reached(subject.node.broker.metadata.image, level.GATE):
         return set()
     return {log for log, _ in announced_gaps(subject.host)}
@@ -95,6 +99,7 @@ def _has_all_records(host: Host, log: str, gaps: OffsetSet) -> bool:
 
 
 def _keeps_damaged_log(subject: Subject, follower: Follower) -> Pending:
+    """A tiered log also needs the next round of tiering work, and must read its uploads back, before it is emptied."""
     log = follower.log
     due_ms = 0 if log.tier is None else 2 * subject.node.broker.config.remote_log_manager_task_interval_ms
     pending = Pending(follower, f"keeps the damaged {log.name}", due_ms)

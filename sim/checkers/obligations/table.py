@@ -69,7 +69,7 @@ OBLIGATIONS: Final = (
     Obligation("IsrChangeEnds", replication.impaired_hand_overs, PROCESS, 3000),
     Obligation("DamagedIsCopied", damage.damaged_replicas, PROCESS, 1000, after_damage=True),
     Obligation("DamagedIsCopied", damage.unreported_gaps, CLUSTER, PROMISED_MS, after_damage=True),
-    Obligation("DamagedIsCopied", damage.spare_copies, CLUSTER, PROMISED_MS, after_damage=True),
+    Obligation("DamagedIsCopied", damage.redundant_damaged_logs, CLUSTER, PROMISED_MS, after_damage=True),
     # Coordinators and parked requests
     Obligation("CoordinatorLoads", coordinators.unloaded_shards, SERVICE, PROMISED_MS),
     Obligation("RebalanceCompletes", coordinators.rebalances, PROCESS, 7000, after_damage=True),

@@ -320,7 +320,7 @@ def test_a_damaged_log_may_stay_only_for_records_that_its_leader_lacks(
     monkeypatch.setattr(Follower, "may_recopy", True)
 
     assert bool(list(damage.damaged_replicas(cluster.subject(damaged)))) == due_at_once
-    assert bool(list(damage.spare_copies(cluster.subject(damaged)))) == due_later
+    assert bool(list(damage.redundant_damaged_logs(cluster.subject(damaged)))) == due_later
 
 
 def with_only_one_copy(cluster):
