@@ -206,7 +206,10 @@ def serve(args: argparse.Namespace, create: Callable[[str, bool], list[str]] | N
         for name, reason in ignored_variables(os.environ):
             notes.tell("setting is ignored", level="warning", name=name, why=reason)
     clients = [_bind(listener, config.alone) for listener in config.listeners]
-    quorum = [_bind(listener, config.alone) for listener in config.controller_listeners]
+    quorum = [
+        _bind(listener, config.alone, flag=f"{listener.name}://HOST:PORT in the setting listeners")
+        for listener in config.controller_listeners
+    ]
     http = _bind_http(config.http_listener, [*clients, *quorum]) if config.http_listener else None
     for_clients = _with_ipv6(config.listeners, clients, config.alone, notes)
     for_quorum = _with_ipv6(config.controller_listeners, quorum, config.alone, notes)

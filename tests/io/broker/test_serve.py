@@ -241,6 +241,19 @@ def test_a_port_in_use_is_one_line_that_says_what_to_do(tmp_path):
     assert not (tmp_path / "d").exists()
 
 
+def test_a_controller_port_in_use_names_the_setting_that_has_it(tmp_path):
+    path = tmp_path / "server.properties"
+    with socket.create_server(("127.0.0.1", 0)) as other:
+        listeners = f"PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:{other.getsockname()[1]}"
+        path.write_text(
+            f"process.roles=broker,controller\ncontroller.listener.names=CONTROLLER\nlisteners={listeners}\n"
+        )
+        code, _, stderr = ended("--config", str(path), "--data-dir", str(tmp_path / "d"))
+
+    assert code == 1
+    assert stderr.endswith("choose another address with CONTROLLER://HOST:PORT in the setting listeners\n")
+
+
 def test_a_second_server_on_the_same_directory_is_refused(serving, tmp_path):
     server = serving("--listen", "127.0.0.1:0", "--data-dir", str(tmp_path))
     code, _, stderr = ended("--listen", "127.0.0.1:0", "--data-dir", str(tmp_path))
