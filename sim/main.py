@@ -161,7 +161,7 @@ def add_seed_options(command: Parser, required: bool = True) -> None:
 
 
 def add_shape_options(command: Parser, safety_ms: int | None = SAFETY_MS) -> None:
-    help_text = f"length of the phase with faults ({safety_ms or 'each seed draws one'})"
+    help_text = f"longest phase with faults; most seeds take a fifth of it ({safety_ms or 'each seed draws one'})"
     command.add_argument("--safety-ms", type=duration, default=safety_ms, metavar="MS", help=help_text)
     command.add_argument("--nodes", type=int, default=1, choices=CLUSTERS, help="brokers (1); 6 share three machines")
     add_workload_option(command, f"these workloads instead of those that the seed draws ({DRAWN}), or {NONE}")
@@ -313,7 +313,7 @@ def plan_of(options: argparse.Namespace) -> tuple[Plan, str]:
             refuse("a walkthrough depends only on its --seed: leave out --plan, --workload, --deaths and --nodes")
         if name not in walkthroughs.load_walkthroughs():
             refuse(f"no walkthrough is called {name!r}; there are: {', '.join(walkthroughs.load_walkthroughs())}")
-        return walkthroughs.walkthrough_plan(name, options.seed), f"sim run --seed {options.seed} --walkthrough {name}"
+        return walkthroughs.walkthrough_plan(name, options.seed), walkthroughs.walkthrough_command(name, options.seed)
     if getattr(options, "plan", None) is not None:
         if options.workload:
             refuse("--workload extends the plan of a seed; a plan in a file names its own workloads")

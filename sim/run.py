@@ -73,7 +73,7 @@ class Run(Simulation):
         for client in self.clients:
             client.begin(self.program(client))
         over = self.plan.safety_ms * MS
-        self._until(lambda: self.world.now >= over, self.plan.safety_ms + 1, "", OK, poll_from=over)
+        self._until(lambda: self.faults.is_time_to_end, self.plan.safety_ms + 1, "", OK, poll_from=over)
         for client in self.injectors:
             self._wait_for(client)
         self.phase = "recovering from the faults"

@@ -73,12 +73,13 @@ def draw_plan(
 ) -> Plan:
     """Draw the plan of a seed, in the standard profile. With `within`, the plan never exceeds the fault budget. `nodes`
     is the number of brokers. `workloads` extend the plan; with `DRAWN`, the seed selects them."""
-    from odradek.sim.workloads.table import extended  # noqa: PLC0415 - `simulate` starts faster without the workloads
+    from odradek.sim.workloads import step_budget, table  # noqa: PLC0415 - `simulate` starts faster without them
 
-    plan = draw_fixed(seed, safety_ms, within, nodes)
+    length_ms = step_budget.fitting_length_ms(seed, safety_ms, table.selected(seed, workloads))
+    plan = draw_fixed(seed, length_ms, within, nodes)
     voters_may_change = nodes > 1 and all(node.is_controller for node in plan.nodes) and not plan.beyond
     voters_change = voters_may_change and stream(seed, CHANGES).random() < CHANGING_SHARE
-    return extended(with_changing_voters(plan) if voters_change else plan, workloads)
+    return table.extended(with_changing_voters(plan) if voters_change else plan, workloads)
 
 
 def draw_fixed(seed: str, safety_ms: int = SAFETY_MS, within: bool = False, nodes: int = 1) -> Plan:

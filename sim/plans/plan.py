@@ -21,6 +21,9 @@ REPLICAS_MAX: Final = 3
 USER: Final = "user"
 """The name of the option that gives a client a principal of its own."""
 
+ENDING_PERCENT: Final = 35
+"""The part of a budget of steps that is left for the phases after the faults."""
+
 Options = dict[str, Any]
 """Options by name. The values are integers, strings, booleans or lists of them, which JSON preserves exactly."""
 
@@ -136,6 +139,13 @@ class Plan:
     """The constants of the core that are shorter than in production, in milliseconds (see `world/durations.py`)."""
     slices: dict[str, int] = attrs.Factory(dict)
     """The slots and slices of background work that are smaller than in production (see `world/slices.py`)."""
+    steps_max: int = 0
+    """The budget of steps for the whole run; 0 if it has none. An ending that needs more than its part gets them."""
+
+    @property
+    def fault_steps_max(self) -> int:
+        """The step after which the faults end, even before `safety_ms`; 0 if only that time ends them."""
+        return self.steps_max * (100 - ENDING_PERCENT) // 100
 
     @property
     def converts_voters(self) -> bool:
@@ -195,14 +205,9 @@ def to_json(plan: Plan, about: About | None = None) -> str:
     """Encode the plan as JSON for a file.  The keys are sorted, and each node, topic, client and fault has a line of
     its own, so that a diff shows which of them has changed."""
     data = attrs.asdict(plan)
-    if not plan.workloads:
-        del data["workloads"]
-    if not plan.short_ending:
-        del data["short_ending"]
-    if not plan.durations:
-        del data["durations"]
-    if not plan.slices:
-        del data["slices"]
+    for name in ("workloads", "short_ending", "durations", "slices", "steps_max"):
+        if not data[name]:
+            del data[name]
     fields = [f" {json.dumps(name)}: {_field_to_json(data[name])}" for name in sorted(data)]
     if about is not None:
         fields.insert(0, ' "about": ' + json.dumps(attrs.asdict(about), indent=1).replace("\n", "\n "))
@@ -249,6 +254,8 @@ def described(plan: Plan) -> list[str]:
         "net " + _options(plan.net),
         "disk " + _options(plan.disk),
     ]
+    if plan.steps_max:
+        lines.append(f"budget {plan.steps_max} steps; the faults end after step {plan.fault_steps_max} at the latest")
     if plan.durations:
         lines.append("durations " + _options(plan.durations))
     if plan.slices:

@@ -18,7 +18,7 @@ from odradek.sim.checkers.refinement.backlog import BrokenEarlier
 from odradek.sim.checkers.refinement.coverage import shares
 from odradek.sim.plans.draw import command_options, draw_plan
 from odradek.sim.plans.plan import REPLICAS_MAX, Plan
-from odradek.sim.plans.sharing import length_of, shared_workloads
+from odradek.sim.plans.sharing import length_of, shared_workloads, walkthroughs_of
 from odradek.sim.report.account import account_lines
 from odradek.sim.report.box import box, commit
 from odradek.sim.report.corpus import Corpus
@@ -27,8 +27,8 @@ from odradek.sim.report.marks import marks
 from odradek.sim.report.reached import unreached
 from odradek.sim.run import OK, UNFINISHED, Outcome, perform
 from odradek.sim.workloads import dense
-from odradek.sim.workloads.table import IN_FLEETS, WORKLOADS
-from odradek.sim.workloads.walkthroughs import NOTE_PREFIX
+from odradek.sim.workloads.table import DRAWN, IN_FLEETS, WORKLOADS
+from odradek.sim.workloads.walkthroughs import NOTE_PREFIX, walkthrough_command, walkthrough_plan
 from odradek.sim.world import TOOK_EFFECT
 from odradek.sim.world.aiming import PAIR
 from odradek.sim.world.known_limits import KnownLimit
@@ -45,6 +45,9 @@ class SeedResult(NamedTuple):
     cpu_ns: int
     workloads: tuple[str, ...] = ()
     """The workloads that its plan has."""
+    walkthroughs: tuple[tuple[str, Outcome], ...] = ()
+    """The name and the outcome of each walkthrough that was played with this seed, apart from its plan."""
+    walkthroughs_cpu_ns: int = 0
 
     @property
     def is_dense(self) -> bool:
@@ -71,6 +74,14 @@ def run_one(seed: str, safety_ms: int, nodes: int = 1, workloads: tuple[str, ...
     began = time.process_time_ns()
     plan = draw_plan(seed, safety_ms, nodes=nodes, workloads=workloads)
     return SeedResult(seed, quickly(plan), plan.beyond, time.process_time_ns() - began, plan.workloads)
+
+
+def run_with_walkthroughs(seed: str, safety_ms: int, nodes: int, workloads: tuple[str, ...]) -> SeedResult:
+    """Run a seed, which must be a number, and then play the walkthroughs whose turn it is."""
+    result = run_one(seed, safety_ms, nodes, workloads)
+    began = time.process_time_ns()
+    played = tuple((name, quickly(walkthrough_plan(name, seed))) for name in walkthroughs_of(int(seed)))
+    return result._replace(walkthroughs=played, walkthroughs_cpu_ns=time.process_time_ns() - began)
 
 
 def workers(jobs: int, *, fresh: bool = False) -> ProcessPoolExecutor:
@@ -106,8 +117,9 @@ def fleet(
     accepts_known_limits: bool = False,
 ) -> int:
     """Run seeds `first` to `last`, and add those that pass to `corpus`. If `workloads` is None, the fleet shares its
-    time among all workloads. If `safety_ms` is None, each seed draws its length. The exit code is the worst of the
-    seeds' (see `exit_code`)."""
+    time among all workloads. If `safety_ms` is None, each seed draws its length. Unless `workloads` selects other
+    plans than the drawn ones, the seeds take turns to play the walkthroughs. The exit code is the worst of all runs
+    (see `exit_code`)."""
     began = time.monotonic()
     seeds = [str(number) for number in range(first, last + 1)]
     lengths_ms = [length_of(seed, safety_ms) for seed in seeds]
@@ -115,8 +127,9 @@ def fleet(
     chosen, for_the_pool = tee(shared_workloads(seeds, safety_ms, nodes) if workloads is None else repeat(workloads))
     results: list[SeedResult] = []
     commands: list[str] = []
+    run_seed = run_with_walkthroughs if workloads in (None, (DRAWN,)) else run_one
     with workers(jobs) as pool:
-        for finished in pool.map(run_one, seeds, lengths_ms, repeat(nodes), for_the_pool):
+        for finished in pool.map(run_seed, seeds, lengths_ms, repeat(nodes), for_the_pool):
             length_ms = lengths_ms[len(results)]
             results.append(finished)
             names = next(chosen)
@@ -125,6 +138,9 @@ def fleet(
                 print(box(finished.outcome, finished.seed, commands[-1]), flush=True)
             elif corpus is not None:
                 corpus.add(draw_plan(finished.seed, length_ms, nodes=nodes, workloads=names), finished.outcome)
+            for name, outcome in finished.walkthroughs:
+                if outcome.code != OK:
+                    print(box(outcome, finished.seed, walkthrough_command(name, finished.seed)), flush=True)
             if sys.stderr.isatty():
                 failed = sum(known.outcome.code != OK for known in results)
                 print(f"\r{len(results)} of {len(seeds)} seeds, {failed} failed ", end="", file=sys.stderr, flush=True)
@@ -133,7 +149,9 @@ def fleet(
     print("\n".join(table(results, jobs, nodes, time.monotonic() - began)))
     if workloads is None:
         print("\n".join(seed_lines(results, commands)))
-    return max(exit_code(result.outcome, accepts_known_limits) for result in results)
+    outcomes = [result.outcome for result in results]
+    outcomes += [outcome for result in results for _, outcome in result.walkthroughs]
+    return max(exit_code(outcome, accepts_known_limits) for outcome in outcomes)
 
 
 def exit_code(outcome: Outcome, accepts_known_limits: bool) -> int:
@@ -165,6 +183,7 @@ def table(results: list[SeedResult], jobs: int, nodes: int, wall_s: float) -> li
             f"{len(results)}, of which {beyond} beyond the fault budget, {len(failed)} failed {' '.join(failed)}",
         ),
         *known_limit_rows(results),
+        *walkthrough_rows(results),
         ("commit", commit()),
         *([("not tested", "replication and elections, which need --nodes 3 or --nodes 6")] if nodes == 1 else []),
         *profile_rows(results),
@@ -196,6 +215,8 @@ def table(results: list[SeedResult], jobs: int, nodes: int, wall_s: float) -> li
     lines.append("\nwhat happened, over all seeds")
     lines += [f"{count:>10,} {what}" for what, count in sorted(tallies.items()) if not what.startswith(PAIR)]
     known = marks()
+    played = total([outcome.notes for result in results for _, outcome in result.walkthroughs])
+    reached |= {text: count for text, count in played.items() if text.startswith(NOTE_PREFIX)}
     missed = sorted(text for text in known if text not in reached and NOTE_PREFIX + text not in reached)
     if scripted := sum(text not in reached for text in known) - len(missed):
         lines.append(f"{scripted:>10,} notes of the core that only walkthroughs reached")
@@ -212,6 +233,15 @@ def known_limit_rows(results: list[SeedResult]) -> list[tuple[str, str]]:
             by_limit.setdefault(result.outcome.known_limit, []).append(result.seed)
     rows = [("known limit", f"{limit.value}: {' '.join(seeds)}") for limit, seeds in by_limit.items() if limit]
     return [*rows, ("new failures", " ".join(by_limit.get(None, ["none"])))] if rows else []
+
+
+def walkthrough_rows(results: list[SeedResult]) -> list[tuple[str, str]]:
+    """Return a row on the walkthroughs that the fleet has played beside its seeds, if it has played any."""
+    played = [(name, outcome) for result in results for name, outcome in result.walkthroughs]
+    failed = [name for name, outcome in played if outcome.code != OK]
+    cpu_s = sum(result.walkthroughs_cpu_ns for result in results) / 1e9
+    text = f"{len(played)} played in {cpu_s:,.0f} further CPU s, {len(failed)} failed {' '.join(failed)}"
+    return [("walkthroughs", text)] if played else []
 
 
 def workload_lines(results: list[SeedResult]) -> list[str]:

@@ -10,9 +10,10 @@ def overview(plan: Plan) -> list[str]:
     """Return the line with the seed, which scripts read, and one line each for its nodes, workloads and faults."""
     beyond = "  BEYOND the fault budget: detect and refuse, never wrong data" if plan.beyond else ""
     hint = "; --nodes 3 also tests replication" if len(plan.nodes) == 1 else ""
+    budget = f", about {plan.steps_max:,} steps" if plan.steps_max else ""
     return [
         f"seed {plan.seed}{beyond}",
-        f"nodes {len(plan.nodes)}, topics {len(plan.topics)}, clients {len(plan.clients)}{hint}",
+        f"nodes {len(plan.nodes)}, topics {len(plan.topics)}, clients {len(plan.clients)}{budget}{hint}",
         f"workloads {' '.join(plan.workloads) or 'none'}",
         _faults_line(plan),
     ]

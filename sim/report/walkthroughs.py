@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from odradek.sim.report.box import box
 from odradek.sim.report.fleet import quickly
 from odradek.sim.run import OK
-from odradek.sim.workloads.walkthroughs import walkthrough_plan
+from odradek.sim.workloads.walkthroughs import walkthrough_command, walkthrough_plan
 
 
 def play_seeds(names: Sequence[str], seeds: Sequence[str]) -> int:
@@ -17,7 +17,7 @@ def play_seeds(names: Sequence[str], seeds: Sequence[str]) -> int:
         for seed in seeds:
             outcome = quickly(walkthrough_plan(name, seed))
             if outcome.code != OK:
-                print(box(outcome, seed, f"sim run --seed {seed} --walkthrough {name}"), flush=True)
+                print(box(outcome, seed, walkthrough_command(name, seed)), flush=True)
                 worst = max(worst, outcome.code)
                 break
         else:

@@ -120,7 +120,7 @@ def _expect_damage(clients: list[Client]) -> None:
 
 
 def _play_episodes(client: Client, operator: Operator) -> Program:
-    """Play the episodes of the plan. After the plan's time for faults, no further one begins."""
+    """Play the episodes of the plan. After the plan's time or steps for faults, no further one begins."""
     yield from setup(client, (TopicPlan(name=NAME, partitions=len(operator.brokers), config={}),))
     yield from client.coordinator(NAME)
     yield from _wait_until_in_sync(operator, "the start")
@@ -140,7 +140,7 @@ def _play_episodes(client: Client, operator: Operator) -> Program:
         operator.start(operator.hosts)
         yield client.gap()
         yield from _wait_until_in_sync(operator, description)
-        if client.world.now >= operator.faults.plan.safety_ms * MS:
+        if operator.faults.is_time_to_end:
             return
 
 

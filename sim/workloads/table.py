@@ -5,7 +5,7 @@ Invariant: a workload draws from random streams of its own, so it has no influen
 use it.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from random import Random
 from typing import Final, NamedTuple
 
@@ -62,6 +62,7 @@ from odradek.sim.workloads import (
     scrub,
     shares,
     short_timers,
+    step_budget,
     streams,
     subscribers,
     tampering,
@@ -108,6 +109,9 @@ class Workload(NamedTuple):
     """Whether it extends a plan after the others have, because it changes the clients that they add."""
     is_for_production: bool = True
     """Whether its faults occur on the systems that run production. A fleet shares its time among these workloads."""
+    is_background: bool = False
+    """Whether it belongs to ordinary runs, and tests no feature of its own. It extends a plan after all other
+    workloads, whose `others` cannot leave it out. Dense seeds draw it as often as the other seeds do."""
 
 
 SHARES_IF_DENSE: Final = {
@@ -199,6 +203,7 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "scrub": Workload(scrub.extend, scrub.attach, share=0.25),
     "shares": Workload(shares.extend, shares.attach, share=0.25, fits=mixed.fits),
     "short-timers": Workload(short_timers.extend, share=0.4, is_last=True),
+    "step-budget": Workload(step_budget.extend, share=1.0, is_background=True),
     "streams": Workload(streams.extend, streams.attach, share=0.15, fits=mixed.fits),
     "subscribers": Workload(subscribers.extend, subscribers.attach, fits=mixed.fits),
     "tampering": Workload(tampering.extend, tampering.attach, share=0.8, fits=tampering.fits, needs=("logins",)),
@@ -225,19 +230,29 @@ WORKLOADS: Final[dict[str, Workload]] = {
 IN_FLEETS: Final = tuple(name for name, workload in WORKLOADS.items() if workload.is_for_production)
 
 
-def extended(plan: Plan, names: Iterable[str]) -> Plan:
+def extended(plan: Plan, names: Collection[str]) -> Plan:
     """The plan with those of these workloads that fit it.  The order of the names does not matter."""
-    wanted = set(names)
-    if DRAWN in wanted:
-        wanted.remove(DRAWN)
-        wanted |= _drawn(plan.seed, wanted)
-    for name in sorted(WORKLOADS, key=lambda name: (not WORKLOADS[name].is_first, WORKLOADS[name].is_last, name)):
+    wanted = selected(plan.seed, names)
+    background = {name for name in wanted if name in WORKLOADS and WORKLOADS[name].is_background}
+    for name in sorted(WORKLOADS, key=_position):
         if name not in wanted or not WORKLOADS[name].fits(plan):
             continue
         plan = WORKLOADS[name].extend(plan, stream(plan.seed, "workload", name))
         plan = attrs.evolve(plan, workloads=(*plan.workloads, name))
-        wanted = WORKLOADS[name].others(plan, wanted)
+        wanted = WORKLOADS[name].others(plan, wanted) | background
     return plan
+
+
+def _position(name: str) -> tuple[bool, bool, bool, str]:
+    """Return the key by which workloads are sorted before they extend a plan."""
+    workload = WORKLOADS[name]
+    return workload.is_background, not workload.is_first, workload.is_last, name
+
+
+def selected(seed: str, names: Collection[str]) -> set[str]:
+    """Return the names, with the workloads that the seed draws in place of `DRAWN`. They may not all fit its plan."""
+    named = set(names) - {DRAWN}
+    return named | _drawn(seed, named) if DRAWN in names else named
 
 
 def _drawn(seed: str, named: set[str]) -> set[str]:
@@ -249,7 +264,8 @@ def _drawn(seed: str, named: set[str]) -> set[str]:
 
 def _share_if_dense(name: str) -> float:
     workload = WORKLOADS[name]
-    return SHARES_IF_DENSE.get(name, workload.share if workload.needs else workload.share / RARER_IF_DENSE)
+    is_as_frequent = workload.needs or workload.is_background
+    return SHARES_IF_DENSE.get(name, workload.share if is_as_frequent else workload.share / RARER_IF_DENSE)
 
 
 def known(names: Iterable[str]) -> tuple[str, ...]:

@@ -81,6 +81,11 @@ def walkthrough_plan(name: str, seed: str) -> Plan:
     )
 
 
+def walkthrough_command(name: str, seed: str) -> str:
+    """Return the command that runs `walkthrough_plan`."""
+    return f"sim run --seed {seed} --walkthrough {name}"
+
+
 def attach(run: Simulation) -> None:
     """Replace the clients that stand for walkthroughs by one program at the end of the run."""
     run.clients[:] = [client for client in run.clients if client.plan.kind != KIND]

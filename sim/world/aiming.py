@@ -89,6 +89,10 @@ class Aiming:
         if self._rng.random() < min(CHANCE_MAX, quiet_ns / (RARE_MS * MS)):
             self._trigger(self._armed, window)
 
+    def end(self) -> None:
+        """Trigger no further fault."""
+        self._end = min(self._end, self._world.now)
+
     def _schedule_next(self) -> None:
         if self._remaining:
             fault = self._remaining.popleft()

@@ -21,7 +21,7 @@ from odradek.sim.world.disturbances import RESOLVER, Part
 from odradek.sim.world.error_responses import ErrorResponses
 from odradek.sim.world.formatting import format_for_joining
 from odradek.sim.world.held_files import HOLD_FILES
-from odradek.sim.world.host import Host
+from odradek.sim.world.host import WRONG_CLOCK_MS, Host
 from odradek.sim.world.hung_reads import HANG_READS, NEXT_FILE
 from odradek.sim.world.net import ACCEPT_NONE, LOSE_LARGE, PROXY_RESTART, Net, ResolverFault
 from odradek.sim.world.randomness import between, chosen
@@ -134,6 +134,11 @@ class Faults:
     def needs_traffic(self) -> bool:
         """Whether a fault of the plan may wait for a window that `windows.Traffic` reports."""
         return self.aiming.has_faults or any(AFTER_NOTE in fault.options for fault in self.plan.faults)
+
+    @property
+    def is_time_to_end(self) -> bool:
+        """Whether the faults have used up their time, or their part of the plan's budget of steps."""
+        return self.world.now >= self.plan.safety_ms * MS or 0 < self.plan.fault_steps_max <= self.world.steps
 
     def opened(self, window: Window) -> None:
         """Trigger the faults that wait for this window."""
@@ -347,6 +352,8 @@ class Faults:
         """End all faults."""
         self.ended = True
         self.net.heal()
+        if self.plan.steps_max:
+            self._end_ahead_of_the_plan()
         for host in self.hosts.values():
             host.disk.capacity = host.capacity
             self.world.disturbances.end(host.name, Part.DISK_SPACE)
@@ -361,6 +368,14 @@ class Faults:
             timed_disk.held_files.heal()
             host.end_pause()
             self.world.after((100 if self.plan.short_ending else 2500) * MS, "fault", partial(self.up, host))
+
+    def _end_ahead_of_the_plan(self) -> None:
+        """End what the plan itself would have ended by `safety_ms`: the aimed faults, and errors of whole hours on a
+        clock."""
+        self.aiming.end()
+        for host in self.hosts.values():
+            if hours := round(host.skew_ms / WRONG_CLOCK_MS):
+                host.move_clock(-hours * WRONG_CLOCK_MS)
 
     def part(self, host: Host, others: list[str], options: Options, kind: str) -> None:
         """Cut one node off from others, in one or both directions. Without the option `overlaps`, nothing happens

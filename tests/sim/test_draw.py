@@ -18,8 +18,9 @@ from odradek.sim.world.faults import AFTER_NOTE, ON_NOTER
 
 def test_every_workload_is_drawn_by_some_seeds_and_left_out_by_others():
     drawn = [draw_plan(str(seed), nodes=3, workloads=(DRAWN,)).workloads for seed in range(600)]
+    optional = {*IN_FLEETS} - {"walkthroughs", "step-budget"}
 
-    assert all(0 < sum(name in names for names in drawn) < len(drawn) for name in {*IN_FLEETS} - {"walkthroughs"})
+    assert all(0 < sum(name in names for names in drawn) < len(drawn) for name in optional)
 
 
 def test_a_drawn_plan_is_the_plan_with_its_workloads_named():
