@@ -4,9 +4,6 @@ It behaves like Kafka's `kafka-storage.sh format`. If the voters may change (KIP
 snapshot that ends where the log begins; it is the same on every node. If they never change, the settings name them, and
 the directory has only its ids. With `--no-initial-controllers`, its identity forbids the node to found a quorum.
 
-The snapshot has no feature levels, because this command cannot know whether the cluster is new: the disk may replace
-that of a voter in a cluster with lower levels. The first active controller of a new cluster writes them to the log.
-
 Invariant: a formatted directory is never changed.
 """
 
@@ -21,9 +18,8 @@ from odradek.core.config.node import CONTROLLER_ROLE
 from odradek.core.config.values import BrokerConfig
 from odradek.core.controller import features
 from odradek.core.controller.identity import Identity, id_bytes, new_identity
-from odradek.core.metadata.snapshots import encode, file_of
-from odradek.core.raft.ports import SnapshotId
-from odradek.core.raft.voters import DYNAMIC_VOTERS, Endpoint, ReplicaKey, Voter, VoterSet, voter_set
+from odradek.core.metadata.first_snapshot import first_snapshot
+from odradek.core.raft.voters import Endpoint, ReplicaKey, Voter, VoterSet, voter_set
 from odradek.core.security.sasl.records import UserScramCredentialRecord
 from odradek.core.types import NodeId
 from odradek.io.base.errors import Failed, Usage
@@ -34,8 +30,6 @@ from odradek.io.broker.first_users import first_users
 from odradek.io.cli.operate import kafka_releases
 from odradek.io.cli.shared.configured import NodeFile
 from odradek.io.cli.shared.terminal import Parser, run
-
-BEGINNING = SnapshotId(0, 0)
 
 
 def main(argv: list[str]) -> int:
@@ -174,10 +168,7 @@ def _format(claim: DataDir, identity: Identity, voters: VoterSet | None, args: a
             raise Failed(f"{claim.path} belongs to the cluster {old.cluster_id}, not to {args.cluster_id}")
         print(f"{claim.path} is already formatted.")
         return
-    snapshot = None
-    if voters is not None:
-        snapshot = file_of(BEGINNING), encode(BEGINNING, voters, DYNAMIC_VOTERS, ())
-    claim.format(identity, snapshot)
+    claim.format(identity, None if voters is None else first_snapshot(voters))
     version = features.FEATURES["metadata.version"][1]
     kind = "metadata" if voters is None else "dynamic metadata"
     print(

@@ -158,6 +158,14 @@ def test_a_sole_voter_registers_with_the_full_name_that_its_settings_have(socket
     assert [listener.name for listener in config.advertised_listeners] == ["B"]
 
 
+@pytest.mark.parametrize(("voter", "advertised"), [("controller", "controller"), ("localhost", "kafka-1")])
+def test_a_sole_voter_advertises_its_entry_if_other_machines_can_use_it(sockets, resolver, voter, advertised):
+    settings = SEVERAL | {"controller.quorum.voters": f"1@{voter}:9093"}
+    config = placed(parse_broker(settings), sockets[:2], sockets[2:])
+
+    assert (controller_endpoints(config)[0].host, resolver.looked_up) == (advertised, [])
+
+
 def test_a_node_of_a_cluster_that_advertises_all_its_hosts_needs_no_look_up(sockets, resolver):
     advertised = {"advertised.listeners": "PLAINTEXT://a:1,CONTROLLER://a:2"}
     config = placed(parse_broker(SEVERAL | advertised), sockets[:2], sockets[2:])
