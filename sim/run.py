@@ -2,9 +2,10 @@
 outcome.
 
 A run has two phases. In the safety phase, clients work while faults strike, and checkers examine every step. Then the
-faults end and the liveness phase begins: every client must finish, and the cluster must settle (every partition has a
-leader, and all live replicas are in sync). Last, final readers read the logs, and the history checker examines
-everything that the clients saw.
+faults end and the liveness phase begins. In most clusters one machine now breaks, and the others must serve without it.
+When it has healed too, every client must finish, and the cluster must settle (every partition has a leader, and all
+live replicas are in sync). Last, final readers read the logs, and the history checker examines everything that the
+clients saw.
 
 Invariant: the outcome is a function of the plan, except for the measured time `tied_ns`.
 """
@@ -49,6 +50,10 @@ SHORT_FINAL_OPS = 4
 """The most operations that a client begins after the faults, in a plan with a short ending."""
 POLL_MS = 500
 """The interval at which a phase checks whether client operations have completed."""
+BUSY_CLIENTS = ("producer", "plain", "idempotent", "consumer", "admin", "monitor", "hostile", "source", "observer")
+SLOWDOWN = 10
+"""The kinds of clients that pause longer once the faults have used up their steps, and by how much. Members of groups
+keep their pace, or their sessions would expire."""
 
 is_done = attrgetter("done")
 
@@ -75,13 +80,19 @@ class Run(Simulation):
         over = self.plan.safety_ms * MS
         self._until(lambda: self.faults.is_time_to_end, self.plan.safety_ms + 1, "", OK, poll_from=over)
         for client in self.injectors:
+            self._wait_for(client, until_step=self.plan.fault_steps_max)
+        self._slow_down_clients()
+        for client in self.injectors:
             self._wait_for(client)
-        self.phase = "recovering from the faults"
         self.faults.heal()
         for client in self.clients:
             client.backs_off = self.faults.beyond
         for client in self.disturbers:
             client.finish()
+        for client in self.last_injectors:
+            self.phase = "serving while one machine is broken"
+            self._run_to_its_end(client, self.program(client))
+        self.phase = "recovering from the faults"
         self._end_disturbers()
         if self.plan.dead:
             self._settle()
@@ -161,8 +172,15 @@ class Run(Simulation):
         client.begin(program)
         self._wait_for(client)
 
-    def _wait_for(self, client: Client) -> None:
-        while not client.done:
+    def _slow_down_clients(self) -> None:
+        """In a plan with a budget of steps, let the busy clients do little while the last faults run their course."""
+        for client in self.clients:
+            if self.plan.steps_max and client.plan.kind in BUSY_CLIENTS:
+                client.slowdown = SLOWDOWN
+
+    def _wait_for(self, client: Client, until_step: int = 0) -> None:
+        """Let the world run until a client has finished, or until that step if one is given."""
+        while not client.done and not 0 < until_step <= self.world.steps:
             if self.world.happenings > ACTIONS_MAX:
                 raise Stuck(f"{self.world.happenings} actions without finishing: {client.activity}")
             self.world.pop()

@@ -122,6 +122,8 @@ class Simulation:
         finish before the run expects the cluster to settle."""
         self.injectors: list[Client] = []
         """The clients that inject faults. The safety phase lasts until they have finished; they bound their waits."""
+        self.last_injectors: list[Client] = []
+        """The clients that inject a fault when all others have ended, and then end it. They bound their waits."""
         self.programs: dict[str, Callable[[Client], Program]] = {}
         """The programs that workloads add, by `ClientPlan.kind`."""
         self.final_programs: dict[str, Callable[[Client], Program]] = {

@@ -16,6 +16,7 @@ from typing import Final, NamedTuple
 import attrs
 
 from odradek.sim.canaries.edits import Edit, edited
+from odradek.sim.canaries.overlaps import FOUNDS_FROM_ITS_FILE, IGNORES_STARTING_VOTERS, PLACES_ON_NO_STOPPED_BROKER
 from odradek.sim.canaries.scenes import SCENES
 from odradek.sim.canaries.self_harm import FENCES_WITHOUT_A_REFUSAL
 from odradek.sim.plans.plan import Plan, about_from_json, from_json, to_json
@@ -95,6 +96,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "registration-is-always-late": _without(
         "core.cluster.links", "elif now.mono < request.close_at:", "elif False:", "NodeServes"
     ),
+    "sole-voter-advertises-its-host-name": _without(
+        "core.kernel.advertised", " and entries[0].host in OPEN_HERE", "", "NodeServes", "EveryoneFinishes"
+    ),
     "untested-address-of-a-voter": _without(
         "core.raft.reconfig",
         "if has_new_address(endpoints, raft.voters.endpoints_of(key.id)):",
@@ -166,15 +170,8 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "        for peer in self.peers.known.values():\n",
         "ProduceAnswered",
     ),
-    "no-topic-while-a-broker-is-stopped": _without(
-        "core.controller.placement",
-        "if node_id in self._absent]",
-        "if node_id in self._absent and not image.brokers[node_id].in_controlled_shutdown]",
-        "GroupsBeginWithEnoughBrokers",
-    ),
-    "hung-controller-stays-during-a-restart": _without(
-        "core.watchdog.watchdog", ".difference(status.reached_voters)", "", "WorkingLeader"
-    ),
+    "no-topic-while-a-broker-is-stopped": Relapse(PLACES_ON_NO_STOPPED_BROKER, ("GroupsBeginWithEnoughBrokers",)),
+    "hung-controller-stays-during-a-restart": Relapse(IGNORES_STARTING_VOTERS, ("WorkingLeader",)),
     "deaf-controller-stays-during-a-restart": _without(
         "core.watchdog.watchdog", "not broker.ready and self._is_witness_as_voter()", "False", "WorkingLeader"
     ),
@@ -444,13 +441,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "copied-behind-old-records": _without(
         "core.log.recovery.recovery", "if log.quarantined:  # The scan ended", "if False:  #", "CommittedStable"
     ),
-    "replaced-disk-founds-a-second-cluster": _without(
-        "core.kernel.machine_settings",
-        "(may_found_quorum or config.controller_quorum_voters)",
-        "True",
-        "ElectionSafety",
-        "NotLeaderAfterRestartSameEpoch",
-    )._replace(later_fixes=(SECOND_CLUSTER_SERVES,)),
+    "replaced-disk-founds-a-second-cluster": Relapse(FOUNDS_FROM_ITS_FILE, ("OneHistory",)),
     "second-cluster-keeps-serving": Relapse(SECOND_CLUSTER_SERVES, ("VoterClaimsOnlyWhatItHas",)),
     "created-while-stopping": _without("core.node", " or self.broker.outdated:", ":", "AckedTopicSurvives"),
     "cut-after-a-damaged-journal": _without(

@@ -133,6 +133,10 @@ class Quorum:
 
     def _leads(self, host: Host, node: Node, raft: Raft, role: RaftLeader) -> None:
         known = self.elected.get(raft.epoch)
+        is_new = known is None or (known.node, known.life) != (host.name, host.lives)
+        # Only a sole voter can win with an empty log once records are committed. It then commits others in their place.
+        if is_new and role.start == 0 and self.high_watermark > 0 and len(raft.voters.voters) == 1:
+            raise Violation("OneHistory", f"{host.name} founds a quorum, although the cluster has committed records")
         if known is None:
             end = node.broker.metadata.log.end
             # A candidate that receives its votes late leads an epoch that is over.

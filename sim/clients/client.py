@@ -112,6 +112,7 @@ class Client:
         self._sent_at: Instant = 0
         self.metadata = MetadataCache(bool(plan.options.get("trusting")))
         """The metadata cache of the client."""
+        self.metadata.node_of = net.names.owner_of
         self.coordinators: dict[str, str] = {}
         """The node that FindCoordinator reported for each group id or transactional id."""
         self.responses: list[Any] = []
@@ -139,6 +140,8 @@ class Client:
         damaged bytes. A node may send bytes that were damaged just after it checked them; `Host` fails the run if it
         sends older damage."""
         self.backs_off = False
+        self.slowdown = 1
+        """The factor for the pauses between operations, until the liveness phase begins."""
         self.retries = 0
         self.furthest: dict[object, int] = {}
         self.advances = 0
@@ -315,7 +318,7 @@ class Client:
 
     def gap(self) -> Sleep:
         """Return a random pause between two operations."""
-        most = 20 if self.final else 2 * self.plan.gap_ms
+        most = 20 if self.final else 2 * self.plan.gap_ms * self.slowdown
         return made(Sleep, (between(self.rng, 1, max(1, most)),))
 
     def react(self, *further: Reaction) -> Reaction:
@@ -401,7 +404,7 @@ class Client:
             self.activity = f"looking for the coordinator of {group}"
             response = yield from self.request(FindCoordinatorRequest(key_type=key_type, coordinator_keys=(group,)))
             if response is not None and response.coordinators[0].error_code == 0:
-                self.coordinators[group] = response.coordinators[0].host
+                self.coordinators[group] = self.net.names.owner_of(response.coordinators[0].host)
             else:
                 yield self.pause()
 

@@ -26,6 +26,8 @@ class MetadataCache:
         """Whether the cache accepts metadata that is older than its own, as clients before KIP-320 do."""
         self.on_leader: Callable[[NamedPartition, CachedLeader], None] = lambda partition, leader: None
         """Called when a node reports itself as the leader of a partition."""
+        self.node_of: Callable[[str], str] = lambda host: host
+        """Returns the name of the node that advertises a host."""
         self.topics: dict[str, None] = {}
         """The topics that the client uses, as an ordered set."""
         self.leaders: dict[NamedPartition, CachedLeader] = {}
@@ -46,7 +48,7 @@ class MetadataCache:
 
     def update(self, response: Any, sender: str) -> None:
         """Apply a node's Metadata response."""
-        nodes = self.brokers = {broker.node_id: broker.host for broker in response.brokers}
+        nodes = self.brokers = {broker.node_id: self.node_of(broker.host) for broker in response.brokers}
         for topic in response.topics:
             if topic.error_code or topic.name is None:
                 continue

@@ -84,7 +84,7 @@ class MirrorProcess:
         key = (request.side, request.node, request.lane)
         if key not in self._lanes or self._lanes[key].closed:
             to = self.rng.choice(self.brokers[request.side]) if request.address is None else request.address.host
-            self._lanes[key] = self.lane_type(self, to)
+            self._lanes[key] = self.lane_type(self, self.net.names.owner_of(to))
         return self._lanes[key]
 
 

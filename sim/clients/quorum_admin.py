@@ -122,6 +122,11 @@ class QuorumAdmin:
             node = chosen(rng, sorted(voters))
             yield from self.remove(node, voters[node])
 
+    def complete(self, voters: Voters) -> Generator[ClientOperation, Any, None]:
+        """Make one change towards a quorum in which every node votes with its present disk."""
+        node = next(node for node, disk in self.living.items() if voters.get(node) != disk)
+        yield from self.remove(node, voters[node]) if node in voters else self.add(node)
+
     def dispensable(self, voters: Voters) -> bool:
         """Return whether the quorum would keep a live majority if any one of these voters, which all have their disks,
         were removed. It is always False before the time in the option `free_ms`, until which disks may be lost."""
@@ -134,7 +139,8 @@ class QuorumAdmin:
         return len(voters) > 1 and (not lost_voters or len(voters) - 1 - self.removals_in_doubt > len(lost_voters))
 
     def add(self, node: int) -> Generator[ClientOperation, Any, None]:
-        name, disk = self.client.nodes[node - 1], self.living[node]
+        name = self.client.net.names.address_of(self.client.nodes[node - 1])
+        disk = self.living[node]
         self.requested_voters[node, disk] = None
         listeners = [AddRaftVoterRequestListener(name="CONTROLLER", host=name, port=QUORUM_PORT)]
         if self.client.rng.random() < 0.5:  # Its address changed: the voter will report that (UpdateRaftVoter).

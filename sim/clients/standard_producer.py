@@ -86,7 +86,7 @@ class StandardProducer(Producer):
             while client.more():
                 client.activity = f"{client.left} left of {client.plan.ops}"
                 yield client.gap()
-                yield from self._send_once(chosen(client.rng, self.partitions))
+                yield from self.send_once(chosen(client.rng, self.partitions))
 
     def run_steadily(self, acked: Callable[[NamedPartition, Instant], None]) -> Program:
         """Write continuously to the partition with the index in the option `at`, and so notice every delay. `acked` is
@@ -97,7 +97,7 @@ class StandardProducer(Producer):
             client.activity = f"{client.left} left of {client.plan.ops}"
             yield client.gap()
             sent = client.world.now
-            while not (yield from self._send_once(partition)):
+            while not (yield from self.send_once(partition)):
                 yield Sleep(STEADY_PAUSE_MS)
                 sent = client.world.now
             acked(partition, sent)
@@ -149,9 +149,9 @@ class StandardProducer(Producer):
         if kind == "info":
             self.process = history.process()
 
-    def _send_once(self, partition: NamedPartition) -> Generator[ClientOperation, Any, bool]:
-        """Send one batch to the leader of a partition, and return whether it was acknowledged."""
-        node = yield from self.client.leader(partition)
+    def send_once(self, partition: NamedPartition, node: str = "") -> Generator[ClientOperation, Any, bool]:
+        """Send one batch, by default to the leader of its partition, and return whether it was acknowledged."""
+        node = node or (yield from self.client.leader(partition))
         batch = self._draw_batch(partition)
         self._record("invoke", [batch])
         since = self.model.moment(partition)

@@ -19,6 +19,7 @@ from odradek.core.wire.placement import ElectLeadersRequest
 from odradek.core.wire.quorum import AddRaftVoterRequest, AddRaftVoterRequestListener
 from odradek.sim.checkers.account.evidence import Evidence
 from odradek.sim.checkers.account.stored import is_damaged, log_of, segments
+from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients.client import Client, ClientOperation, Program, Sleep
 from odradek.sim.operating.files import SimulatedFiles, replicas_on, survey_of
 from odradek.sim.plans.plan import QUORUM_PORT
@@ -26,6 +27,7 @@ from odradek.sim.world import Violation
 from odradek.sim.world.disturbances import EVERY_MACHINE, Part
 from odradek.sim.world.faults import Faults
 from odradek.sim.world.host import AMONG_NODES, Host
+from odradek.sim.world.settled import is_fully_replicated, quorum_survives_wipe
 
 OPERATOR: Final = "operator: "
 """The prefix of a run's counters of the operator's acts."""
@@ -88,6 +90,8 @@ class Operator:
         self.hosts = list(faults.hosts.values())
         self.brokers = [host for host in self.hosts if host.plan.is_broker]
         self.controllers = [host for host in self.hosts if host.plan.is_controller]
+        self.broken: list[Host] = []
+        """The nodes of the machine whose fault outlasts the other faults, while it does. Maintenance waits for it."""
         self.survivor: Host | None = None
         """The node on which the quorum was last recovered."""
         self.has_lost_all_metadata = False
@@ -124,6 +128,19 @@ class Operator:
             return False
         voters = set(node.broker.metadata.raft.voters.ids)
         return 2 * len(voters - {host.plan.node_id for host in hosts}) > len(voters)
+
+    def leader_of(self, partition: NamedPartition) -> str | None:
+        """Return the host that leads a partition according to the newest committed metadata."""
+        topic, index = partition
+        leader_id = self.evidence.image.topics[topic].partitions[index].leader
+        return next((host.name for host in self.hosts if host.plan.node_id == leader_id), None)
+
+    def may_lose_disks(self, hosts: list[Host]) -> bool:
+        """Return whether the fault budget allows that the nodes of one machine lose their disks now: the other nodes
+        have all their data, and are a quorum without them."""
+        if not is_fully_replicated(self.hosts) or not self.has_quorum_without(hosts):
+            return False
+        return all(quorum_survives_wipe(host, self.hosts) for host in hosts)
 
     # Machines ----------------------------------------------------------------------------------------------------
 

@@ -65,8 +65,20 @@ def dies(episode: Episode) -> Program:
     """Kill the process, or cut the power."""
     if episode.client.rng.random() < 0.5:
         _cut_power(episode)
+    yield from is_killed(episode)
+
+
+def is_killed(episode: Episode) -> Program:
+    """Kill the process, which loses no page cache."""
     episode.operator.stop(episode.hosts)
     yield from episode.endure()
+
+
+def stops(episode: Episode) -> Program:
+    """Stop the process in order. One that has not ended when the fault does is killed."""
+    episode.operator.shut_down(episode.hosts)
+    yield from episode.endure()
+    episode.operator.stop(episode.hosts)
 
 
 def hangs(episode: Episode) -> Program:
@@ -217,6 +229,15 @@ def is_cut_off(episode: Episode, is_inbound: bool) -> Program:
     client.net.heal()
 
 
+def loses_one_link(episode: Episode, peer: Host) -> Program:
+    """Drop the packets between the machine and that of `peer`. Both still reach all other machines."""
+    client, _, host, endure = episode
+    client.net.block((host.plan.machine, peer.plan.machine), UNTIL_ENDED_MS)
+    client.net.block((peer.plan.machine, host.plan.machine), UNTIL_ENDED_MS)
+    yield from endure()
+    client.net.heal()
+
+
 def loses_large_messages(episode: Episode, is_outbound: bool, is_inbound: bool) -> Program:
     """Lose the large messages that the machine sends or receives. Heartbeats and probes are small, and arrive."""
     client, _, host, endure = episode
@@ -273,6 +294,9 @@ RESTART_FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {
 }
 """These faults go beyond the promise, because a second node is not in sync. Only stored plans and tests have them."""
 
+PROCESS_FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {"killed process": is_killed, "clean stop": stops}
+"""The ends of a process that lose no data, whatever state the cluster is in."""
+
 FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {
     "death": dies,
     "hung process": hangs,
@@ -291,6 +315,7 @@ FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {
     **LINK_FAULTS,
     **READ_FAULTS,
     **RESTART_FAULTS,
+    **PROCESS_FAULTS,
 }
 
 

@@ -12,6 +12,7 @@ import attrs
 
 from odradek.core.controller.names import OFFSETS_TOPIC
 from odradek.sim.plans.plan import (
+    IN_SYNC_MIN,
     PORT,
     QUORUM_PORT,
     REPLICAS_MAX,
@@ -43,7 +44,6 @@ PROGRAMS = (
 )
 NEVER_OFF = ("plain", "idempotent", "consumer")
 OFFSETS_PARTITIONS = 3
-IN_SYNC_MIN = 2
 MACHINES = 3
 NODES_SHARING_MACHINES = 6
 """A cluster of this size runs on `MACHINES` machines. The first node of each is also a controller."""

@@ -18,6 +18,12 @@ QUORUM_PORT: Final = 9093
 REPLICAS_MAX: Final = 3
 """The replication factor of a partition, unless there are fewer nodes."""
 
+IN_SYNC_MIN: Final = 2
+"""The `min.insync.replicas` of a cluster."""
+
+STANDARD_TOPICS: Final = ("firm", "loose", "brief")
+"""The topics that a plan has without any workload. A dense plan keeps some of them."""
+
 USER: Final = "user"
 """The name of the option that gives a client a principal of its own."""
 
@@ -46,6 +52,10 @@ class NodePlan:
     """The settings and limits of its successive processes. Each restart takes the next entry, cyclically."""
     skew_ms: int = 0
     drift_ppm: int = 0
+    host_name: str = ""
+    """The name of its machine, which only that machine resolves. Without one, the settings must name every host."""
+    canonical_name: str = ""
+    """The name of its machine that all machines resolve, if it has one."""
 
     @property
     def node_id(self) -> int:
@@ -208,6 +218,9 @@ def to_json(plan: Plan, about: About | None = None) -> str:
     for name in ("workloads", "short_ending", "durations", "slices", "steps_max"):
         if not data[name]:
             del data[name]
+    for node in data["nodes"]:
+        if not node["host_name"]:
+            del node["host_name"], node["canonical_name"]
     fields = [f" {json.dumps(name)}: {_field_to_json(data[name])}" for name in sorted(data)]
     if about is not None:
         fields.insert(0, ' "about": ' + json.dumps(attrs.asdict(about), indent=1).replace("\n", "\n "))

@@ -3,7 +3,7 @@
 from collections import Counter
 
 from odradek.sim.plans.plan import Plan
-from odradek.sim.workloads import bad_machine
+from odradek.sim.workloads import bad_machine, hand_written, lasting_fault, maintenance
 
 
 def overview(plan: Plan) -> list[str]:
@@ -11,12 +11,19 @@ def overview(plan: Plan) -> list[str]:
     beyond = "  BEYOND the fault budget: detect and refuse, never wrong data" if plan.beyond else ""
     hint = "; --nodes 3 also tests replication" if len(plan.nodes) == 1 else ""
     budget = f", about {plan.steps_max:,} steps" if plan.steps_max else ""
+    files = f" ({hand_written.describe(plan.nodes[0])})" if hand_written.NAME in plan.workloads else ""
     return [
         f"seed {plan.seed}{beyond}",
-        f"nodes {len(plan.nodes)}, topics {len(plan.topics)}, clients {len(plan.clients)}{budget}{hint}",
-        f"workloads {' '.join(plan.workloads) or 'none'}",
+        f"nodes {len(plan.nodes)}{files}, topics {len(plan.topics)}, clients {len(plan.clients)}{budget}{hint}",
+        f"workloads {' '.join(plan.workloads) or 'none'}{_maintenance(plan)}",
         _faults_line(plan),
     ]
+
+
+def _maintenance(plan: Plan) -> str:
+    """Name the kinds of maintenance that the operators do for as long as the faults last."""
+    tasks = [task for client in plan.clients if client.kind == maintenance.NAME for task in client.options["tasks"]]
+    return f"; meanwhile: {', '.join(dict.fromkeys(tasks))}" if tasks else ""
 
 
 def _faults_line(plan: Plan) -> str:
@@ -26,4 +33,5 @@ def _faults_line(plan: Plan) -> str:
         if client.kind == bad_machine.NAME:
             kinds.update(fault for fault, _role in client.options["episodes"])
     counts = " ".join(f"{kind}={count}" for kind, count in sorted(kinds.items()))
-    return f"faults {kinds.total()}: {counts or 'none'}"
+    lasting = [client.options["fault"] for client in plan.clients if client.kind == lasting_fault.NAME]
+    return f"faults {kinds.total()}: {counts or 'none'}" + "".join(f"; at the end: {fault}" for fault in lasting)

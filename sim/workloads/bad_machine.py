@@ -33,6 +33,7 @@ from odradek.sim.operating.machine_faults import (
     CLOCK_JUMP_WAIT_MS,
     FAULTS,
     LINK_FAULTS,
+    PROCESS_FAULTS,
     READ_FAULTS,
     RESTART_FAULTS,
     Episode,
@@ -75,7 +76,7 @@ def fits(plan: Plan) -> bool:
 
 def extend(plan: Plan, rng: Random) -> Plan:
     """Draw the episodes, and give the plan what the promise requires: three voters and replicas, and `sync`."""
-    special_faults = LINK_FAULTS | READ_FAULTS | RESTART_FAULTS
+    special_faults = LINK_FAULTS | READ_FAULTS | RESTART_FAULTS | PROCESS_FAULTS
     faults = rng.sample([fault for fault in FAULTS if fault not in special_faults], EPISODES_MAX)
     episodes = [[fault, chosen(rng, ROLES)] for fault in faults]
     if rng.random() < LINK_FAULT_SHARE:
@@ -229,16 +230,9 @@ def _check_deposed(operator: Operator, struck: list[Host], description: str) -> 
             raise Violation("HealthyLeaderStays", f"{host.name} deposes the nodes {sorted(healthy)} in {description}")
 
 
-def _leader_of(partition: NamedPartition, operator: Operator) -> str | None:
-    """Return the host that leads a partition according to the newest committed metadata."""
-    topic, index = partition
-    leader_id = operator.evidence.image.topics[topic].partitions[index].leader
-    return next((host.name for host in operator.hosts if host.plan.node_id == leader_id), None)
-
-
 def _read(client: Client, operator: Operator, partition: NamedPartition) -> Generator[ClientOperation, Any, bool]:
     """Send one fetch for offset 0 to the leader, and return whether it got records."""
-    leader = _leader_of(partition, operator)
+    leader = operator.leader_of(partition)
     if leader is None or not (yield from client.reached(leader)):
         return False
     limits = messages.FetchLimits(max_wait_ms=0, min_bytes=1, max_bytes=1000, part_bytes=1000)
@@ -252,7 +246,7 @@ def _write(
 ) -> Generator[ClientOperation, Any, bool]:
     """Send one write to the leader that the newest committed metadata names, and return whether it was acknowledged."""
     topic, _ = partition
-    leader = _leader_of(partition, operator)
+    leader = operator.leader_of(partition)
     if leader is None or not (yield from client.reached(leader)):
         return False
     if topic == OFFSETS_TOPIC:

@@ -21,8 +21,8 @@ from odradek.sim.world.randomness import stream
 
 NAME: Final = "step-budget"
 LONG_SHARE: Final = 0.1
-SHORT_STEPS: Final = 2500
-LONG_STEPS: Final = 8000
+SHORT_STEPS: Final = 2200
+LONG_STEPS: Final = 7000
 """The budgets of a short and of a long run, for each node."""
 NODES_MIN: Final = 2
 """A single node has the budget of this many, because it has as many clients as a cluster."""

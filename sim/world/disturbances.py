@@ -42,6 +42,8 @@ DELAYED: Final = "delayed"
 """A message, an attempt to connect or a disk effect that a fault has delayed. It may outlast that fault."""
 REFUSING: Final = "refuse"
 """The address of a machine refuses new connections, although its process may run."""
+MOVED_AWAY: Final = "former address"
+"""A node has tried to connect to an address that its peer has given up."""
 RESOLVER: Final = "resolver"
 """The look-ups of a machine are slow or fail. That breaks no link, because a node remembers its peers' addresses."""
 

@@ -1,25 +1,23 @@
 """This module formats the disks of a dynamic quorum: those of the initial voters as `odradek format
 --initial-controllers` does, and all others as `--no-initial-controllers` does.
 
-The snapshot also contains the feature levels, which the command wrote up to release 0.3.0.
+Nodes with hand-written settings get the command's own snapshot. That of other nodes also contains the feature levels,
+which the command wrote up to release 0.3.0.
 
 Invariant: every initial voter starts with the same snapshot, which names these voters and ends where the log begins.
 """
 
 from collections.abc import Mapping, Sequence
-from typing import Final
 
 from odradek.core.controller import features
 from odradek.core.controller.image import Image
 from odradek.core.limits import Limits
+from odradek.core.metadata.first_snapshot import BEGINNING, first_snapshot
 from odradek.core.metadata.snapshots import encode, file_of
-from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.voters import DYNAMIC_VOTERS, Endpoint, ReplicaKey, Voter, voter_set
 from odradek.core.types import NodeId
 from odradek.sim.plans.plan import QUORUM_PORT
 from odradek.sim.world.host import Host
-
-BEGINNING: Final = SnapshotId(0, 0)
 
 
 def format_for_joining(host: Host) -> None:
@@ -45,5 +43,6 @@ def format_disks(all_hosts: Mapping[str, Host], initial_voters: Sequence[str]) -
         )
     )
     levels = features.bootstrap(Image(hosts[0].identity.cluster_id), Limits())
+    with_levels = (file_of(BEGINNING), encode(BEGINNING, voters, DYNAMIC_VOTERS, levels))
     for host in hosts:
-        host.disk.replace(file_of(BEGINNING), encode(BEGINNING, voters, DYNAMIC_VOTERS, levels))
+        host.disk.replace(*(first_snapshot(voters) if host.plan.host_name else with_levels))

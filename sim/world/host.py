@@ -19,6 +19,7 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.config.values import BrokerConfig, parse_broker
 from odradek.core.controller.identity import Identity
+from odradek.core.kernel.advertised import Machine, with_addresses
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.limits import Limits
 from odradek.core.log.config import SYNC
@@ -32,7 +33,7 @@ from odradek.sim.world.bucket import SimulatedBucket
 from odradek.sim.world.damage import has_only_plausible_epochs
 from odradek.sim.world.disk import Disk
 from odradek.sim.world.disk_timing import DiskEffect, TimedDisk
-from odradek.sim.world.disturbances import DAMAGE_SENT, PAUSED, STOPPING, UNTIL_ENDED, Part
+from odradek.sim.world.disturbances import DAMAGE_SENT, MOVED_AWAY, PAUSED, STOPPING, UNTIL_ENDED, Part
 from odradek.sim.world.error_responses import ErrorResponses
 from odradek.sim.world.known_limits import KnownLimit
 from odradek.sim.world.net import Conn, End, Net
@@ -129,6 +130,10 @@ class Host:
         self.plan = plan
         self.name = plan.name
         net.machines.add_node(plan.name, plan.machine)
+        if plan.host_name:
+            net.names.private[plan.host_name] = plan.name
+        if plan.canonical_name:
+            net.names.public[plan.canonical_name] = plan.name
         self.progress = ProgressWatch(world, self.post)
         self.watcher = watcher
         self.rng = world.stream("host", plan.name)
@@ -244,7 +249,14 @@ class Host:
     def config(self) -> BrokerConfig:
         """Return the settings of the next process."""
         settings = self.plan.lives[self.lives % len(self.plan.lives)].config | self.edits
-        return parse_broker({name: value for name, value in settings.items() if value is not None})
+        config = parse_broker({name: value for name, value in settings.items() if value is not None})
+        if not self.plan.host_name:
+            return config
+        machine = Machine(lambda: self.plan.host_name, lambda: self.plan.canonical_name or self.plan.host_name)
+        client_ports = [listener.port for listener in config.listeners]
+        return with_addresses(
+            config, machine, client_ports, [listener.port for listener in config.controller_listeners]
+        )
 
     def start(self) -> None:
         """Start a process on what the disk holds."""
@@ -628,7 +640,10 @@ class Host:
                 self.post(ev.Opened(dial.conn, (dial.host, dial.port), (self.name, 40_000 + conn.number % 20_000)))
 
         refused = partial(self.socket_gone, socket, was_refused=is_fresh)
-        self.net.dial(self.name, addresses[0], dial.port, socket, dialled, self.node.limits.dial_ms_max, refused)
+        server = self.net.names.node_at(addresses[0])
+        if not server:
+            self.world.disturbances.record_link((self.name, self.net.names.owner_of(addresses[0])), MOVED_AWAY)
+        self.net.dial(self.name, server, dial.port, socket, dialled, self.node.limits.dial_ms_max, refused)
 
     def _close(self, conn: ConnId) -> None:
         socket = self.sockets.get(conn)

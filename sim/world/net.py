@@ -25,6 +25,7 @@ from odradek.core.types import MS, Instant
 from odradek.sim.world import World
 from odradek.sim.world.disturbances import DELAYED, EVERY_MACHINE, REFUSING, RESOLVER, UNTIL_ENDED, Part
 from odradek.sim.world.machines import Machines, Path
+from odradek.sim.world.names import Names
 from odradek.sim.world.randomness import between, skewed
 
 US = 1000
@@ -355,6 +356,7 @@ class Net:
         self.delay_us = (int(options["delay_us_min"]), int(options["delay_us_max"]))
         self.cuts = bool(options["cuts"])
         self.machines = Machines(int(options.get("bytes_per_s", 0)))
+        self.names = Names()
         self.conns: dict[int, Conn] = {}
         self.listeners: dict[tuple[str, int], Listener] = {}
         """The listeners, by host name and port."""

@@ -1,7 +1,8 @@
 """The simulated look-up of host names, for one process of a node.
 
-In the simulator a host's address equals its name. A look-up takes no time, unless the machine has the fault `RESOLVER`.
-What the process does about that is decided by the table of the real driver, `core/cluster/host_names.py`.
+In the simulator an address equals its name (`names.py`). A look-up takes no time, unless the machine has the fault
+`RESOLVER`. What the process does about that is decided by the table of the real driver,
+`core/cluster/host_names.py`.
 """
 
 from collections.abc import Callable, Sequence
@@ -50,11 +51,12 @@ class Resolver:
         world.took_effect(RESOLVER)
         ends_at = min(fault.until, world.now + fault.delay_ms * MS)
         if host not in self._found:
-            world.disturbances.record_link((self._name, host), UNRESOLVED, fault.until if fault.fails else ends_at)
+            path = (self._name, self._net.names.owner_of(host))
+            world.disturbances.record_link(path, UNRESOLVED, fault.until if fault.fails else ends_at)
         world.at(ends_at, self._name, partial(self._end_look_up, host, fault.fails))
 
     def _end_look_up(self, host: str, fails: bool) -> None:
-        if fails:
+        if fails or not self._net.names.resolves(host, self._name):
             self._names.look_up_ended(host, (), "the resolver fails", self._world.now)
         else:
             self._found.add(host)

@@ -1,0 +1,185 @@
+"""`lasting-fault` ends the faults of a cluster with one machine still broken, and heals that machine only later.
+
+At the moment at which the other faults end, one machine or one of its links gets a fault of
+`operating/machine_faults.py`. The cluster is then in whatever state those faults have left it: nodes start, replicas
+lag, and maintenance is half done. The idea is that of TigerBeetle's liveness mode.
+
+Invariant (HealthyNodesServe): within `PROMISED_MS`, each partition of the standard topics acknowledges a record, and
+the drawn requests of `operating/everyday.py` succeed. The only excuse is that the healthy nodes lack something of
+`operating/needs.py`. Blame is judged by the checkers of every run, and more strictly by the workload `bad-machine`.
+"""
+
+from collections.abc import Callable
+from functools import partial
+from random import Random
+from typing import Final
+
+import attrs
+
+from odradek.core.controller.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from odradek.core.types import MS
+from odradek.sim.clients.client import Client, Program, Sleep
+from odradek.sim.operating import everyday, needs
+from odradek.sim.operating.acts import wait_until
+from odradek.sim.operating.everyday import Attempt, EverydayClient
+from odradek.sim.operating.machine_faults import FAULTS, Episode, loses_one_link
+from odradek.sim.plans.plan import STANDARD_TOPICS, ClientPlan, Plan
+from odradek.sim.simulation import Simulation
+from odradek.sim.workloads import bad_machine, full_nodes, network_day, ordinary_day
+from odradek.sim.workloads.bad_machine import PROMISED_MS, SETTLING_MS
+from odradek.sim.world import TOOK_EFFECT, Violation, roles
+from odradek.sim.world.disturbances import Part
+from odradek.sim.world.faults import LOSING_THE_CACHE, RESTORE_SNAPSHOT
+from odradek.sim.world.host import Host
+from odradek.sim.world.randomness import between, chosen
+from odradek.sim.world.settled import is_fully_replicated
+
+NAME: Final = "lasting-fault"
+"""The name of the workload, and of its client, its topic, its group and its transactional id."""
+LOST_DISK: Final = "lost disk"
+ONE_LINK: Final = "one link"
+WEIGHTS: Final = {
+    **{"killed process": 2, "clean stop": 2, "hung process": 2, "hung disk": 4, LOST_DISK: 1, ONE_LINK: 2},
+    **{"cut off inbound": 2, "cut off outbound": 2, "no new connections": 1},
+    **{"large messages lost": 0.5, "large messages lost inbound": 0.5},
+}
+"""How often each fault is drawn. The other faults of a machine are within the budget only in a calm cluster."""
+TARGETS: Final = (roles.CONTROLLER, roles.CONTROLLER, roles.CONTROLLER, *roles.ROLES)
+REQUESTS: Final = ("commit", "topic", "transaction")
+"""What a plan may try besides writing, each in half of the plans."""
+OWN_FAULTS: Final = frozenset({bad_machine.NAME, network_day.NAME, ordinary_day.NAME})
+"""The workloads that decide every fault of their runs."""
+RESTART_SHARE: Final = 0.8
+"""The share of the repairs that include a restart. Without one, a node stays impaired for a further 30 s."""
+RETRY_MS: Final = 200
+LACKING_MS: Final = 3000
+"""The client gives up a request once the healthy nodes have lacked something for it for this long. A shorter lack, as
+that of a node which is reading its log, excuses nothing."""
+
+SERVED: Final = "ending: requests served"
+EXCUSED: Final = "ending: requests given up for lack of "
+
+
+def is_ordinary_cluster(plan: Plan) -> bool:
+    """Return whether the plan has a cluster that must recover by itself, and to which faults may be added."""
+    return len(plan.nodes) > 1 and not plan.beyond and OWN_FAULTS.isdisjoint(plan.workloads)
+
+
+def fits(plan: Plan) -> bool:
+    """Return whether the cluster must serve a new client. With `full-nodes` it rightly refuses new clients, until all
+    its brokers run again."""
+    return is_ordinary_cluster(plan) and full_nodes.NAME not in plan.workloads
+
+
+def extend(plan: Plan, rng: Random) -> Plan:
+    """Draw the fault, the role of its machine, and the requests. They replace the plan's node that stays dead."""
+    (fault,) = rng.choices(list(WEIGHTS), list(WEIGHTS.values()))
+    if fault == "killed process" and any(planned.kind in LOSING_THE_CACHE for planned in plan.faults):
+        fault = "death"  # It may cut the power, which the checkers expect only in such a plan.
+    requests = [request for request in REQUESTS if rng.random() < 0.5]
+    options = everyday.OPTIONS | {"fault": fault, "role": chosen(rng, TARGETS), "requests": requests}
+    client = ClientPlan(name=NAME, kind=NAME, start_ms=0, ops=1, gap_ms=RETRY_MS, options=options)
+    return attrs.evolve(everyday.with_small_transaction_log(plan), dead=(), clients=(*plan.clients, client))
+
+
+def attach(run: Simulation) -> None:
+    """Let the client begin when the other faults end."""
+    run.programs[NAME] = lambda client: LastingFault(run, client).play()
+    run.last_injectors += [client for client in run.clients if client.plan.kind == NAME]
+    run.clients[:] = [client for client in run.clients if client.plan.kind != NAME]
+
+
+class LastingFault:
+    """The program that breaks a machine, and makes requests to the others."""
+
+    def __init__(self, run: Simulation, client: Client) -> None:
+        self._client = client
+        self._operator = run.operator
+        self._plan = run.plan
+        self._requests = EverydayClient(client, run.operator, run.model)
+        self._description = ""
+        self._began = 0
+        self._had_all_at = 0
+        """When the healthy nodes last had all that the present request needs, or when the last one succeeded."""
+        self._suspects: list[list[Host]] = []
+        """The nodes of each machine that the cluster may give up: the broken one, or either end of a broken link."""
+
+    def play(self) -> Program:
+        """Inject the fault, demand service while it lasts, and end it."""
+        client, operator = self._client, self._operator
+        if any(fault.kind == RESTORE_SNAPSHOT for fault in self._plan.faults):
+            # A return to a snapshot is within the budget only if no fault follows before the cluster is in sync.
+            yield from wait_until(lambda: is_fully_replicated(operator.hosts), SETTLING_MS)
+        fault, role = client.plan.options["fault"], client.plan.options["role"]
+        host = roles.host_with_role(operator.hosts, role, between(client.rng, 0, 59))
+        episode = Episode(client, operator, host or chosen(client.rng, operator.hosts), self._endure)
+        if fault == LOST_DISK and (self._plan.voters or not operator.may_lose_disks(episode.hosts)):
+            fault = "killed process"
+        self._suspects = [episode.hosts]
+        self._description = f"{fault} of {episode.host.name}"
+        if fault == ONE_LINK:
+            peer = chosen(client.rng, [other for other in operator.hosts if other not in episode.hosts])
+            self._suspects.append(operator.faults.on_machine_of(peer))
+            self._description += f", to {peer.name}"
+        client.world.step(episode.host.name, f"fault that lasts: {self._description}")
+        client.world.count("faults")
+        client.world.count(f"{TOOK_EFFECT}lasting {fault}")
+        self._began = self._had_all_at = client.world.now
+        operator.broken = episode.hosts
+        yield from loses_one_link(episode, peer) if fault == ONE_LINK else FAULTS[fault](episode)
+        operator.broken = []
+        if client.rng.random() < RESTART_SHARE:
+            operator.stop(episode.hosts)
+        operator.start(episode.hosts)
+
+    def _endure(self, padding_bytes: int = 0, must_move: bool = False, consumes: bool = False) -> Program:
+        """Make the requests of the plan (see `machine_faults.Endure`). The arguments are for `bad-machine`."""
+        requests, drawn = self._requests, self._client.plan.options["requests"]
+        yield Sleep(between(self._client.rng, 1, 500))
+        for topic in self._plan.topics:
+            for index in range(topic.partitions if topic.name in STANDARD_TOPICS else 0):
+                write = partial(requests.write, (topic.name, index))
+                yield from self._demand(f"a write to {topic.name}-{index}", write, topic.name, index)
+        if "topic" in drawn:
+            yield from self._demand("the creation of a topic", partial(requests.create_topic, NAME), NAME)
+        if "commit" in drawn:
+            yield from self._demand("the commit of an offset", requests.commit_offset, OFFSETS_TOPIC)
+        if "transaction" in drawn:
+            yield from self._demand("the start of a transaction", requests.init_transactions, TRANSACTIONS_TOPIC)
+
+    def _demand(self, what: str, attempt: Callable[[], Attempt], topic: str, index: int | None = None) -> Program:
+        """Repeat a request that needs a topic, or one of its partitions, until it succeeds or is excused."""
+        world = self._client.world
+        while not (yield from attempt()):
+            lacking = self._lacking(topic, index)
+            if not lacking:
+                self._had_all_at = world.now
+            elif world.now >= self._had_all_at + LACKING_MS * MS:
+                world.count(EXCUSED + lacking)
+                return
+            if not lacking and world.now > self._deadline():
+                waited = f"{(world.now - self._began) // MS} ms after the fault '{self._description}'"
+                raise Violation("HealthyNodesServe", f"{what} has not succeeded {waited}: {self._client.activity}")
+            yield Sleep(RETRY_MS)
+        self._had_all_at = world.now
+        world.count(SERVED)
+
+    def _lacking(self, topic: str, index: int | None) -> str:
+        """Return what the healthy nodes lack in order to serve a topic or one of its partitions."""
+        image = self._operator.evidence.image
+        for broken in self._suspects:
+            healthy = needs.healthy_hosts(self._operator, broken)
+            if index is None:
+                lacking = needs.lacking_for_topic(image, topic, healthy)
+            else:
+                lacking = needs.lacking_for_partition(image.topics[topic].partitions[index], healthy)
+            if lacking := needs.lacking_for_quorum(self._operator, healthy) or lacking:
+                return lacking
+        return ""
+
+    def _deadline(self) -> int:
+        """Return when the promised time is over. It counts from the last start of a healthy node, which an operator
+        may just be restarting, but begins at most `PROMISED_MS` after the fault."""
+        healthy = [host.name for host in self._operator.hosts if host not in self._operator.broken]
+        started = self._client.world.disturbances.left_alone_since(healthy, [Part.PROCESS])
+        return min(max(self._began, started), self._began + PROMISED_MS * MS) + PROMISED_MS * MS
