@@ -29,7 +29,8 @@ CANONICAL: Final = "canonical"
 a StatefulSet."""
 PRIVATE: Final = "private"
 """No listener has a host, and only the machine resolves its name. `advertised.listeners` has the address for clients,
-but the controller listener was forgotten there."""
+but the controller listener was forgotten there. A dynamic quorum survives that only with several voters, which test
+each other's addresses."""
 DYNAMIC_SHARE: Final = 0.5
 """The share of the plans with fixed voters that get a dynamic quorum instead, where nothing relies on fixed ones."""
 ONE_SERVER_SHARE: Final = 0.6
@@ -41,7 +42,8 @@ fits = is_ordinary_cluster
 
 def extend(plan: Plan, rng: Random) -> Plan:
     """Draw the form of the listeners, the kind of the quorum, and its bootstrap servers."""
-    form = chosen(rng, (NAMED, NAMED, CANONICAL, PRIVATE))
+    may_shrink = any(client.kind == "registrar" for client in plan.clients)
+    form = chosen(rng, (NAMED, NAMED, CANONICAL, CANONICAL if may_shrink else PRIVATE))
     names = tuple(node.name for node in plan.nodes)
     # A node with an empty disk that is itself the only bootstrap server needs an operator.
     loses_disks = any(fault.kind in ("wipe", RESTORE_SNAPSHOT) for fault in plan.faults)
@@ -78,10 +80,17 @@ def _written(life: Life, form: str, wildcard: str, servers: tuple[str, ...]) -> 
     return attrs.evolve(life, config=config)
 
 
+def form_of(node: NodePlan) -> str:
+    """Return the form of a node's listeners."""
+    if node.canonical_name:
+        return CANONICAL
+    return NAMED if f"//{node.name}:" in node.lives[0].config["listeners"] else PRIVATE
+
+
 def describe(node: NodePlan) -> str:
     """Return a few words on how a node's file names addresses."""
     config = node.lives[0].config
-    form = CANONICAL if node.canonical_name else NAMED if f"//{node.name}:" in config["listeners"] else PRIVATE
+    form = form_of(node)
     if FIXED_VOTERS in config:
         return f"{form} hosts, fixed voters"
     return f"{form} hosts, {'all bootstrap servers' if ',' in config[BOOTSTRAP_SERVERS] else 'one bootstrap server'}"

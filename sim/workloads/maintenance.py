@@ -13,6 +13,7 @@ from odradek.sim.operating import everyday
 from odradek.sim.operating import maintenance as tasks
 from odradek.sim.plans.plan import ClientPlan, Plan
 from odradek.sim.simulation import Simulation
+from odradek.sim.workloads import hand_written
 from odradek.sim.workloads.lasting_fault import is_ordinary_cluster
 from odradek.sim.world.faults import RESTORE_SNAPSHOT
 from odradek.sim.world.randomness import between, chosen
@@ -46,7 +47,8 @@ def extend(plan: Plan, rng: Random) -> Plan:
     drawn = {"topics": rng.choices(on_topics, k=between(rng, 0, TASKS_MAX))}
     if OWN_OPERATORS.isdisjoint(plan.workloads):
         drawn["machines"] = rng.choices(on_machines, k=TASKS_MAX)
-        if plan.voters and not has_registrar and rng.random() < 0.3:
+        may_be_sole_voter = hand_written.form_of(plan.nodes[0]) != hand_written.PRIVATE
+        if plan.voters and not has_registrar and may_be_sole_voter and rng.random() < 0.3:
             plan = attrs.evolve(plan, voters=plan.voters[:1])
             drawn["machines"].insert(0, tasks.ADD_VOTERS)
     operators = [
