@@ -17,10 +17,6 @@ def _host_name() -> str:
     return socket.gethostname()
 
 
-THIS_MACHINE = Machine(_host_name, lambda: canonical_name(_host_name()))
-reachable = THIS_MACHINE.reachable
-
-
 @cache
 def canonical_name(host_name: str) -> str:
     """Return the name that Kafka advertises on a machine with this host name (Java's `getCanonicalHostName`): the name
@@ -39,6 +35,10 @@ def canonical_name(host_name: str) -> str:
     if not name or why_invalid_host(name) or addresses[0] not in _ip_addresses(name):
         return host_name if addresses[0].startswith("127.") or addresses[0] == "::1" else addresses[0]
     return host_name if name.partition(".")[0] in LOCAL_NAMES else name
+
+
+THIS_MACHINE = Machine(_host_name, lambda: canonical_name(_host_name()))
+reachable = THIS_MACHINE.reachable
 
 
 def _ip_addresses(name: str) -> list[str]:

@@ -11,7 +11,7 @@ Invariant: maintenance stays within the fault budget. It replaces a disk only wh
 """
 
 import re
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Sequence
 from functools import partial
 from operator import attrgetter
 from typing import Any, Final
@@ -68,9 +68,10 @@ class Maintenance:
                 return
             machine = operator.faults.on_machine_of(host)
             yield from self._stop(machine)
-            requests = self._requests
-            meanwhile = (partial(requests.create_topic, self._new_topic()), requests.init_transactions)
-            yield from self._try(chosen(rng, (*meanwhile, requests.commit_offset)))
+            create_topic = partial(self._requests.create_topic, self._new_topic())
+            attempts: list[Callable[[], Attempt]]
+            attempts = [create_topic, self._requests.init_transactions, self._requests.commit_offset]
+            yield from self._try(chosen(rng, attempts))
             yield from self._start(machine)
             self._did("restarts", host)
             yield from self._wait_for_health()
@@ -230,10 +231,10 @@ class Maintenance:
                 yield from reassign(self._client, wanted)
             yield self._client.gap()
 
-    def _filled(self, replicas: list[int], brokers: list[Host]) -> tuple[int, ...]:
+    def _filled(self, replicas: Sequence[int], brokers: list[Host]) -> tuple[int, ...]:
         """Return the replicas with further ones from `brokers`, on other machines, up to three in all."""
         machines = {host.plan.machine for host in brokers if host.plan.node_id in replicas}
-        filled = replicas[:REPLICAS_MAX]
+        filled = list(replicas[:REPLICAS_MAX])
         for host in self._client.rng.sample(brokers, len(brokers)):
             if len(filled) < REPLICAS_MAX and host.plan.machine not in machines:
                 filled.append(host.plan.node_id)
