@@ -25,7 +25,7 @@ from odradek.sim.operating.everyday import Attempt, EverydayClient
 from odradek.sim.operating.machine_faults import FAULTS, Episode, loses_one_link
 from odradek.sim.plans.plan import STANDARD_TOPICS, ClientPlan, Plan
 from odradek.sim.simulation import Simulation
-from odradek.sim.workloads import bad_machine, full_nodes, network_day, ordinary_day
+from odradek.sim.workloads import backlog, bad_machine, full_nodes, network_day, ordinary_day
 from odradek.sim.workloads.bad_machine import PROMISED_MS, SETTLING_MS
 from odradek.sim.world import TOOK_EFFECT, Violation, roles
 from odradek.sim.world.disturbances import Part
@@ -47,8 +47,8 @@ WEIGHTS: Final = {
 TARGETS: Final = (roles.CONTROLLER, roles.CONTROLLER, roles.CONTROLLER, *roles.ROLES)
 REQUESTS: Final = ("commit", "topic", "transaction")
 """What a plan may try besides writing, each in half of the plans."""
-OWN_FAULTS: Final = frozenset({bad_machine.NAME, network_day.NAME, ordinary_day.NAME})
-"""The workloads that decide every fault of their runs."""
+OWN_FAULTS: Final = frozenset({backlog.NAME, bad_machine.NAME, network_day.NAME, ordinary_day.NAME})
+"""The workloads that decide every fault of their runs, or that time the background work of undisturbed nodes."""
 RESTART_SHARE: Final = 0.8
 """The share of the repairs that include a restart. Without one, a node stays impaired for a further 30 s."""
 RETRY_MS: Final = 200
