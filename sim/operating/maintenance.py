@@ -92,7 +92,8 @@ class Maintenance:
         yield self._client.gap()
         yield from self._start([host])
         if self._has_dynamic_voters:
-            if host.config().alone and not (yield from self._wait(partial(is_ready, host), JOINING_MS)):
+            has_one_server = len(host.config().controller_quorum_bootstrap_servers) == 1
+            if has_one_server and not (yield from self._wait(partial(is_ready, host), JOINING_MS)):
                 self._update_bootstrap_servers([host])
                 yield from self._restart([host])
             yield from self.add_voters()

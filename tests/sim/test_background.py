@@ -78,7 +78,7 @@ def test_seeds_draw_each_task_and_each_way_to_write_the_settings(drawn):
     files = {hand_written.describe(plan.nodes[0]) for plan in drawn if hand_written.NAME in plan.workloads}
 
     assert tasks >= set(maintenance.TASKS)
-    assert len(files) == 9
+    assert len({words for text in files for words in text.split(", ")}) == 6
 
 
 def test_the_overview_names_the_background_and_a_file_keeps_it():

@@ -13,7 +13,7 @@ from odradek.sim.plans.draw import command_options, draw_plan
 from odradek.sim.plans.sharing import shared_workloads
 from odradek.sim.workloads.table import IN_FLEETS
 
-SEEDS = [str(number) for number in range(1, 13)]
+SEEDS = [str(number) for number in range(1, 16)]
 NODES = 3
 SAFETY_MS = 12_000
 
