@@ -130,10 +130,7 @@ class Host:
         self.plan = plan
         self.name = plan.name
         net.machines.add_node(plan.name, plan.machine)
-        if plan.host_name:
-            net.names.private[plan.host_name] = plan.name
-        if plan.canonical_name:
-            net.names.public[plan.canonical_name] = plan.name
+        net.names.add_node(plan.name, plan.host_name, plan.canonical_name)
         self.progress = ProgressWatch(world, self.post)
         self.watcher = watcher
         self.rng = world.stream("host", plan.name)

@@ -20,6 +20,13 @@ class Names:
         self._newest: dict[str, str] = {}
         """The present address of each node that has moved."""
 
+    def add_node(self, node: str, private_name: str, public_name: str) -> None:
+        """Register the further names of a node. An empty string stands for no such name."""
+        if private_name:
+            self.private[private_name] = node
+        if public_name:
+            self.public[public_name] = node
+
     def resolves(self, name: str, source: str) -> bool:
         """Return whether the node `source` can look up a name."""
         return self.private.get(name, source) == source
