@@ -35,6 +35,22 @@ jobs:
       - name: Real brokers on this system
         run: pytest tests/io/test_testing.py tests/io/cli/test_produce_consume.py tests/io/broker/test_disk.py
 
+  windows: # `.ci/release windows` runs the same tests under Wine.
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.11", "3.14"]
+    runs-on: windows-latest # It has Go, Node and Java.
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with:
+          python-version: ${{ matrix.python }}
+          cache: pip
+      - run: pip install '.[console]' confluent-kafka hypothesis pytest pytest-timeout
+      - run: python -m pytest --noconftest -p no:cacheprovider -ra tests/test_disk_contract.py tests/long/windows/native
+
   action:
     strategy:
       fail-fast: false

@@ -1,0 +1,3 @@
+"""The tests in `native/` run on Windows. On Linux, `test_wine.py` runs them with Wine."""
+
+collect_ignore = ["native"]
