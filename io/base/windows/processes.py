@@ -42,7 +42,7 @@ WRITE_BYTES = 4096
 
 def request_stop(child: "Child") -> None:
     assert child.stdin is not None
-    with suppress(OSError):  # The process has ended.
+    with suppress(OSError, ValueError):  # The process has ended, or its input is closed.
         os.write(child.stdin.fileno(), b"\n")
     resume(child)
 

@@ -11,6 +11,7 @@ Invariant: after `kill_all`, no node is created or launched, and no directory is
 import os
 import tempfile
 import threading
+import time
 import warnings
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -18,7 +19,11 @@ from typing import Any, ClassVar
 
 from odradek.io.base.errors import Failed
 from odradek.io.base.processes import processes
+from odradek.io.base.system_support import UNIX
 from odradek.io.testing import Broker
+
+OWN_END_S = 5.0
+POLL_S = 0.02
 
 
 class OpenNodes:
@@ -64,9 +69,21 @@ class OpenNodes:
         """Kill all nodes. A thread that waits for one of them then fails quickly."""
         with self._lock:
             self._is_ending = True
+        if not UNIX:
+            self._let_nodes_end_themselves()
         for node in list(self.nodes):
             if (pid := node.pid) is not None and node.exit_code is None:
                 processes.kill_by_id(pid)
+
+    def _let_nodes_end_themselves(self) -> None:
+        """On Windows, Node.js kills its children a moment after it has closed their pipes. The files of a node that
+        this process had killed by then would stay. A node whose standard input ends removes them itself."""
+        nodes = list(self.nodes)
+        for node in nodes:
+            node.close_input()
+        deadline = time.monotonic() + OWN_END_S
+        while time.monotonic() < deadline and any(node.pid is not None and node.exit_code is None for node in nodes):
+            time.sleep(POLL_S)
 
     def close_all(self) -> None:
         for node in list(self.nodes):
@@ -103,6 +120,12 @@ class HarnessNode(Broker):
             warnings.simplefilter("always", UserWarning)
             super().launch()
         self.launch_warnings = [str(warning.message) for warning in caught]
+
+    def close_input(self) -> None:
+        """Let the node believe that this process has ended."""
+        process = self._process
+        if process is not None and process.stdin is not None:
+            process.stdin.close()
 
     def close(self) -> None:
         super().close()
