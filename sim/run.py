@@ -12,7 +12,7 @@ Invariant: the outcome is a function of the plan, except for the measured time `
 
 import time
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import nullcontext
 from functools import partial
 from operator import attrgetter
@@ -204,28 +204,30 @@ class Run(Simulation):
         if self.faults.beyond:
             self._until(have_finished, SETTLING_MS, what, STUCK)
         else:
-            self._wait_while_replicas_copy(have_finished, what)
+            self._wait_while_replicas_copy(have_finished, what, clients=self.disturbers)
 
     def _settle(self) -> None:
         """Wait for the cluster to settle."""
         self._wait_while_replicas_copy(lambda: not self._unsettled(), "settling", poll_from=0)
 
     def _wait_while_replicas_copy(
-        self, reached: Callable[[], bool], what: str, poll_from: Instant | None = None
+        self, reached: Callable[[], bool], what: str, poll_from: Instant | None = None, clients: Sequence[Client] = ()
     ) -> None:
         """Wait for a condition that may need replicas to catch up. That may take longer than `SETTLING_MS` only while
-        every lagging replica makes progress, because tiny limits and a slow network are no failure."""
+        every lagging replica makes progress, or while one of `clients` gets through its few last operations. Tiny
+        limits and a slow network are no failure."""
         began, hosts = self.world.now, self.hosts.values()
         self._until(reached, SETTLING_MS - COPYING_MS, "", OK, poll_from)
         while not reached():
             before = lagging(hosts)
+            operations_left = _operations_left(clients)
             self._until(reached, COPYING_MS, "", OK, poll_from)
             if reached():
                 return
             if self.faults.beyond:  # An operator has exceeded the budget in the meantime.
                 self._until(reached, COPYING_MS, what, STUCK, poll_from)
                 return
-            if not has_copied(before, lagging(hosts)):
+            if not has_copied(before, lagging(hosts)) and _operations_left(clients) == operations_left:
                 seconds = (self.world.now - began) / MS / 1000
                 raise Stuck(f"{what} took longer than {seconds:.0f} s: {self._unfinished()}")
 
@@ -285,6 +287,10 @@ class Enough(Exception):
 
 def _has_advanced(client: Client, advances: int) -> bool:
     return client.done or client.advances > advances
+
+
+def _operations_left(clients: Sequence[Client]) -> int:
+    return sum(max(client.left, 0) for client in clients)
 
 
 def perform(

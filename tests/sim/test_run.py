@@ -156,6 +156,24 @@ def test_a_move_may_take_longer_only_while_its_new_replica_copies(monkeypatch, c
     assert code == STUCK or run.world.tallies["ms of the move"] > 1500
 
 
+@pytest.mark.parametrize(("operation_ms", "is_stuck"), [(400, False), (5000, True)])
+def test_a_disturbing_client_may_take_longer_only_while_its_operations_end(monkeypatch, operation_ms, is_stuck):
+    def slow(client):
+        while client.more():
+            yield Sleep(operation_ms)
+
+    scene = Scene("1", 1, 1000)
+    scene.client("slow", 1, ops=10)
+    monkeypatch.setattr("odradek.sim.run.SETTLING_MS", 1500)
+    monkeypatch.setattr("odradek.sim.run.COPYING_MS", 1000)
+    run = Run(scene.plan, hashed=False)
+    run.programs["slow"] = slow
+    run.disturbers += [client for client in run.clients if client.plan.kind == "slow"]
+
+    with pytest.raises(Stuck, match="ending moves") if is_stuck else nullcontext():
+        run.all()
+
+
 def moves_at_the_end(run, client):
     """Keep the partition on two nodes while the faults last, and then move it to all three."""
     while not (yield from reassignments.reassign(client, {("firm", 0): (1, 2)})):
