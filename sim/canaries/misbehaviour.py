@@ -52,10 +52,11 @@ _subscriber = _bugs("access subscribers", partial(_only, "subscriber matcher", 1
 RIGHTS, FORGED, UNSERVED, TOKENS = "RightsAsGranted", "ForgedLoginIsRefused", "NoServiceWithoutLogin", "TokensAsIssued"
 GUARD, SCRAM, LOGIN = "requests.guard", "security.sasl.scram", "connections.login"
 WEB, THROTTLING, THROTTLED = "security.sasl.web_tokens", "connections.throttling", "ThrottledByQuota"
-COMMITS, LEDGER = "features.groups.shard.commits", "features.groups.ledger.ledger"
+COMMITS, LEDGER = "features.groups.classic.commits", "features.groups.ledger.ledger"
 NONCE: Final = "final[3] not in (client_nonce + self._nonce, client_nonce + client_nonce + self._nonce)"
 SAME_USER: Final = "(identity.principal, identity.by_token) != (session.principal, session.by_token)"
 OWN_GENERATION: Final = "    if generation != group.generation:\n        raise Refused(ErrorCode.ILLEGAL_GENERATION)\n"
+CHECKED_MEMBER: Final = "check_member(group, request.member_id, request.group_instance_id)\n"
 BEAT: Final = "request.generation_id != group.generation:\n        raise Refused(ErrorCode.ILLEGAL_GENERATION)\n\n"
 
 # fmt: off
@@ -98,7 +99,7 @@ MISBEHAVIOUR_CANARIES: Final = (
             "features.groups.classic.syncing",
             BEAT, "False:\n        pass\n\n"),
     _zombie("T10-known", "a transaction commits for an earlier generation", "FencedByGeneration", COMMITS,
-            f"{OWN_GENERATION}\n\ndef commit(", "\n\ndef commit("),
+            f"    {CHECKED_MEMBER}{OWN_GENERATION}", f"    {CHECKED_MEMBER}"),
     _zombie("G1-epoch", "a heartbeat with any earlier epoch counts", "MemberEpochFence",
             "features.groups.modern.epochs", "sent == member.previous_epoch < member.epoch", "sent < member.epoch"),
     _zombie("T7-known", "a coordinator takes an earlier epoch", "EpochFence", "features.transactions.rules",
