@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-MOCK = Path(__file__).parents[2] / "bench" / "mock.py"
+MOCK = Path(__file__).parents[2] / "support" / "librdkafka_mock.py"
 
 
 @pytest.fixture(scope="module")
