@@ -1,8 +1,4 @@
-"""The tests for Windows pass under Wine, and a data directory moves between Linux and Windows.
-
-On a busy machine, the server of Wine 8 can keep the sockets of a killed process open. The node then cannot start again,
-and reports "cannot listen" with the error 0x2740. `ss -ltnp` shows that `wineserver` has the port.
-"""
+"""The tests for Windows pass under Wine, and a data directory moves between Linux and Windows."""
 
 import re
 import subprocess

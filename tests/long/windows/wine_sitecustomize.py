@@ -5,6 +5,9 @@ such providers, so trio gets the base handle of a socket for every code.
 
 Wine 8 also lacks CopyFile2, and a function that WMI needs. `shutil` and `platform` can do without them.
 
+On a busy machine, Wine's server can keep the sockets of a process that is killed while it runs, so that its ports stay
+taken. So a process is suspended first, and Wine gets a moment to complete its calls. It runs no more code of its own.
+
 Under Wine, each call on a file is a round trip to Wine's server, and the imports of a node make thousands. So modules
 come from the one file in which `wine.py` has packed their bytecode.
 """
@@ -14,6 +17,7 @@ import marshal
 import mmap
 import os
 import sys
+import time
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 
 
@@ -56,6 +60,15 @@ class TrioPatcher:
         return spec
 
 
+def suspend_and_terminate(handle, exit_code, terminate=_winapi.TerminateProcess):
+    import ctypes  # noqa: PLC0415 - few processes kill another
+
+    ctypes.WinDLL("ntdll").NtSuspendProcess(ctypes.c_void_p(handle))
+    time.sleep(1)
+    terminate(handle, exit_code)
+
+
+_winapi.TerminateProcess = suspend_and_terminate
 del _winapi.CopyFile2
 sys.modules["_wmi"] = None
 sys.meta_path.insert(0, TrioPatcher())
