@@ -48,7 +48,7 @@ class HeldFiles:
             self._timer.start()
 
     def retry(self, is_waiting: Callable[[FileName], bool]) -> None:
-        """Make all attempts, if their time has come. `is_waiting` tells whether a file still has postponed effects."""
+        """Make all attempts, if they are due. `is_waiting` returns whether a file still has postponed effects."""
         if not self._is_due:
             return
         attempts, self.attempts = self.attempts, {}

@@ -66,7 +66,7 @@ class Session:
         return re.sub(r"(?<![\w.])/(?:var/lib|etc)/", f"{self.home}\\g<0>", PORT.sub(moved, text))
 
     def as_in_docs(self, printed: str, example: str) -> str:
-        """The reverse of `local`, for what the commands of an example have printed."""
+        """Undo the replacements of `local` in the output of an example, so that it can be compared with the page."""
         for address in re.findall(r"[a-z][\w.-]*:[89]\d{3}\b", example):
             printed = printed.replace(self.local(address), address)
         for port in USUAL_PORTS:

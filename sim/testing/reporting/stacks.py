@@ -19,7 +19,7 @@ THREADS_MAX: Final = 30
 FRAMES_MAX: Final = 5
 """Of a deeper stack, a report shows the innermost frames and the outermost one."""
 LINES_MAX: Final = 40
-"""So many lines are shown of a dump in an unknown format."""
+"""The most lines that a report shows of a dump in an unknown format."""
 
 
 def stacks_of(events: Sequence[Event]) -> list[str]:
