@@ -110,8 +110,8 @@ class Workload(NamedTuple):
     """The workloads without which it never fits. A fleet names them together with it."""
     is_last: bool = False
     """Whether it extends a plan after the others have, because it changes the clients that they add."""
-    is_in_fleets: bool = True
-    """Whether a fleet gives it a share of its time. Otherwise it runs only if it is named."""
+    is_for_production: bool = True
+    """Whether its faults occur on the systems that run production. A fleet shares its time among these workloads."""
     is_background: bool = False
     """Whether it belongs to ordinary runs, and tests no feature of its own. It extends a plan after all other
     workloads, whose `others` cannot leave it out. Dense seeds draw it as often as the other seeds do."""
@@ -163,27 +163,20 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "error-responses": Workload(error_responses.extend, share=0.3, fits=error_responses.fits),
     "fast-ending": Workload(fast_ending.extend, fast_ending.attach, share=0.85),
     "full-nodes": Workload(full_nodes.extend, full_nodes.attach, share=0.25, fits=full_nodes.fits, is_last=True),
-    "held-files": Workload(held_files.extend, share=0.0, is_in_fleets=False),
-    "hand-written": Workload(
-        hand_written.extend, share=0.0, fits=hand_written.fits, is_in_fleets=False, is_background=True
-    ),
+    "held-files": Workload(held_files.extend, share=0.0, is_for_production=False),
+    "hand-written": Workload(hand_written.extend, share=0.8, fits=hand_written.fits, is_background=True),
     "hung-reads": Workload(hung_reads.extend, share=0.25),
     "index-files": Workload(index_files.extend, share=0.3),
     "insync": Workload(insync.extend, insync.attach, share=0.25, fits=insync.fits),
     "lasting-fault": Workload(
-        lasting_fault.extend,
-        lasting_fault.attach,
-        share=0.0,
-        fits=lasting_fault.fits,
-        is_in_fleets=False,
-        is_background=True,
+        lasting_fault.extend, lasting_fault.attach, share=1.0, fits=lasting_fault.fits, is_background=True
     ),
     "least-rights": Workload(least_rights.extend, least_rights.attach, share=0.7, fits=least_rights.fits, is_last=True),
     "logins": Workload(logins.extend, logins.attach, share=0.25),
     "long-log": Workload(long_log.extend, long_log.attach, share=0.15, fits=long_log.fits),
     "lost-disks": Workload(lost_disks.extend, fits=lost_disks.fits, needs=("dense",)),
     "maintenance": Workload(
-        maintenance.extend, maintenance.attach, share=0.0, fits=maintenance.fits, is_in_fleets=False, is_background=True
+        maintenance.extend, maintenance.attach, share=0.8, fits=maintenance.fits, is_background=True
     ),
     "mirror": Workload(mirror.extend, mirror.attach, share=0.2, fits=mirror.fits),
     "mixed": Workload(mixed.extend, mixed.attach, share=0.25, fits=mixed.fits),
@@ -244,7 +237,7 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "zombies": Workload(zombies.extend, zombies.attach, share=0.6, fits=zombies.fits, needs=("transactions",)),
 }
 
-IN_FLEETS: Final = tuple(name for name, workload in WORKLOADS.items() if workload.is_in_fleets)
+IN_FLEETS: Final = tuple(name for name, workload in WORKLOADS.items() if workload.is_for_production)
 
 
 def extended(plan: Plan, names: Collection[str]) -> Plan:

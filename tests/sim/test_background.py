@@ -17,12 +17,10 @@ from odradek.sim.workloads.table import DRAWN, extended
 from odradek.sim.workloads.walkthroughs import load_walkthroughs
 from odradek.sim.world.host import WRONG_CLOCK_MS
 
-NAMED_BACKGROUND = ("hand-written", "lasting-fault", "maintenance")
-
 
 @pytest.fixture(scope="module")
 def drawn():
-    return [draw_plan(str(seed), nodes=3, workloads=(DRAWN, *NAMED_BACKGROUND)) for seed in range(150)]
+    return [draw_plan(str(seed), nodes=3, workloads=(DRAWN,)) for seed in range(150)]
 
 
 def passed(plan):
@@ -70,8 +68,8 @@ def test_each_seed_of_a_fleet_has_a_budget_whatever_is_named_for_it():
         assert draw_plan(seed, nodes=3, workloads=names).steps_max
 
 
-@pytest.mark.parametrize("name", NAMED_BACKGROUND)
-def test_the_background_fits_most_seeds(drawn, name):
+@pytest.mark.parametrize("name", ["hand-written", "lasting-fault", "maintenance"])
+def test_the_background_is_in_most_seeds(drawn, name):
     assert sum(name in plan.workloads for plan in drawn) > len(drawn) // 2
 
 
@@ -84,7 +82,7 @@ def test_seeds_draw_each_task_and_each_way_to_write_the_settings(drawn):
 
 
 def test_the_overview_names_the_background_and_a_file_keeps_it():
-    plan = draw_plan("1", within=True, nodes=3, workloads=NAMED_BACKGROUND)
+    plan = draw_plan("1", within=True, nodes=3, workloads=("hand-written", "lasting-fault", "maintenance"))
 
     _, nodes, workloads, faults = overview(plan)
 
