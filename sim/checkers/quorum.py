@@ -20,7 +20,7 @@ from odradek.core.wire.quorum import VoteRequest, VoteResponse
 from odradek.sim.checkers.refinement.quorum.members import vote_of
 from odradek.sim.world import Violation, World
 from odradek.sim.world.disturbances import Part
-from odradek.sim.world.host import AMONG_NODES, Host
+from odradek.sim.world.host import Host
 from odradek.sim.world.spans import covered_ns
 
 RESIGN_WITHIN_TIMEOUTS: Final = 3
@@ -79,7 +79,7 @@ class Quorum:
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         """Check the state of a node in the quorum after one of its steps."""
         node = host.node
-        raft = node.broker.metadata.raft if node is not None and node.life.stage in AMONG_NODES else None
+        raft = host.raft
         if node is None or raft is None:
             return
         metadata, ballot = node.broker.metadata, raft.ballot

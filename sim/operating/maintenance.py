@@ -16,7 +16,7 @@ from functools import partial
 from operator import attrgetter
 from typing import Any, Final
 
-from odradek.core.types import MS
+from odradek.core.types import MS, NodeId
 from odradek.core.wire.brokers import UnregisterBrokerRequest
 from odradek.core.wire.placement import ElectLeadersRequest
 from odradek.sim.checkers.model import Model, NamedPartition
@@ -44,6 +44,17 @@ BOOTSTRAP_SERVERS: Final = "controller.quorum.bootstrap.servers"
 FIXED_VOTERS: Final = "controller.quorum.voters"
 
 is_ready = attrgetter("ready")
+
+
+def _knows_address(host: Host, moved: Host, address: str) -> bool:
+    """Return whether `host` runs, and has this address for each role of the node `moved`."""
+    if host.node is None or host.raft is None:
+        return False
+    node_id = NodeId(moved.plan.node_id)
+    as_voter = [endpoint.host for endpoint in host.raft.voters.endpoints_of(node_id)]
+    broker = host.node.broker.metadata.image.brokers.get(node_id)
+    as_broker = [] if broker is None else [endpoint.host for endpoint in broker.endpoints]
+    return (address in as_voter or not moved.plan.is_controller) and (address in as_broker or not moved.plan.is_broker)
 
 
 class Maintenance:
@@ -118,18 +129,10 @@ class Maintenance:
             if is_fixed_voter and other is not host:
                 yield from self._restart([other])
                 yield from self._wait(partial(is_ready, other))
-        while host.plan.is_controller and not self._is_known_at(host, address):
-            self._client.activity = f"waiting for the quorum to use the address {address}"
+        while not all(_knows_address(other, host, address) for other in operator.hosts):
+            self._client.activity = f"waiting for all nodes to use the address {address}"
             yield self._client.pause()
-
-    def _is_known_at(self, moved: Host, address: str) -> bool:
-        """Return whether every node has this address for a voter."""
-        for host in self._operator.hosts:
-            raft = host.node.broker.metadata.raft if host.node is not None else None
-            voters = () if raft is None else raft.voters.voters
-            if not any(voter.key.id == moved.plan.node_id and voter.endpoints[0].host == address for voter in voters):
-                return False
-        return True
+        self._client.net.names.moving.remove(host.name)
 
     def remove_and_add_broker(self) -> Program:
         """Decommission a broker, and add it again, as `docs/operating/add-remove-nodes.md` says. A node that is only a

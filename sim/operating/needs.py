@@ -32,7 +32,7 @@ def _has_bootstrap_server(host: Host, others: list[Host]) -> bool:
 def _voter_sets(host: Host) -> Iterator[VoterSet]:
     """Yield the voter sets that may be in force, as far as a node knows: its newest, and the one before it until the
     newest is committed."""
-    raft = host.node.broker.metadata.raft if host.node is not None else None
+    raft = host.raft
     if raft is not None:
         newest_at, _ = raft.history.entries[-1]
         entries = raft.history.entries[-2:] if newest_at >= raft.high_watermark else raft.history.entries[-1:]

@@ -26,6 +26,7 @@ from odradek.core.log.config import SYNC
 from odradek.core.log.files.tokens import Appended
 from odradek.core.log.journal.journal import JOURNAL_NAME
 from odradek.core.node import Node
+from odradek.core.raft.raft import Raft
 from odradek.core.types import MS, ConnId, FileName, Instant, Now, made
 from odradek.sim.plans.plan import NodePlan, Options
 from odradek.sim.world import Violation, World
@@ -242,6 +243,11 @@ class Host:
     def ready(self) -> bool:
         """Whether clients are served."""
         return self.node is not None and self.halted is None and self.node.broker.ready
+
+    @property
+    def raft(self) -> Raft | None:
+        """The node's state in the quorum, or None while the node is down or has not loaded its metadata."""
+        return self.node.broker.metadata.raft if self.node is not None and self.node.stage in AMONG_NODES else None
 
     def config(self) -> BrokerConfig:
         """Return the settings of the next process."""
@@ -638,8 +644,8 @@ class Host:
 
         refused = partial(self.socket_gone, socket, was_refused=is_fresh)
         server = self.net.names.node_at(addresses[0])
-        if not server:
-            self.world.disturbances.record_link((self.name, self.net.names.owner_of(addresses[0])), MOVED_AWAY)
+        if not server and (owner := self.net.names.owner_of(addresses[0])) in self.net.names.moving:
+            self.world.disturbances.record_link((self.name, owner), MOVED_AWAY)
         self.net.dial(self.name, server, dial.port, socket, dialled, self.node.limits.dial_ms_max, refused)
 
     def _close(self, conn: ConnId) -> None:

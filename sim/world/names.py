@@ -17,6 +17,9 @@ class Names:
         """The node of each name that only its own machine resolves."""
         self.former: set[str] = set()
         """The addresses that their nodes have given up. They refuse the connections of other nodes."""
+        self.moving: set[str] = set()
+        """The nodes whose change of address the operator has not finished. Only for that long is a connection to a
+        former address an excuse."""
         self._newest: dict[str, str] = {}
         """The present address of each node that has moved."""
 
@@ -48,4 +51,5 @@ class Names:
         self.former |= {node, *(name for name, owner in self.public.items() if owner == node)}
         address = self._newest[node] = f"{node}.site{len(self.former)}"
         self.public[address] = node
+        self.moving.add(node)
         return address

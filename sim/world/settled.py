@@ -69,8 +69,7 @@ def has_same_metadata(hosts: list[Host]) -> bool:
 
 def has_dynamic_voters(host: Host) -> bool:
     """Whether a node that has loaded its metadata takes the voters from its metadata log."""
-    raft = host.node.broker.metadata.raft if host.node is not None else None
-    return raft is not None and raft.history.level > 0
+    return host.raft is not None and host.raft.history.level > 0
 
 
 def quorum_survives_wipe(lost: Host, hosts: Iterable[Host]) -> bool:
@@ -79,7 +78,7 @@ def quorum_survives_wipe(lost: Host, hosts: Iterable[Host]) -> bool:
     if not lost.plan.is_controller:
         return True
     everyone = [host for host in hosts if host.plan.is_controller]
-    raft = lost.node.broker.metadata.raft if lost.node is not None else None
+    raft = lost.raft
     if raft is None or raft.history.level == 0:
         return raft is not None
     voting = {voter.key.directory for voter in raft.voters.voters}
