@@ -22,7 +22,7 @@ from odradek.sim.clients.client import Client, Program, Sleep
 from odradek.sim.operating import everyday, needs
 from odradek.sim.operating.acts import wait_until
 from odradek.sim.operating.everyday import Attempt, EverydayClient
-from odradek.sim.operating.machine_faults import FAULTS, Episode, loses_one_link
+from odradek.sim.operating.machine_faults import FAULTS, Episode, loses_one_link, meets_a_restart
 from odradek.sim.plans.plan import STANDARD_TOPICS, ClientPlan, Plan
 from odradek.sim.simulation import Simulation
 from odradek.sim.workloads import backlog, bad_machine, full_nodes, network_day, ordinary_day
@@ -49,6 +49,9 @@ REQUESTS: Final = ("commit", "topic", "transaction")
 """What a plan may try besides writing, each in half of the plans."""
 OWN_FAULTS: Final = frozenset({backlog.NAME, bad_machine.NAME, network_day.NAME, ordinary_day.NAME})
 """The workloads that decide every fault of their runs, or that time the background work of undisturbed nodes."""
+OVERLAP_SHARE: Final = 0.4
+"""The share of the plans in which a healthy node restarts as the fault begins. A start takes only a fraction of a
+second, so the end of the other faults would seldom meet one."""
 RESTART_SHARE: Final = 0.8
 """The share of the repairs that include a restart. Without one, a node stays impaired for a further 30 s."""
 RETRY_MS: Final = 200
@@ -78,6 +81,7 @@ def extend(plan: Plan, rng: Random) -> Plan:
         fault = "death"  # It may cut the power, which the checkers expect only in such a plan.
     requests = [request for request in REQUESTS if rng.random() < 0.5]
     options = everyday.OPTIONS | {"fault": fault, "role": chosen(rng, TARGETS), "requests": requests}
+    options["meets_restart"] = fault != LOST_DISK and rng.random() < OVERLAP_SHARE
     client = ClientPlan(name=NAME, kind=NAME, start_ms=0, ops=1, gap_ms=RETRY_MS, options=options)
     return attrs.evolve(everyday.with_small_transaction_log(plan), dead=(), clients=(*plan.clients, client))
 
@@ -126,7 +130,11 @@ class LastingFault:
         client.world.count(f"{TOOK_EFFECT}lasting {fault}")
         self._began = self._had_all_at = client.world.now
         operator.broken = episode.hosts
-        yield from loses_one_link(episode, peer) if fault == ONE_LINK else FAULTS[fault](episode)
+        inject = partial(loses_one_link, peer=peer) if fault == ONE_LINK else FAULTS[fault]
+        # Maintenance may have stopped a node, which is then the one that starts during the fault.
+        if client.plan.options.get("meets_restart") and not operator.faults.gone:
+            inject = partial(meets_a_restart, fault=inject)
+        yield from inject(episode)
         operator.broken = []
         if client.rng.random() < RESTART_SHARE:
             operator.stop(episode.hosts)

@@ -37,13 +37,13 @@ def extend(plan: Plan, rng: Random) -> Plan:
     """Add an operator of the machines and one of the topics. Some dynamic quorums first grow from one voter."""
     has_registrar = any(client.kind == "registrar" for client in plan.clients)
     on_topics = [tasks.PASSING_TOPIC]
-    on_machines = [tasks.RESTART, tasks.RESTART]
+    on_machines = [tasks.RESTART]
     if OWN_MOVES.isdisjoint(plan.workloads):
         on_topics.append(tasks.MOVE)
         on_machines.append(tasks.REPLACE_BROKER)
     if not has_registrar:  # That client changes the voters at will, and decides when a disk may be lost.
         on_machines += [tasks.NEW_DISK, tasks.NEW_DISK, tasks.NEW_ADDRESS]
-        on_machines += [tasks.NEW_DISK, tasks.REPLACE_VOTER] if plan.voters else []
+        on_machines += [tasks.NEW_DISK, tasks.NEW_DISK, tasks.REPLACE_VOTER] if plan.voters else []
     drawn = {"topics": rng.choices(on_topics, k=between(rng, 0, TASKS_MAX))}
     if OWN_OPERATORS.isdisjoint(plan.workloads):
         drawn["machines"] = rng.choices(on_machines, k=TASKS_MAX)
