@@ -142,6 +142,8 @@ class Client:
         self.backs_off = False
         self.slowdown = 1
         """The factor for the pauses between operations, until the liveness phase begins."""
+        self._slow_gap_operation = -1
+        """The value of `operation_number` for the last pause that `slowdown` has made longer."""
         self.retries = 0
         self.furthest: dict[object, int] = {}
         self.advances = 0
@@ -305,6 +307,8 @@ class Client:
         """Begin the liveness phase after the faults: only a few operations remain, and each must succeed."""
         self.final = True
         self.left = min(self.left, operations)
+        if self._slow_gap_operation == self.operation_number:  # That pause could outlast the whole phase.
+            self._later(1, lambda: None)
 
     # Operations for programs -------------------------------------------------------------------------------------
 
@@ -319,6 +323,8 @@ class Client:
     def gap(self) -> Sleep:
         """Return a random pause between two operations."""
         most = 20 if self.final else 2 * self.plan.gap_ms * self.slowdown
+        if self.slowdown > 1:
+            self._slow_gap_operation = self.operation_number
         return made(Sleep, (between(self.rng, 1, max(1, most)),))
 
     def react(self, *further: Reaction) -> Reaction:
