@@ -53,7 +53,9 @@ def _new_disks(plan: Plan) -> Plan:
 
 def _ending(fault: str, plan: Plan) -> Plan:
     plan = Scene(plan.seed, 3, 4000).plan
-    return with_choices(plan, lasting_fault.NAME, fault=fault, role="controller", requests=["topic"], meets_restart=False)
+    return with_choices(
+        plan, lasting_fault.NAME, fault=fault, role="controller", requests=["topic"], meets_restart=False
+    )
 
 
 OVERLAP_CANARIES: Final = (
