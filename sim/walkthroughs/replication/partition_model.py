@@ -51,6 +51,12 @@ class ModelPartition:
         self.target = set(target)
         self.replicas = [*target, *(node for node in self.replicas if node not in target)]
 
+    def hand_back(self) -> None:
+        """Before a reassignment is cancelled, a leader that it has added hands over, in a leader epoch of its own."""
+        if self.leader in self.adding and (successors := self._in_order(self.isr & self.original)):
+            self.leader = successors[0]
+            self.leader_epoch += 1
+
     def lose_records(self, node: int) -> None:
         self.isr.discard(node)
         self.complete.discard(node)

@@ -208,6 +208,7 @@ class ModelledController:
         )
         self.admin.expect(_reassignment(partition, None), error)
         if not error:
+            model.hand_back()
             model.elect(self.live, cancel=True)
 
     def list_reassignments(self) -> None:
