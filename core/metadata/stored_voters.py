@@ -48,7 +48,7 @@ def contradiction(stored: VoterHistory, era: Era, me: Voter, config: BrokerConfi
     return (
         f"the data directory has this voter at {_addresses(listed)}, but its listener is {_addresses(me)}, and the "
         f"settings name none of the stored voters ({voters_text(voters)}). {FORK_ADVICE} If only this node has moved, "
-        "name the others in controller.quorum.bootstrap.servers."
+        "name the others in controller.quorum.bootstrap.servers, by their stored addresses."
     )
 
 

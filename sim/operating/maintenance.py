@@ -123,7 +123,6 @@ class Maintenance:
         is_fixed_voter = host.plan.is_controller and not self._has_dynamic_voters
         if is_fixed_voter:
             self._update_fixed_voters()
-        self._update_bootstrap_servers(operator.hosts)
         yield from self._start([host])
         for other in operator.hosts:
             if is_fixed_voter and other is not host:
@@ -133,6 +132,7 @@ class Maintenance:
             self._client.activity = f"waiting for all nodes to use the address {address}"
             yield self._client.pause()
         self._client.net.names.moving.remove(host.name)
+        self._update_bootstrap_servers(operator.hosts)
 
     def remove_and_add_broker(self) -> Program:
         """Decommission a broker, and add it again, as `docs/operating/add-remove-nodes.md` says. A node that is only a
