@@ -120,6 +120,7 @@ class ModelledController:
             replicas = ",".join(f"0:{self.rng.randrange(10**9)}" for _ in range(99))
             self.admin.expect(alteration(TOPIC_RESOURCE, "sync", {"leader.replication.throttled.replicas": replicas}))
         self.node.crash()
+        self._elect_missing_leaders()  # A reassignment may have added a replica that an unclean election can choose.
 
     def _leave(self, node: int, intact_topics: tuple[str, ...]) -> None:
         self.live.discard(node)
