@@ -73,6 +73,7 @@ and comes back with its completion."""
 
 FACTS: Final = (
     ports.SendResponse,
+    ports.ResponseDropped,
     ports.SendRequest,
     ports.ProbeAddress,
     ports.Committed,
@@ -225,6 +226,7 @@ class MetadataLog:
         """A list to which the decisions of this node are appended, or None if they are not recorded."""
         self._fact_handlers: dict[type, Callable[[Any, Now, Out], None]] = {
             ports.SendResponse: self._send_response,
+            ports.ResponseDropped: self._response_dropped,
             ports.SendRequest: self._send_request,
             ports.ProbeAddress: self._probe_address,
             ports.Committed: self._committed,
@@ -417,6 +419,11 @@ class MetadataLog:
 
     def _send_response(self, fact: ports.SendResponse, now: Now, out: Out) -> None:
         self._broker.reply(fact.ticket, narrowed(fact.body, fact.ticket.version), out)
+
+    def _response_dropped(self, fact: ports.ResponseDropped, now: Now, out: Out) -> None:
+        # A forwarded request has a session of its own, which is not that of its connection.
+        if session := self._broker.sessions.get(fact.ticket.session.conn):
+            session.close_at_once(out)
 
     def _send_request(self, fact: ports.SendRequest, now: Now, out: Out) -> None:
         assert self.raft is not None

@@ -20,6 +20,7 @@ from odradek.core.base.machine import Out
 from odradek.core.effects import Replace
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.raft.labels import QUORUM
+from odradek.core.raft.ports import ResponseDropped, SendResponse
 from odradek.core.raft.voters import NO_NODE, ReplicaKey
 from odradek.core.types import FileName, NodeId
 
@@ -116,8 +117,8 @@ class Ballot:
     def send(self, message: Any, out: Out) -> None:
         """Send `message` as soon as every election state that it may depend on is durable.
 
-        If `held_max` messages are already waiting, the message is dropped and this is logged. The other node will
-        retry.
+        If `held_max` messages are already waiting, the message is dropped and this is logged. A dropped request is
+        repeated after its timeout. A dropped response closes its connection, so that the other node retries.
         """
         if out.labels is not None:
             out.label(QUORUM, "Send", message.body)
@@ -127,6 +128,8 @@ class Ballot:
             self.held.append((self.number, message))
         else:
             out.note("quorum message dropped, its vote is not durable yet", held=self.held_max)
+            if type(message) is SendResponse:
+                out.emit(ResponseDropped(message.ticket))
 
     def withdraw(self, kind: type) -> None:
         """Drop the outgoing messages of the class `kind` that are still held back until the election state is

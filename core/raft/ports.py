@@ -159,6 +159,13 @@ class SendResponse(NamedTuple):
     body: Any
 
 
+class ResponseDropped(NamedTuple):
+    """The request with this `ticket` will never get its response. The node closes that connection, on which all later
+    responses would wait for this one."""
+
+    ticket: Any
+
+
 class ProbeAddress(NamedTuple):
     """Find out whether `voter` responds at its endpoints, and call `Raft.address_confirmed` if it does."""
 

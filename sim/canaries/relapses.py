@@ -93,6 +93,9 @@ SECOND_CLUSTER_SERVES: Final = Edit("odradek.core.metadata.founding", "if self._
 """With this edit, a sole voter that meets a larger quorum goes on."""
 
 RELAPSES: Final[dict[str, Relapse]] = {
+    "dropped-response-of-a-voter": _without(
+        "core.raft.ballot", "if type(message) is SendResponse:", "if False:", "RequestAnswered"
+    ),
     "registration-is-always-late": _without(
         "core.cluster.links", "elif now.mono < request.close_at:", "elif False:", "NodeServes"
     ),

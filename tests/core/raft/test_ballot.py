@@ -6,6 +6,7 @@ from crc32c import crc32c
 from odradek.core.base.machine import Out
 from odradek.core.errors import Refused
 from odradek.core.raft.ballot import Ballot, ElectionStored, VoteState, decode_election, encode_election
+from odradek.core.raft.ports import ResponseDropped, SendResponse
 from odradek.core.raft.voters import ReplicaKey
 from odradek.core.types import NodeId
 
@@ -53,6 +54,16 @@ def test_held_messages_are_bounded():
     ballot.send("dropped", out)
     ballot.stored(ElectionStored(1), out)
     assert out.facts == ["kept"]
+
+
+def test_only_the_response_beyond_the_bound_is_reported_as_dropped():
+    ballot, out = Ballot(VoteState(), 1), Out()
+    ballot.set_state(VoteState(1), out)
+
+    ballot.send(SendResponse("kept", None), out)
+    ballot.send(SendResponse("dropped", None), out)
+
+    assert out.facts == [ResponseDropped("dropped")]
 
 
 def test_what_is_withdrawn_is_never_told():
