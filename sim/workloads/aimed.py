@@ -64,6 +64,8 @@ def aimed(plan: Plan, rng: Random, note: str, kind: str, on_noter: bool) -> Faul
     options = KINDS[kind].draw(rng)
     if "pending" in options:
         options |= {"pending": False, "lag_us": 0}
+    if "room" in options:  # The very next write is to fail, also that of a marker of a few bytes.
+        options["room"] = 0
     options |= {AFTER_NOTE: note, AFTER_US: between(rng, 0, chosen(rng, (0, 2_000, 100_000))), ON_NOTER: on_noter}
     at_ms = between(rng, 2000, plan.safety_ms - 1000)
     return FaultPlan(at_ms=at_ms, kind=kind, on=chosen(rng, plan.nodes).name, options=options)

@@ -14,6 +14,7 @@ from odradek.sim.operating import maintenance as tasks
 from odradek.sim.plans.plan import ClientPlan, Plan
 from odradek.sim.simulation import Simulation
 from odradek.sim.workloads import hand_written
+from odradek.sim.workloads.index_files import with_limits
 from odradek.sim.workloads.lasting_fault import is_ordinary_cluster
 from odradek.sim.world.faults import RESTORE_SNAPSHOT
 from odradek.sim.world.randomness import between, chosen
@@ -22,6 +23,10 @@ NAME: Final = "maintenance"
 """The name of the workload, and the kind of its clients."""
 TASKS_MAX: Final = 6
 """The tasks of one operator. A short run ends after the first two or three."""
+SNAPSHOTS_SHARE: Final = 0.5
+SNAPSHOT_BYTES: Final = (1000, 5000)
+"""In this share of the plans, a node takes a snapshot after so few bytes of metadata. A new disk then begins with a
+snapshot, as it does in any cluster that has run for a while."""
 OWN_OPERATORS: Final = frozenset({"tiering-misconfigured", "upgrade"})
 """The workloads with an operator that restarts nodes. The manual says to work on one node at a time."""
 OWN_MOVES: Final = frozenset({"insync", "throttles"})
@@ -63,6 +68,8 @@ def extend(plan: Plan, rng: Random) -> Plan:
         for subject, names in drawn.items()
         if names
     ]
+    if rng.random() < SNAPSHOTS_SHARE:
+        plan = with_limits(plan, lambda: {"metadata_snapshot_bytes": chosen(rng, SNAPSHOT_BYTES)})
     return attrs.evolve(everyday.with_small_transaction_log(plan), clients=(*plan.clients, *operators))
 
 

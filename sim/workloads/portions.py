@@ -10,6 +10,7 @@ from odradek.sim.plans.plan import Plan
 from odradek.sim.workloads.index_files import with_limits
 from odradek.sim.world.randomness import chosen
 
+LIMITS: Final = ("partitions_per_step", "elections_per_balance", "raft_held_messages")
 PORTIONS: Final = (2, 3, 5)
 
 
@@ -19,6 +20,7 @@ def fits(plan: Plan) -> bool:
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Give all processes a tiny limit on the partitions that change in one step."""
-    limits = dict.fromkeys(("partitions_per_step", "elections_per_balance"), chosen(rng, PORTIONS))
+    """Give all processes a tiny limit on the partitions that change in one step, and on the messages that wait until
+    a vote is durable."""
+    limits = dict.fromkeys(LIMITS, chosen(rng, PORTIONS))
     return with_limits(plan, lambda: limits)
