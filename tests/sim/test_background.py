@@ -129,6 +129,7 @@ def test_each_task_of_maintenance_is_done(task, has_dynamic_voters, counter):
     tallies = passed(attrs.evolve(with_choices(plan, "maintenance", tasks=[task]), voters=plan.voters))
 
     assert tallies[counter]
+    assert not [name for name in tallies if name.startswith("spec runs left alone")]
 
 
 def test_a_fixed_voter_advertises_its_entry_although_only_its_machine_resolves_its_name():

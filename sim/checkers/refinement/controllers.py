@@ -148,6 +148,11 @@ class Decided:
             self.is_gated = True
             self.settings_changed(self.terms)
         now = shown(image, self.brokers, partition)
+        before = self.walk["log"][-1]
+        for broker in sorted(self.brokers.difference(image.brokers)):
+            # In the specification, a broker that is unregistered stays fenced with its last registration.
+            now["reg"] = with_value(now["reg"], broker, apply(before["reg"], broker))
+            now["leaving"] |= before["leaving"] & {broker}
         self.walk.take([(label.action, self._witnesses(label, now))], {"log": Fn(now)}, newest)
         if len(self.ends) > DECISIONS_MAX:
             self._forget()

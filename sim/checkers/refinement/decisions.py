@@ -379,8 +379,8 @@ class Decisions(Tie):
         in_trash = frozenset(self.image.trash)
         restored: list[TopicPartition] = []
         for record in written.records:
-            if isinstance(record, r.UnregisterBrokerRecord):
-                raise Unspecified("a broker was unregistered")
+            if isinstance(record, r.UnregisterBrokerRecord) and touched:
+                raise Unspecified("an eligible replica was unregistered")
             topic = self.image.apply(record)
             if topic is not None and isinstance(record, r.PartitionRecord | r.PartitionChangeRecord):
                 number = record.partition_id
