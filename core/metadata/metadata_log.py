@@ -538,10 +538,13 @@ class MetadataLog:
             out.note("metadata snapshot", bytes=len(data), upto=snapshot.end)
 
     def _drop_covered(self, snapshot: SnapshotId, now: Now, out: Out) -> None:
-        """A snapshot is durable: delete the part of the log that it covers."""
+        """A snapshot is durable: delete the part of the log that it covers. A stopping node leaves its log as the
+        clean-shutdown marker describes it."""
         assert self.raft is not None
+        if self.log.closed:
+            return
         self.log.roll(now, out)
-        if self.log.start < snapshot.end <= self.raft.high_watermark and not self.log.closed:
+        if self.log.start < snapshot.end <= self.raft.high_watermark:
             out.label(QUORUM, "Clean")
             self.log.advance_start(snapshot.end, self.raft.high_watermark, now, out)
         self.snapshot_at = self.log.size

@@ -93,6 +93,15 @@ SECOND_CLUSTER_SERVES: Final = Edit("odradek.core.metadata.founding", "if self._
 """With this edit, a sole voter that meets a larger quorum goes on."""
 
 RELAPSES: Final[dict[str, Relapse]] = {
+    "new-disk-needs-a-snapshot": _without(
+        "core.raft.leading", "and position.end == NO_OFFSET and", "and False and", "StepAllowed"
+    ),
+    "snapshot-rolls-a-closed-log": _without(
+        "core.metadata.metadata_log",
+        "if self.log.closed:\n            return\n        self.log.roll",
+        "if self.log.closed:\n            return self.log.roll(now, out)\n        self.log.roll",
+        "StepAllowed",
+    ),
     "dropped-response-of-a-voter": _without(
         "core.raft.ballot", "if type(message) is SendResponse:", "if False:", "RequestAnswered"
     ),
