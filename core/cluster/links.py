@@ -402,7 +402,7 @@ class Links:
 
     def _send(self, link: Link, now: Now, out: Out) -> None:
         """Send the queued requests, as far as the bound on requests in flight allows."""
-        if self.greeter is not None and self.greeter.generation != link.greeted_generation:
+        if self._is_greeting_outdated(link):
             if not link.sent:
                 self._greet(link, now, out)
         elif link.login_at is None or now.mono < link.login_at:
@@ -481,6 +481,10 @@ class Links:
             link.login_at = now.mono if link.listener in self._credentials else None
             self._greet(link, now, out)
 
+    def _is_greeting_outdated(self, link: Link) -> bool:
+        """Return whether this node's history has changed since it last introduced itself on the link."""
+        return self.greeter is not None and self.greeter.generation != link.greeted_generation
+
     def _greet(self, link: Link, now: Now, out: Out) -> None:
         link.stage = LinkStage.GREETING
         self._wake_at(link, now.mono + self.limits.dial_ms_max * MS)
@@ -541,6 +545,10 @@ class Links:
         if older:
             out.note("another node is older", conn=link.conn, asked=requested_version)
             self._request_versions(link, min(requested_version - 1, max(0, ranges.get(API_VERSIONS, (0, 0))[1])), out)
+            return
+        if self._is_greeting_outdated(link):
+            # The response may be older than this node's era, and have the provisional id of the era's founder.
+            self._greet(link, now, out)
             return
         if self.greeter is not None and not self.greeter.accepts(body.introduction, out):
             self._drop(link, None, RequestFailure.BROKEN, now, out)

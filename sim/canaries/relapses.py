@@ -93,6 +93,12 @@ SECOND_CLUSTER_SERVES: Final = Edit("odradek.core.metadata.founding", "if self._
 """With this edit, a sole voter that meets a larger quorum goes on."""
 
 RELAPSES: Final[dict[str, Relapse]] = {
+    "late-greeting-of-a-founder": _without(
+        "core.cluster.links",
+        "self._is_greeting_outdated(link):\n            # The response",
+        "False:\n            # The response",
+        "HaltsForAReason",
+    ),
     "new-disk-needs-a-snapshot": _without(
         "core.raft.leading", "and position.end == NO_OFFSET and", "and False and", "StepAllowed"
     ),
