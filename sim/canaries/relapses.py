@@ -93,6 +93,12 @@ SECOND_CLUSTER_SERVES: Final = Edit("odradek.core.metadata.founding", "if self._
 """With this edit, a sole voter that meets a larger quorum goes on."""
 
 RELAPSES: Final[dict[str, Relapse]] = {
+    "deposed-controller-compares-old-logs": _without(
+        "sim.checkers.refinement.decisions",
+        "is_deposed = metadata.raft.epoch < self.epoch",
+        "is_deposed = False",
+        "StepAllowed",
+    ),
     "late-greeting-of-a-founder": _without(
         "core.cluster.links",
         "self._is_greeting_outdated(link):\n            # The response",

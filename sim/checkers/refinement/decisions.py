@@ -160,6 +160,9 @@ class Decisions(Tie):
         epoch."""
         self.on_decision: list[Callable[[WrittenDecision, Image], None]] = []
         """These callbacks receive every decision in the step in which a controller makes it."""
+        self.on_current_decision: list[Callable[[WrittenDecision, Image], None]] = []
+        """These callbacks receive the decisions of the newest controller only. Once its successor is active, a deposed
+        one knows only outdated logs, and none of its further decisions can be committed."""
 
     def ends(self) -> None:
         """At the end of the run, add the branches of the specifications that it passed to the run's counters."""
@@ -220,8 +223,10 @@ class Decisions(Tie):
             self._refused(metadata)
         for decision in metadata.written:
             self.written[metadata.log.epochs.at(decision.upto - 1), decision.upto] = decision
-            if metadata.controller is not None:
-                for callback in self.on_decision:
+            if metadata.controller is not None and metadata.raft is not None:
+                is_deposed = metadata.raft.epoch < self.epoch
+                callbacks = self.on_decision if is_deposed else self.on_decision + self.on_current_decision
+                for callback in callbacks:
                     callback(decision, metadata.controller.image)
         metadata.written.clear()
         if has_learned:

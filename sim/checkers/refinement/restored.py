@@ -11,7 +11,7 @@ count as equal in all logs. Committed records do not count if an unclean electio
 The actions `Compare`, `GiveWay` and `Reconcile` are checked here. The other actions abstract from
 PartitionReplication, which checks the steps of the replicas, and also the property KnownIsKept.
 
-Invariant: each decision is checked in the step in which the controller makes it.
+Invariant: each decision that can be committed is checked in the step in which the controller makes it.
 """
 
 from collections.abc import Collection, Mapping

@@ -64,7 +64,8 @@ class Ties:
         decisions = Decisions(world, range(1, len(plan.nodes) + 1), partial(Decided, count=world.count), eligible)
         restored = RestoredReplicas(world, len(plan.nodes))
         claims = Claims(world, marks)
-        decisions.on_decision += [claims.decided, restored.decided]
+        decisions.on_decision.append(claims.decided)
+        decisions.on_current_decision.append(restored.decided)
         replication = Replication(world, knowledge, sum(node.is_broker for node in plan.nodes), marks, self.damage)
         decisions.on_state = replication.decided
         self.add(QuorumTie(self.faults, self.damage))
