@@ -2,10 +2,11 @@
 
 Two operators work at the same time: one on the machines, one machine at a time, and one on the topics. Unlike those of
 `routine.py`, their tasks cannot count on a calm cluster. So a wait for health gives up after a while, and a task that
-needs a healthy cluster is then skipped.
+could cost data or the quorum is then skipped. A rolling restart goes on, because a controlled shutdown loses nothing.
 
-When the faults end, an operator begins nothing new, and completes or undoes the present task. It starts the nodes that
-it has stopped at once, but leaves a broken machine alone, and stops no node until that machine is repaired.
+When the plan's faults end (`Client.final`), one machine may still be broken. An operator then only brings the cluster
+back to all its nodes, voters and replicas; a topic that it has created may stay. It starts the nodes that it has
+stopped at once, but leaves the broken machine alone, and stops no node until that machine is repaired.
 
 Invariant: maintenance stays within the fault budget. It replaces a disk only when the other nodes have all its data.
 """
@@ -71,7 +72,7 @@ class Maintenance:
     # Machines ----------------------------------------------------------------------------------------------------
 
     def restart_all(self) -> Program:
-        """Restart the machines one after the other. While each is stopped, clients make everyday requests."""
+        """Restart the machines one after the other. While each is stopped, try one drawn everyday request."""
         operator, rng = self._operator, self._client.rng
         one_of_each = list({host.plan.machine: host for host in operator.hosts}.values())
         for host in rng.sample(one_of_each, len(one_of_each)):
@@ -183,7 +184,8 @@ class Maintenance:
             yield from self.add_voters()
 
     def add_voters(self) -> Program:
-        """Remove the voters whose disks were replaced, and make every controller a voter."""
+        """Remove the voters whose disks were replaced, and make every controller a voter. Each round makes one
+        change, until the voters are the controllers with their present disks (`QuorumAdmin.living`)."""
         quorum = self._quorum
         while (voters := (yield from quorum.describe())) != quorum.living:
             if voters is not None:
@@ -218,7 +220,7 @@ class Maintenance:
         return f"{self._client.name}-{self._topics_created}"
 
     def _restore_replicas(self, only: NamedPartition | None = None) -> Program:
-        """Give each partition three replicas, or `only` one, and wait until they have moved."""
+        """Give three replicas to every partition, or to the partition `only`, and wait until they have moved."""
         while True:
             wanted, is_moving = {}, False
             for topic, index, state in self._operator.evidence.image.partitions():
@@ -248,7 +250,7 @@ class Maintenance:
     # Steps -------------------------------------------------------------------------------------------------------
 
     def _stop(self, hosts: list[Host]) -> Program:
-        """Stop nodes in order, and wait for their end."""
+        """Request a controlled shutdown of these nodes, and wait for their end."""
         while self._operator.broken:
             yield Sleep(POLL_MS)
         self._operator.shut_down(hosts)
@@ -329,8 +331,8 @@ TASKS: Final[dict[str, Callable[[Maintenance], Program]]] = {
 
 
 def maintain(client: Client, operator: Operator, model: Model) -> Program:
-    """Perform the tasks in the client's option `tasks`, until the faults end. A quorum that is to grow does so in any
-    case."""
+    """Perform the tasks in the client's option `tasks`, until the faults end. If the first task lets a quorum grow, it
+    is done even after that."""
     maintenance = Maintenance(client, operator, model)
     for task in client.plan.options["tasks"]:
         if client.final and task != ADD_VOTERS:

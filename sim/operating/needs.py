@@ -3,7 +3,8 @@
 Faults may leave a cluster in a state in which it depends on one machine: a quorum that is still growing, or a partition
 whose only complete replica is there. Each function returns what the healthy nodes lack, or an empty string.
 
-Invariant: only voter sets, replica sets and addresses count here. Whether a node feels well never does.
+Invariant: only voter sets, addresses and committed metadata count here, and never what a node reports about its health.
+Other checkers judge each change of an ISR, of the eligible replicas and of a registration.
 """
 
 from collections.abc import Collection, Iterator

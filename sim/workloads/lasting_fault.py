@@ -5,8 +5,9 @@ At the moment at which the other faults end, one machine or one of its links get
 lag, and maintenance is half done. The idea is that of TigerBeetle's liveness mode.
 
 Invariant (HealthyNodesServe): within `PROMISED_MS`, each partition of the standard topics acknowledges a record, and
-the drawn requests of `operating/everyday.py` succeed. The only excuse is that the healthy nodes lack something of
-`operating/needs.py`. Blame is judged by the checkers of every run, and more strictly by the workload `bad-machine`.
+the drawn requests of `operating/everyday.py` succeed. That time counts from the fault, or from a later start of a
+healthy node, and an attempt that begins within it may finish. The only excuse is that the healthy nodes lack something
+of `operating/needs.py`. Blame is judged by the checkers of every run, and more strictly by the workload `bad-machine`.
 """
 
 from collections.abc import Callable
@@ -27,6 +28,7 @@ from odradek.sim.plans.plan import STANDARD_TOPICS, ClientPlan, Plan
 from odradek.sim.simulation import Simulation
 from odradek.sim.workloads import backlog, bad_machine, full_nodes, network_day, ordinary_day
 from odradek.sim.workloads.bad_machine import PROMISED_MS, SETTLING_MS
+from odradek.sim.workloads.dense import PARTITION_NUMBERS
 from odradek.sim.world import TOOK_EFFECT, Violation, roles
 from odradek.sim.world.disturbances import Part
 from odradek.sim.world.faults import LOSING_THE_CACHE, RESTORE_SNAPSHOT
@@ -56,8 +58,8 @@ RESTART_SHARE: Final = 0.8
 """The share of the repairs that include a restart. Without one, a node stays impaired for a further 30 s."""
 RETRY_MS: Final = 200
 LACKING_MS: Final = 3000
-"""The client gives up a request once the healthy nodes have lacked something for it for this long. A shorter lack, as
-that of a node which is reading its log, excuses nothing."""
+"""The client gives up a request for good once the healthy nodes have lacked something for this long without a break.
+That time may span several requests. After a shorter lack, as while a change of the voters commits, it goes on."""
 
 SERVED: Final = "ending: requests served"
 EXCUSED: Final = "ending: requests given up for lack of "
@@ -75,10 +77,11 @@ def fits(plan: Plan) -> bool:
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Draw the fault, the role of its machine, and the requests. They replace the plan's node that stays dead."""
+    """Draw the fault, the role of its machine, and the requests. Only one machine may stay broken, so the plan no
+    longer kills a node for good (`Plan.dead`)."""
     (fault,) = rng.choices(list(WEIGHTS), list(WEIGHTS.values()))
     if fault == "killed process" and any(planned.kind in LOSING_THE_CACHE for planned in plan.faults):
-        fault = "death"  # It may cut the power, which the checkers expect only in such a plan.
+        fault = "death"  # This is a kill or a power cut. The checkers expect the latter only in such a plan.
     requests = [request for request in REQUESTS if rng.random() < 0.5]
     options = everyday.OPTIONS | {"fault": fault, "role": chosen(rng, TARGETS), "requests": requests}
     options["meets_restart"] = fault != LOST_DISK and rng.random() < OVERLAP_SHARE
@@ -104,7 +107,7 @@ class LastingFault:
         self._description = ""
         self._began = 0
         self._had_all_at = 0
-        """When the healthy nodes last had all that the present request needs, or when the last one succeeded."""
+        """When an attempt last succeeded, or failed although the healthy nodes had all that it needs."""
         self._suspects: list[list[Host]] = []
         """The nodes of each machine that the cluster may give up: the broken one, or either end of a broken link."""
 
@@ -115,9 +118,11 @@ class LastingFault:
             # A return to a snapshot is within the budget only if no fault follows before the cluster is in sync.
             yield from wait_until(lambda: is_fully_replicated(operator.hosts), SETTLING_MS)
         fault, role = client.plan.options["fault"], client.plan.options["role"]
-        host = roles.host_with_role(operator.hosts, role, between(client.rng, 0, 59))
+        partition_number = between(client.rng, 0, PARTITION_NUMBERS - 1)
+        host = roles.host_with_role(operator.hosts, role, partition_number)
         episode = Episode(client, operator, host or chosen(client.rng, operator.hosts), self._endure)
-        if fault == LOST_DISK and (self._plan.voters or not operator.may_lose_disks(episode.hosts)):
+        has_dynamic_voters = bool(self._plan.voters)  # A new disk then votes only after an operator has added it.
+        if fault == LOST_DISK and (has_dynamic_voters or not operator.may_lose_disks(episode.hosts)):
             fault = "killed process"
         self._suspects = [episode.hosts]
         self._description = f"{fault} of {episode.host.name}"
@@ -131,8 +136,8 @@ class LastingFault:
         self._began = self._had_all_at = client.world.now
         operator.broken = episode.hosts
         inject = partial(loses_one_link, peer=peer) if fault == ONE_LINK else FAULTS[fault]
-        # Maintenance may have stopped a node, which is then the one that starts during the fault.
-        if client.plan.options.get("meets_restart") and not operator.faults.gone:
+        stopped_for_maintenance = operator.faults.gone  # These nodes start during the fault in any case.
+        if client.plan.options.get("meets_restart") and not stopped_for_maintenance:
             inject = partial(meets_a_restart, fault=inject)
         yield from inject(episode)
         operator.broken = []

@@ -24,7 +24,7 @@ def wait_until(
     details: Callable[[], object] | None = None,
     bound_s: float = BOUND_S,
 ) -> Result:
-    """Call `look` until its result is true, or until `accept` accepts it, and return that result.
+    """Call `look` until `accept` accepts its result, and return that result.  By default, it accepts any true one.
 
     `what` completes the sentence "waited for ...".  An error of the types in `ignoring` means "not yet"; the default
     suits a server that does not listen yet.  After `bound_s`, raise `WaitFailed` with `what`, the last result or

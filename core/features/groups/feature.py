@@ -37,6 +37,7 @@ class GroupsFeature(Feature["GroupCoordinator"]):
     name = "groups"
     apis = APIS
     delegated = ((ApiKey.DESCRIBE_TRASH, Lazy(_describe_readers)),)
+    """The handler of DescribeTrash passes on to this feature the requests for the groups that consume a topic."""
     coordinator_topic = OFFSETS_TOPIC
     loads_at_start = True
 

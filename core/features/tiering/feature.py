@@ -27,7 +27,8 @@ if TYPE_CHECKING:
 
 
 class TieringFeature(Feature["Tiering"], ReplicaHooks):
-    """Tiered storage (KIP-405).  It is loaded on a broker that has an object store, or a replica of a tiered topic."""
+    """Tiered storage (KIP-405).  `self.of` loads it at its first use: on a broker that has an object store, or whose
+    cluster has a tiered topic."""
 
     name = "tiering"
     apis = APIS
@@ -44,7 +45,7 @@ class TieringFeature(Feature["Tiering"], ReplicaHooks):
 
     def broker_ready(self, broker: Broker) -> None:
         if broker.config.remote_storage_url:
-            broker.timers.set(self.of(broker), 0)
+            broker.timers.set(self.of(broker), 0)  # This deadline has passed, so the periodic work begins at once.
 
     def disk_full(self, broker: Broker, out: Out) -> None:
         tiering = self.if_loaded(broker)
@@ -73,8 +74,9 @@ class TieringFeature(Feature["Tiering"], ReplicaHooks):
         previous, state = change.previous, change.state
         leads = state.leader == broker.config.node_id
         is_new_epoch = previous is None or previous.epoch != state.leader_epoch
-        has_waited = leads and not is_new_epoch and not isinstance(previous, Leader)
-        if not has_waited and not (is_new_epoch and (_is_tiered(change) or _may_have_been_tiered(broker, change))):
+        waits_for_bucket = leads and not is_new_epoch and not isinstance(previous, Leader)
+        begins_tiered_role = is_new_epoch and (_is_tiered(change) or _may_have_been_tiered(broker, change))
+        if not (waits_for_bucket or begins_tiered_role):
             return
         if not self.of(broker).prepare(change.partition, change.log, state, change.retry, now, out):
             change.state = state._replace(leader=NodeId(-1))
@@ -88,6 +90,8 @@ class TieringFeature(Feature["Tiering"], ReplicaHooks):
             tiering.reconciler.dismiss(partition)
 
     def keep_local(self, broker: Broker, partition: TopicPartition, now: Now) -> bool:
+        """Release a held partition in favour of its local log, as an operator has decided. Return whether that has
+        ended a hold."""
         tiering = self.if_loaded(broker)
         return tiering is not None and tiering.reconciler.end_hold(partition, KEEP_LOCAL)
 
@@ -100,6 +104,8 @@ class TieringFeature(Feature["Tiering"], ReplicaHooks):
         return isinstance(record, TieringRecord)
 
     def record_applied(self, broker: Broker, record: Metadata, now: Now, out: Out) -> None:
+        """Handle any metadata record of this feature (`TieringRecord`). A `TierRecord` describes the uploads of one
+        partition."""
         if isinstance(record, TierRecord):
             self.of(broker).changed(TopicPartition(bytes(record.topic_id), record.partition_id), now, out)
         elif (tiering := self.if_loaded(broker)) is not None:
