@@ -44,7 +44,8 @@ NOTES: Final = (
     "transaction timed out",
     "transactional id expired",
 )
-FAULT_KINDS: Final = ("kill", "power", "stop", "pause", "alone", "reset", "full", "hang")
+FAULT_KINDS: Final = ("kill", "power", "stop", "pause", "alone", "reset", "full", "full", "full", "hang")
+"""A full disk has three times the weight, because each kind of write has code of its own for that failure."""
 FAULTS: Final = 12
 
 

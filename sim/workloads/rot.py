@@ -12,7 +12,7 @@ import attrs
 
 from odradek.core.log.partition import producer_snapshots
 from odradek.core.metadata.metadata_log import METADATA_LOG
-from odradek.sim.plans.plan import FaultPlan, Plan
+from odradek.sim.plans.plan import FaultPlan, Plan, configured
 from odradek.sim.workloads import dense
 from odradek.sim.world.faults import KINDS
 from odradek.sim.world.randomness import between, chosen
@@ -22,6 +22,8 @@ FLIPS_MAX: Final = 3
 OTHER_FLIPS: Final = {f"*{producer_snapshots.SUFFIX}": (0, 20), f"{METADATA_LOG}/*.log": (0, 0, 0, 1)}
 """For each pattern of other files, the numbers of flips from which a plan draws. Few snapshots of producers are ever
 read, so many are damaged."""
+FREQUENT_SNAPSHOTS: Final = {"resume_point_bytes": 64, "checkpoint_bytes_max": 4096}
+"""The limits of half of the plans. With them, even a short log has snapshots of its producers."""
 
 
 def fits(plan: Plan) -> bool:
@@ -44,5 +46,7 @@ def extend(plan: Plan, rng: Random) -> Plan:
             at_ms = between(rng, plan.safety_ms // 2, plan.safety_ms - 1000)
             on = chosen(rng, plan.nodes).name
             more.append(FaultPlan(at_ms=at_ms, kind="flip_rest", on=on, options={"files": files}))
+    if rng.random() < 0.5:
+        plan = configured(plan, {}, FREQUENT_SNAPSHOTS)
     faults = sorted([*plan.faults, *more], key=lambda fault: fault.at_ms)
     return attrs.evolve(plan, beyond=True, faults=tuple(faults))
