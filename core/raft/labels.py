@@ -19,6 +19,7 @@ witnesses stand in parentheses; positions are offsets. A label may report what c
 | `Propose` (batch, end) | appends as the leader |
 | `Add` (voter), `Remove` (voter), `Update` | has changed the voters with that batch |
 | `Fetch` (replica) | counts the position of the sender |
+| `FetchEmpty` (replica) | counts an empty disk, which first needs a snapshot, in place of the lost disk of its node |
 | `AdvanceHw` (offset, all voters), `HearHw` (offset) | commits as the leader; as a follower |
 | `Answer` (batches, end), `Diverge` (end) | appends what it has fetched; truncates its log |
 | `Flush` (offset), `Undo` (end) | sees how far its log is durable; has lost appends to a full disk |

@@ -161,7 +161,7 @@ def fetch(raft: Raft, request: f.FetchRequest, ticket: Any, now: Now, out: Out) 
             position.high_watermark = part.high_watermark
             advance(raft, leader, out)
         elif position is not None and position.end == NO_OFFSET and part.fetch_offset == 0:
-            out.label(QUORUM, "Fetch", key)  # An empty disk needs a snapshot, and already counts for its lost one.
+            out.label(QUORUM, "FetchEmpty", key)
     older = leader.parked.pop(key, None)
     if older is not None:
         nothing = _data(high_watermark=raft.high_watermark, log_start_offset=raft.log.start, records=b"")

@@ -103,7 +103,7 @@ class KRaftMapping(LogMapping):
             case "Propose", (batch, _):
                 self._append(member, batch)
                 self.perform(member, "Propose", batches.values[-1]["id"])
-            case "Fetch", (key,):
+            case "Fetch" | "FetchEmpty", (key,):
                 self._count_fetch(member, key)
             case "AdvanceHw", (offset, _):
                 self.perform(member, "AdvanceHw", batches.at(offset))
