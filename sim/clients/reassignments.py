@@ -74,15 +74,16 @@ def random_replicas(client: Client, count: int) -> tuple[int, ...]:
 
 
 def reassign(
-    client: Client, wanted: Mapping[NamedPartition, tuple[int, ...] | None]
+    client: Client, wanted: Mapping[NamedPartition, tuple[int, ...] | None], at: str = ""
 ) -> Generator[ClientOperation, Any, list[NamedPartition]]:
     """Request a reassignment of each partition to its `wanted` replicas; None cancels a reassignment. Returns the
-    partitions for which the request succeeded, or that need no move."""
+    partitions for which the request succeeded, or that need no move. Without the connected node `at`, it waits until
+    any node accepts a connection."""
     topics = tuple(
         ReassignableTopic(name=topic, partitions=(ReassignablePartition(partition_index=index, replicas=nodes),))
         for (topic, index), nodes in wanted.items()
     )
-    response = yield from client.request(AlterPartitionReassignmentsRequest(topics=topics, timeout_ms=5000))
+    response = yield from client.request(AlterPartitionReassignmentsRequest(topics=topics, timeout_ms=5000), at=at)
     if response is None or response.error_code:
         return []
     settled = []

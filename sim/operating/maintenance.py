@@ -165,14 +165,15 @@ class Maintenance:
             partition: self._filled([replica for replica in replicas if replica != node_id], staying)
             for partition, replicas in self._replicas_on(node_id).items()
         }
-        if wanted:
-            yield from reassign(self._client, wanted)
+        # Do not wait for a connection: no broker may serve until this operator has started `host` again.
+        if wanted and (yield from self._client.reached(node := chosen(self._client.rng, staying).name)):
+            yield from reassign(self._client, wanted, at=node)
         return not self._replicas_on(node_id)
 
     def _unregister(self, host: Host) -> Attempt:
         """Unregister a stopped broker, after moving the replicas that it has got in the meantime."""
         if (yield from self._move_away(host)):
-            yield from self._client.request(UnregisterBrokerRequest(broker_id=host.plan.node_id), REQUEST_MS)
+            yield from self._operator.request(self._client, UnregisterBrokerRequest(broker_id=host.plan.node_id))
         return host.plan.node_id not in self._operator.evidence.image.brokers
 
     def remove_and_add_voter(self) -> Program:
