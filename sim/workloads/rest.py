@@ -105,6 +105,7 @@ class Rest:
         yield from map(Sleep, pauses_until_work_ends(self.run.hosts.values()))
         self.run.watch.others.append(self)
         yield Sleep(int(REST_MS * self.share))
+        self.run.watch.others.remove(self)  # Further readers may follow.
         client.world.count(JUDGED, len(self.samples))
 
     def began(self, host: Host) -> None: ...
