@@ -126,7 +126,7 @@ class CheckingRunner:
         result = control.result if isinstance(control.result, TrialResult) else TrialResult(0, [])
         # An outcome that is not approved may be an approved one without its old rows.
         has_new_outcome = any(difference.rule == NEW_OUTCOME for difference in self._failures(run))
-        cleaned = [target for target in result.cleaned if target not in self._judge.cleaned]
+        cleaned = [target for target in result.cleaned if target not in self._judge.usual.cleaned]
         if cleaned and (has_new_outcome or accused.intersection(cleaned)):
             self._judge.note_cleaned(cleaned)
         elif not self._judge.withdraw([found for found in result.differences if found.target in accused]):

@@ -25,21 +25,7 @@ from typing import Final, NamedTuple
 
 from odradek.core.types import VERSION
 from odradek.sim.testing.command.samples import read_text
-from odradek.sim.testing.judging.model import (
-    ADDS,
-    CARRIES,
-    COMPUTES,
-    NOTHING,
-    OCCURS,
-    RELEASE_0_7,
-    RELEASE_0_8,
-    SETS,
-    VERBS,
-    Approvals,
-    Detail,
-    Fact,
-    Outcome,
-)
+from odradek.sim.testing.judging.model import NOTHING, RELEASE_0_7, RELEASE_0_8, Approvals, Detail, Fact, Outcome, Verb
 from odradek.sim.testing.judging.summaries import LIKE_FIELDS
 
 SUFFIX: Final = ".outcomes"
@@ -58,11 +44,11 @@ RESPONSE: Final = re.compile(r"(\d{3}|no response)( at step \d+)?( with (another
 WITH_FACTS: Final = re.compile(r"([^\[\]]*)\[([^\[\]]*)\]")
 FIELD: Final = r"[\w.@$-]+"
 OBJECTS: Final = {
-    OCCURS: re.compile(rf"(?P<value>once|\d+ times|once for each {FIELD})"),
-    CARRIES: re.compile(rf"(?P<value>{FIELD})( as (?P<field>{FIELD}))?"),
-    COMPUTES: re.compile(rf"(?P<field>{FIELD}) as (?P<value>[\w.+-]+ for input \w+)"),
-    SETS: re.compile(rf"(?P<field>{FIELD}) to (?P<value>\w+)"),
-    ADDS: re.compile(rf"(?P<value>[\w.@$+* -]+?) to (?P<field>{FIELD} in .+)"),
+    Verb.OCCURS: re.compile(rf"(?P<value>once|\d+ times|once for each {FIELD})"),
+    Verb.CARRIES: re.compile(rf"(?P<value>{FIELD})( as (?P<field>{FIELD}))?"),
+    Verb.COMPUTES: re.compile(rf"(?P<field>{FIELD}) as (?P<value>[\w.+-]+ for input \w+)"),
+    Verb.SETS: re.compile(rf"(?P<field>{FIELD}) to (?P<value>\w+)"),
+    Verb.ADDS: re.compile(rf"(?P<value>[\w.@$+* -]+?) to (?P<field>{FIELD} in .+)"),
 }
 """What may follow each verb. After the others stands a field."""
 WITH_FIELDS: Final = re.compile(r"(.*?) \{([^{}]*:[^{}]*)\}")
@@ -161,7 +147,7 @@ def with_details(text: str, changes: DetailChanges, path: str) -> str:
     }
     listed = {Detail(line.outcome, fact) for line in lines if line.outcome for fact in line.facts} - changes.broken
     # An amount or a count may have several true descriptions, of which one is enough.
-    described = {(subject, fact.aspect) for subject, fact in listed if fact.verb in (OCCURS, ADDS)}
+    described = {(subject, fact.aspect) for subject, fact in listed if fact.verb in (Verb.OCCURS, Verb.ADDS)}
     added: dict[Outcome, set[Fact]] = {}
     for subject, fact in sorted(changes.constant - listed):
         if (subject, fact.aspect) not in described:
@@ -249,15 +235,15 @@ def _entry(source: str, content: str) -> tuple[str, Outcome, frozenset[Fact]]:
 
 
 def _facts(clause: str) -> Iterator[Fact]:
-    verb = next((verb for verb in VERBS if clause.startswith(f"{verb} ")), None)
+    verb = next((verb for verb in Verb if clause.startswith(f"{verb} ")), None)
     if verb is None:
-        raise ValueError(f"a fact begins with one of: {', '.join(VERBS)}")
-    for text in map(str.strip, re.split(r",(?: |$)" if verb == ADDS else ",", clause.removeprefix(verb))):
+        raise ValueError(f"a fact begins with one of: {', '.join(Verb)}")
+    for text in map(str.strip, re.split(r",(?: |$)" if verb == Verb.ADDS else ",", clause.removeprefix(verb))):
         match = re.fullmatch(OBJECTS.get(verb, f"(?P<field>{FIELD})"), text)
         if match is None:
             raise ValueError(f"'{verb} {text[:60]}' is no fact. Delete it, and let --approve write it again")
         value = match.groupdict().get("value", "")
-        yield Fact(verb, value, match.groupdict().get("field") or (value if verb == CARRIES else ""))
+        yield Fact(verb, value, match.groupdict().get("field") or (value if verb == Verb.CARRIES else ""))
 
 
 def _effect(text: str) -> str:

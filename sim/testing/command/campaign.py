@@ -27,7 +27,7 @@ from odradek.sim.testing.command.sizes import Size
 from odradek.sim.testing.command.survival import UNCHECKED, Survival
 from odradek.sim.testing.command.trial import scenario
 from odradek.sim.testing.command.verdict import failure_without_faults, verdict_of
-from odradek.sim.testing.judging.model import ADDS, SETUP, ServiceTest, TrialResult
+from odradek.sim.testing.judging.model import SETUP, ServiceTest, TrialResult, Verb
 from odradek.sim.testing.observing.observed import CRASH, NO_COMMIT
 from odradek.sim.testing.reporting.report import headline
 from odradek.sim.testing.running.search import ClusterRunner, Findings, Search, repeated_and_shrunk
@@ -129,7 +129,7 @@ class _Campaign:
         if isinstance(learned, Run):
             return Findings([], learned)
         profile, judge = learned
-        overwrites = bool(judge.per_key)
+        overwrites = any(not state.is_running_total for state in judge.per_key.values())
         self._aims = aims_of(profile, size.test, self._plan.aimed_kinds, overwrites, not self._runner.can_repeat)
         sites = {moment: profile.sites[moment] for moment in moments_of(profile.sites, size.test)}
         self._survival = Survival(self._aims, sites, judge)
@@ -374,7 +374,9 @@ def _may_need_more_inputs(learned: Learned | Run) -> bool:
     if isinstance(learned, Run):
         return learned.rule in (SETUP, NO_COMMIT) and all(event.kind != CRASH for event in learned.events)
     judge = learned.judge
-    lacks_total = any(detail.fact.verb == ADDS and not own.possible for detail, own in judge.details.changed.items())
+    lacks_total = any(
+        detail.fact.verb == Verb.ADDS and not own.possible for detail, own in judge.details.changed.items()
+    )
     return not judge.checked or lacks_total or bool(judge.vanished or Coverage(judge, {}).obstacle)
 
 

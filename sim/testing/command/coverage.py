@@ -38,7 +38,7 @@ class Coverage(NamedTuple):
     cells: dict[int, list[str]] = {}  # noqa: RUF012 - it is never changed
     """The names of the faults of each aimed run, by its seed."""
     guesses: dict[Target, Assignment] = {}  # noqa: RUF012 - it is never changed
-    """The roles of the targets that only faults have reached, unless the user has named them."""
+    """The roles of the targets that the runs with faults have reached, unless the user has named them."""
 
     def after(self, results: Sequence[TrialResult]) -> "Coverage":
         """Return what the runs with these results have really checked."""
@@ -56,7 +56,7 @@ class Coverage(NamedTuple):
             for target, checks in judge.per_input.items()
             if self._is_judged(target)
         ]
-        for target, state in (judge.per_key | judge.running_totals).items():
+        for target, state in judge.per_key.items():
             if self._is_judged(target):
                 phrases.append(f"{target.name}, by the final state of {counted(len(state.expected), 'key')}")
         for target in filter(self._is_judged, judge.by_outcome):
@@ -68,12 +68,12 @@ class Coverage(NamedTuple):
         """Why something could not be compared, by its name. A table with a race is reported as that instead."""
         judge = self.judge
         reasons = judge.unseen | {target.name: NEVER_COMPARED for target in self.uncompared}
-        reasons |= {target.name: CLEANED for target in filter(self._is_judged, judge.cleaned)}
+        reasons |= {target.name: CLEANED for target in filter(self._is_judged, judge.usual.cleaned)}
         for target in filter(self._is_judged, judge.unchecked):
             if (WRONG_STATE, target) not in judge.flaws:
                 reasons["a part of " * (target in judge.per_input) + target.name] = VARIES
-        for target in filter(self._is_judged, judge.withdrawn):
-            for difference in judge.withdrawn[target]:
+        for target in filter(self._is_judged, judge.usual.withdrawn):
+            for difference in judge.usual.withdrawn[target]:
                 fields = ", ".join(map(name_of, difference.paths))
                 name = f"{fields} in {target.name}" if fields and target in judge.checked else target.name
                 reasons.setdefault(name, f"even without faults, {judge.sentence(difference)}")
@@ -99,7 +99,7 @@ class Coverage(NamedTuple):
         outputs = judge.roles.targets(Role.OUTPUT)
         compared = [target for target in judge.checked_outputs if target not in self.uncompared]
         for target in outputs:
-            if any(not difference.paths for difference in judge.withdrawn.get(target, ())):
+            if any(not difference.paths for difference in judge.usual.withdrawn.get(target, ())):
                 return f"Effects are missing from {target.name} in some runs without faults."
             if target not in compared and judge.roles.assignments[target].reason == NAMED:
                 return f"The output that you have named could not be checked: {target.name}."

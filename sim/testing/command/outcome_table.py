@@ -9,7 +9,7 @@ from odradek.sim.testing.command.approvals import ALLOWED, LOST, USUAL, DetailCh
 from odradek.sim.testing.command.coverage import INDENT, Coverage, counted, labelled_line
 from odradek.sim.testing.judging.details import broken, change_of, constant_details
 from odradek.sim.testing.judging.judge import Judge
-from odradek.sim.testing.judging.model import ADDS, Judged, Kind, Outcome, Sighting, TrialResult
+from odradek.sim.testing.judging.model import Judged, Kind, Outcome, Sighting, TrialResult, Verb
 from odradek.sim.testing.running.search import Findings
 from odradek.sim.testing.scenarios.runs import Run
 
@@ -85,7 +85,8 @@ class OutcomeTable:
                 allowed.add(own.outcome)
         approved = judge.demands.approvals.details if judge.demands.approvals and not self._has_failed else ()
         details = DetailChanges(self._details, broken(approved, self._sightings).keys())
-        changes = approve(path, judge.reliable, allowed, set() if self._has_failed else set(judge.vanished), details)
+        vanished = set() if self._has_failed else set(judge.vanished)
+        changes = approve(path, judge.usual.reliable, allowed, vanished, details)
         text = (
             f"{path} has {counted(len(changes), 'change')}. Review and commit it" if changes else f"{path} is unchanged"
         )
@@ -134,7 +135,7 @@ class OutcomeTable:
 
     def _additions(self) -> list[str]:
         """Say what each outcome that only faults produce adds to each total, or that this is unknown."""
-        additions = {(subject, fact.field): fact for subject, fact in self._details if fact.verb == ADDS}
+        additions = {(subject, fact.field): fact for subject, fact in self._details if fact.verb == Verb.ADDS}
         unusual = {own.outcome for own in self._with_faults if own.kind in (Kind.NEW, Kind.DEAD_LETTER)}
         texts = []
         for outcome, total in product(sorted(unusual) * (not self._has_failed), self._judge.details.totals):

@@ -58,7 +58,7 @@ class Sweep:
         """The moment and the kind of each fault that has struck, with the rules of the differences that it added."""
         self.stall = ""
         """The warning for a service that is stuck at the input which cannot be parsed; empty if it is not."""
-        self.assessment = Assessment([], {}, {})
+        self.assessment = Assessment([], {}, {}, set())
         """The assessment after the latest fault from which the service has recovered."""
         self.unrecovered: PromiseBroken | None = None
         """The failure of a service that has not recovered from a fault."""

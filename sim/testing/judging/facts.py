@@ -10,27 +10,24 @@ import zlib
 from collections import Counter
 from collections.abc import Iterator, Sequence, Set
 from datetime import UTC, datetime
+from itertools import product
 from typing import Final
 
-from odradek.sim.testing.judging.fields import STATE_VALUE, Fields, field_label, name_of, number_of, paths_of
-from odradek.sim.testing.judging.model import (
-    CARRIES,
-    COMPUTES,
-    HAS,
-    OCCURS,
-    RESPONDS,
-    SETS,
-    Fact,
-    Input,
-    Observation,
-    Outcome,
-    Sighting,
+from odradek.sim.testing.judging.fields import (
+    ORIGIN,
+    PATHS_MAX,
+    STATE_VALUE,
+    Fields,
+    field_label,
+    grouped,
+    name_of,
+    number_of,
+    paths_of,
 )
-from odradek.sim.testing.judging.origins import ORIGIN
-from odradek.sim.testing.judging.per_input import PATHS_MAX
+from odradek.sim.testing.judging.model import Fact, Input, Outcome, Sighting, Verb
 from odradek.sim.testing.judging.per_key import with_words
 from odradek.sim.testing.judging.summaries import SAMPLES_MIN, Summary
-from odradek.sim.testing.judging.usual import Effects, Usual
+from odradek.sim.testing.judging.usual import Result, Usual
 from odradek.sim.testing.reporting.redaction import is_secret_field
 
 JSON_STARTS: Final = ("{", "[{", '["')
@@ -40,136 +37,125 @@ TELLING_CHARS_MIN: Final = 3
 TELLING_VALUES_MIN: Final = 3
 """Short values are no chance either if they agree for many inputs, and there are at least so many different ones."""
 
+Findings = dict[Fact, bool]
+"""Facts that are true, each with whether it is worth approving. One that may be true by chance is not."""
+
 
 class Facts:
     """This class finds the facts in the effects and the responses of one test."""
 
-    def __init__(self, inputs: Sequence[Input], usual: Usual) -> None:
-        self._inputs = inputs
+    def __init__(self, usual: Usual) -> None:
+        self._inputs = inputs = usual.inputs
         self._usual = usual
-        paths = paths_of([record.fields for record in inputs])[:PATHS_MAX]
+        paths = paths_of([record.fields for record in inputs])
         self._lists = [path for path in paths if any(len(record.fields.get(path, ())) > 1 for record in inputs)]
-        self._varied = {
-            field_label(path)
-            for path in paths
-            if len({record.fields.get(path) for record in inputs}) >= TELLING_VALUES_MIN
-        }
+        varied = (path for path in paths if len({record.fields.get(path) for record in inputs}) >= TELLING_VALUES_MIN)
+        self._varied = set(map(field_label, varied))
         self._sources = [_sources(record) for record in inputs]
         self._digests = [f"{zlib.crc32(repr(sorted(record.fields.items())).encode()):08x}" for record in inputs]
         """These name the inputs by their content, so that an example is no longer checked once its sample changes."""
         self._examples: dict[tuple[Summary, str], str] = {}
         """The digest of the input that serves as the example for each computed number."""
 
-    def without_faults(self, references: Sequence[Observation]) -> set[Sighting]:
-        """Return the sightings in the labelled runs without faults."""
+    def without_faults(self) -> Iterator[Sighting]:
+        """Yield the sightings in the runs without faults."""
+        usual = self._usual
         effects: dict[tuple[int, Summary], list[list[Fields]]] = {}
-        responses: dict[tuple[int, Outcome], list[set[Fact]]] = {}
-        for run in references:
-            waiting = self._usual.waiting(run)
-            for index, own in self._usual.effects_by_input(run).items():
-                if index in waiting:
-                    continue
-                for summary, alike in own.items():
+        responses: dict[tuple[int, Outcome], list[Findings]] = {}
+        for run, by_input, outcomes in zip(usual.references, usual.effects, usual.outcomes, strict=True):
+            for index, outcome in outcomes.items():
+                for summary, alike in by_input[index].items():
                     effects.setdefault((index, summary), []).append(alike)
                 if index in run.written and index in run.responses:
-                    outcome = self._usual.outcome(self._usual.result(run, index, own))
-                    last = run.responses[index][-1].fields
-                    facts = {Fact(RESPONDS, "", label) for label in map(field_label, _paths(last))}
-                    responses.setdefault((index, outcome), []).append(facts)
-        sightings = {_merged(outcome, {RESPONDS}, runs, set()) for (_, outcome), runs in responses.items()}
+                    labels = map(field_label, _paths(run.responses[index][-1].fields))
+                    responses.setdefault((index, outcome), []).append(
+                        {Fact(Verb.RESPONDS, "", own): True for own in labels}
+                    )
+        yield from (_sighting(outcome, {Verb.RESPONDS}, runs) for (_, outcome), runs in responses.items())
         counts = Counter(summary for _, summary in effects)
         for (index, summary), runs in sorted(effects.items()):
-            sightings.add(self._usual_sighting(index, summary, runs, counts[summary] >= SAMPLES_MIN))
-        return sightings
+            examined = {Verb.OCCURS, Verb.HAS, Verb.SETS, f"{Verb.COMPUTES} {self._digests[index]}"}
+            findings = [self._of_all(index, summary, alike, counts[summary] >= SAMPLES_MIN) for alike in runs]
+            yield self._of_effect(index, summary, examined, findings)
 
-    def with_faults(self, index: int, effects: Effects) -> Iterator[tuple[Summary, Sighting]]:
-        """Yield the sightings of those effects of an input that only faults produce."""
-        for summary, alike in effects.items():
-            if alike and summary not in self._usual.repetitions:
-                copies = [self._carried(index, effect) for effect in alike]
-                unproven = {fact for facts in copies for fact, is_telling in facts.items() if not is_telling}
-                # A sentence may explain the error, so that it names the input after one fault and not after another.
-                sentences = {label for effect in alike for label in _sentences(effect)}
-                unproven |= {fact for facts in copies for fact in facts if fact.field in sentences}
-                subject = self._usual.subject(index, summary)
-                yield summary, _merged(subject, self._carriable(index), list(map(set, copies)), unproven)
+    def with_faults(self, index: int, summary: Summary, alike: list[Fields]) -> Sighting:
+        """Return the sighting of the effects of an input with a summary that only faults produce."""
+        copies = [self._carried(index, effect) for effect in alike]
+        sighting = self._of_effect(index, summary, set(), copies)
+        # A sentence may explain the error, so that it names the input after one fault and not after another.
+        texts = ((path, values[0]) for effect in alike for path, values in effect.items())
+        sentences = {field_label(path) for path, text in texts if " " in text and not text.startswith(JSON_STARTS)}
+        return sighting._replace(certain=frozenset(fact for fact in sighting.certain if fact.field not in sentences))
 
-    def _usual_sighting(self, index: int, summary: Summary, runs: list[list[Fields]], is_common: bool) -> Sighting:
-        """`runs` has the effects of an input with this summary, for each run in which it has any."""
-        of_each_run = []
-        unproven = set()
-        for alike in runs:
-            findings = [self._facts(index, summary, effect, is_common) for effect in alike]
-            unproven |= {fact for facts in findings for fact, is_telling in facts.items() if not is_telling}
-            common = set.intersection(*map(set, findings))
-            of_each_run.append((common - self._partly_carried(index, alike)) | self._counts(index, len(alike)))
-        if summary.target.allows_duplicates:
-            unproven |= {fact for facts in of_each_run for fact in facts if fact.verb == OCCURS}
-        examined = {OCCURS, HAS, SETS, f"{COMPUTES} {self._digests[index]}", *self._carriable(index)}
-        return _merged(self._usual.subject(index, summary), examined, of_each_run, unproven)
+    def _of_all(self, index: int, summary: Summary, alike: list[Fields], is_common: bool) -> Findings:
+        """Return the facts about all effects with a usual summary that an input has in one run."""
+        facts = _common([self._of_one(index, summary, effect, is_common) for effect in alike])
+        fields = self._inputs[index].fields
+        lists = {field_label(path): fields[path] for path in self._lists if path in fields}
+        # The effects carry a list only if together they have all of its items.
+        words = grouped((field_label(path), with_words(effect[path])) for effect in alike for path in _paths(effect))
+        for source, field in product(lists, words):
+            if set(lists[source]).difference(*words[field]):
+                facts.pop(Fact(Verb.CARRIES, source, field), None)
+        counts = [f"once for each {source}" for source, items in lists.items() if len(items) == len(alike)]
+        counts.append("once" if len(alike) == 1 else f"{len(alike)} times")
+        return facts | {Fact(Verb.OCCURS, count, ""): not summary.target.allows_duplicates for count in counts}
 
-    def _facts(self, index: int, summary: Summary, effect: Fields, is_common: bool) -> dict[Fact, bool]:
-        """Return the facts about a usual effect, each with whether it is worth approving."""
+    def _of_one(self, index: int, summary: Summary, effect: Fields, is_common: bool) -> Findings:
+        """Return the facts about one usual effect. It `is_common` if many inputs have such an effect."""
         facts = {
             fact: is_telling or (is_common and fact.value in self._varied)
             for fact, is_telling in self._carried(index, effect).items()
         }
         copies = {fact.field for fact in facts}
-        states = self._usual.passed_states(summary)
-        determined = self._usual.determined_fields(summary) if is_common else set()
+        states = self._usual.passed_states.get(summary, {})
+        constants = self._usual.summaries.constants.get((summary.target, summary.states), {})
+        determined = self._usual.compared_fields(summary.target) - constants.keys()
         digest = self._digests[index]
         for path in _paths(effect):
             label = field_label(path)
             value = effect[path][0]
-            facts[Fact(HAS, "", label)] = path != "path"  # Each HTTP call has one.
+            facts[Fact(Verb.HAS, "", label)] = path != "path"  # Each HTTP call has one.
             if is_secret_field(name_of(path)):  # Its value must not get into a committed file.
                 continue
             if STATE_VALUE.fullmatch(value):
-                facts[Fact(SETS, value, label)] = path in states and Fact(CARRIES, label, label) not in facts
+                facts[Fact(Verb.SETS, value, label)] = path in states and Fact(Verb.CARRIES, label, label) not in facts
             if number_of(effect[path]) is not None:
-                is_computed = path in determined and label not in copies
+                is_computed = is_common and path in determined and label not in copies
                 is_example = is_computed and self._examples.setdefault((summary, path), digest) == digest
-                facts[Fact(COMPUTES, f"{value} for input {digest}", label)] = is_example
+                facts[Fact(Verb.COMPUTES, f"{value} for input {digest}", label)] = is_example
         return facts
 
-    def _partly_carried(self, index: int, alike: list[Fields]) -> set[Fact]:
-        """Return the facts about the lists of an input of which these effects together lack some items."""
-        fields = self._inputs[index].fields
-        lists = {field_label(path): set(fields[path]) for path in self._lists if path in fields}
-        words: dict[str, set[str]] = {}
-        for effect in alike:
-            for path in _paths(effect):
-                words.setdefault(field_label(path), set()).update(with_words(effect[path]))
-        return {Fact(CARRIES, source, field) for source in lists for field in words if lists[source] - words[field]}
+    def _of_effect(self, index: int, summary: Summary, examined: set[str], findings: list[Findings]) -> Sighting:
+        """Return the sighting of an effect. Besides the `examined` aspects, it decides what the effect carries."""
+        subject = self._usual.outcome(Result(self._inputs[index].topic, "", True, frozenset([summary])))
+        carried = {Fact(Verb.CARRIES, label, "").aspect for labels in self._sources[index].values() for label in labels}
+        return _sighting(subject, examined | carried, findings)
 
-    def _counts(self, index: int, count: int) -> set[Fact]:
-        fields = self._inputs[index].fields
-        texts = [f"once for each {field_label(path)}" for path in self._lists if len(fields.get(path, ())) == count]
-        return {Fact(OCCURS, text, "") for text in (*texts, "once" if count == 1 else f"{count} times")}
-
-    def _carriable(self, index: int) -> set[str]:
-        """Return the `Fact.aspect` of each fact that says that an effect carries a value of this input."""
-        return {Fact(CARRIES, label, "").aspect for labels in self._sources[index].values() for label in labels}
-
-    def _carried(self, index: int, effect: Fields) -> dict[Fact, bool]:
-        """Return the facts about the input's values in an effect, each with whether chance is ruled out."""
-        carried: dict[Fact, bool] = {}
+    def _carried(self, index: int, effect: Fields) -> Findings:
+        """Return the facts about the input's values in an effect."""
+        carried: Findings = {}
         for path in _paths(effect):
             for word in with_words(effect[path]):
                 for source in self._sources[index].get(word, ()):
-                    fact = Fact(CARRIES, source, field_label(path))
+                    fact = Fact(Verb.CARRIES, source, field_label(path))
                     is_long = len(word) >= TELLING_CHARS_MIN and word not in ("True", "False")
                     carried[fact] = carried.get(fact, False) or is_long or name_of(source) == name_of(path)
             # A time that was rounded is equal for a few inputs, so one sighting does not rule out chance.
             for time in _times(effect[path]):
                 for source in self._sources[index].get(time, ()):
-                    carried.setdefault(Fact(CARRIES, source, field_label(path)), False)
+                    carried.setdefault(Fact(Verb.CARRIES, source, field_label(path)), False)
         return carried
 
 
-def _merged(subject: Outcome, examined: Set[str], alternatives: list[set[Fact]], unproven: Set[Fact]) -> Sighting:
-    certain = set.intersection(*alternatives) - unproven
-    return Sighting(subject, frozenset(examined), frozenset(certain), frozenset().union(*alternatives))
+def _common(findings: list[Findings]) -> Findings:
+    """Return the facts that all these findings have."""
+    return {fact: all(own[fact] for own in findings) for fact in set(findings[0]).intersection(*findings)}
+
+
+def _sighting(subject: Outcome, examined: Set[str], findings: list[Findings]) -> Sighting:
+    certain = frozenset(fact for fact, is_worth_approving in _common(findings).items() if is_worth_approving)
+    return Sighting(subject, frozenset(examined), certain, frozenset().union(*findings))
 
 
 def _sources(record: Input) -> dict[str, list[str]]:
@@ -195,11 +181,4 @@ def _times(values: Sequence[str]) -> Iterator[str]:
 
 def _paths(fields: Fields) -> list[str]:
     """Return the fields that have facts. The words of a text are no fields of their own here."""
-    return [path for path in fields if path != ORIGIN.path and ".word " not in path][:PATHS_MAX]
-
-
-def _sentences(effect: Fields) -> list[str]:
-    """Return the labels of the fields with several words, apart from those that hold JSON."""
-    return [
-        field_label(path) for path, (text, *_) in effect.items() if " " in text and not text.startswith(JSON_STARTS)
-    ]
+    return [path for path in fields if path != ORIGIN and ".word " not in path][:PATHS_MAX]

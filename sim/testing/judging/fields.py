@@ -4,12 +4,14 @@ import json
 import re
 from collections.abc import Iterable, Iterator
 from functools import lru_cache
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
 from odradek.sim.testing.observing.following import WORD
 
 Fields = dict[str, tuple[str, ...]]
 """The values of each field as text, by a path such as `value.lines.price`. A field inside a list has several values."""
+Key = TypeVar("Key")
+Item = TypeVar("Item")
 
 NUMBER: Final = re.compile(r"-?\d+(?:\.\d+)?(?:e[-+]\d+)?")
 DIGITS: Final = re.compile(r"[0-9a-f]{8,}|\d+")
@@ -21,6 +23,10 @@ STATE_VALUE: Final = re.compile(r"\d{1,3}|[^\W\d]{1,40}")
 LABEL_CHARS_MAX: Final = 60
 TEXT_FIELDS_MAX: Final = 20
 DEPTH_MAX: Final = 20
+PATHS_MAX: Final = 300
+"""The judge learns about at most so many fields of the inputs, and of the effects in one target."""
+ORIGIN: Final = "origin"
+"""The field with which `origins.py` labels an effect. It names the inputs of that effect alike in every run."""
 WHOLE: Final = -2
 WORDS: Final = -1
 PARTS: Final = (WHOLE, WORDS, 0, 1, 2)
@@ -45,16 +51,21 @@ class Selector(NamedTuple):
 
 def flattened(**parts: object) -> Fields:
     """Return the fields of some named values. Bytes are read as JSON if possible, and otherwise as text."""
-    values: dict[str, list[str]] = {}
-    for name, part in parts.items():
-        for path, text in _leaves(name, part, 0):
-            values.setdefault(path, []).append(text)
+    values = grouped(leaf for name, part in parts.items() for leaf in _leaves(name, part, 0))
     return {path: tuple(texts) for path, texts in values.items()}
 
 
+def grouped(pairs: Iterable[tuple[Key, Item]]) -> dict[Key, list[Item]]:
+    """Return the items that come with each key, in their order."""
+    groups: dict[Key, list[Item]] = {}
+    for key, item in pairs:
+        groups.setdefault(key, []).append(item)
+    return groups
+
+
 def paths_of(items: Iterable[Fields]) -> list[str]:
-    """Return the paths that occur in any of these items, in the order of their first occurrence."""
-    return list(dict.fromkeys(path for fields in items for path in fields))
+    """Return the first `PATHS_MAX` paths of these items, in the order of their first occurrence."""
+    return list(dict.fromkeys(path for fields in items for path in fields))[:PATHS_MAX]
 
 
 def name_of(path: str) -> str:

@@ -17,9 +17,8 @@ from collections.abc import Iterator, Sequence
 from enum import IntEnum
 from typing import Final, NamedTuple
 
-from odradek.sim.testing.judging.fields import WHOLE, WORDS, Fields, Selector, name_of, paths_of, words_of
+from odradek.sim.testing.judging.fields import WHOLE, WORDS, Fields, Selector, grouped, name_of, paths_of, words_of
 from odradek.sim.testing.judging.model import Target
-from odradek.sim.testing.judging.per_input import PATHS_MAX
 
 RESPONSES: Final = "the responses of"
 """The responses to each step of a request count as a target here. Its name begins with these words."""
@@ -72,7 +71,7 @@ class Owned(NamedTuple):
     """This is an effect with the indexes of the inputs that have caused it, as far as they are known."""
 
     fields: Fields
-    inputs: frozenset[int]
+    inputs: set[int]
 
 
 OwnedEffects = dict[Target, list[Owned]]
@@ -165,7 +164,7 @@ class MadeIds:
         """Yield each field that is not known yet: as a text, and as its first three numbers."""
         for target in dict.fromkeys(target for run in runs for target in run):
             effects = [effect.fields for run in runs for effect in run.get(target, ())]
-            for path in paths_of(effects)[:PATHS_MAX]:
+            for path in paths_of(effects):
                 has_long_ids = any(FRESH_ID.search(text) for effect in effects[:1] for text in effect.get(path, ()))
                 for part in (WHOLE,) if has_long_ids else (WHOLE, 0, 1, 2):
                     if Selector(path, part) not in self._columns.get(target, ()):
@@ -190,12 +189,8 @@ class MadeIds:
 
     def _series(self) -> dict[Column, list[Column]]:
         """Return the columns of each series, by the first one."""
-        members: dict[Column, list[Column]] = {}
-        for target, selectors in self._columns.items():
-            for selector, series in selectors.items():
-                if series is not None:
-                    members.setdefault(series, []).append(Column(target, selector))
-        return members
+        columns = ((target, *entry) for target, selectors in self._columns.items() for entry in selectors.items())
+        return grouped((series, Column(target, selector)) for target, selector, series in columns if series)
 
     def _best_series(
         self, column: Column, owners: list[Owners], runs: Sequence[OwnedEffects]

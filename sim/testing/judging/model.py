@@ -1,10 +1,10 @@
 """This module defines the data of `sim service`: the test that the command line describes, and what its runs show."""
 
-from collections.abc import Callable, Iterable, Sequence
-from enum import Enum
+from collections.abc import Callable, Iterable, Sequence, Set
+from enum import Enum, StrEnum
 from typing import Any, Final, NamedTuple
 
-from odradek.sim.testing.judging.fields import Fields
+from odradek.sim.testing.judging.fields import Fields, name_of
 from odradek.sim.testing.observing.following import Location
 from odradek.sim.testing.observing.observed import Clients, Event
 from odradek.sim.testing.stores.description import StoreDescription
@@ -17,15 +17,6 @@ NOTHING: Final = "nothing"
 SERVER_ERROR: Final = 500
 REFUSED_WITH: Final = " with "
 """In the response of an outcome, this introduces the field that shows a refusal, as in `200 with errors`."""
-OCCURS: Final = "occurs"
-CARRIES: Final = "carries"
-COMPUTES: Final = "computes"
-SETS: Final = "sets"
-HAS: Final = "has"
-RESPONDS: Final = "responds with"
-ADDS: Final = "adds"
-VERBS: Final = (OCCURS, CARRIES, COMPUTES, SETS, RESPONDS, ADDS, HAS)
-"""The verbs of a `Fact`, in the order in which the approved file lists them."""
 
 Release = tuple[int, ...]
 """The number of a release, such as `(0, 8, 0)`. Each fault and each check has the one that has introduced it."""
@@ -237,36 +228,47 @@ class Judged(NamedTuple):
         return self.outcome in outcomes
 
 
+class Verb(StrEnum):
+    """The verbs of facts, in the order in which the approved file lists them."""
+
+    OCCURS = "occurs"
+    CARRIES = "carries"
+    COMPUTES = "computes"
+    SETS = "sets"
+    RESPONDS = "responds with"
+    ADDS = "adds"
+    HAS = "has"
+
+
 class Fact(NamedTuple):
     """A fact is a statement about an effect or an outcome, such as `carries cents as amount`."""
 
-    verb: str
-    """One of `VERBS`."""
+    verb: Verb
     value: str
     """The count, the field of the input, an example, the state or the amount; empty if the verb needs none."""
     field: str
-    """The field of the effect, of the response or of the total; empty for `OCCURS`."""
+    """The field of the effect, of the response or of the total; empty for `Verb.OCCURS`."""
 
     @property
     def aspect(self) -> str:
         """What a run must show to decide this fact."""
-        needs = {CARRIES: self.value, COMPUTES: self.value.rpartition(" ")[2], ADDS: self.field}
+        needs = {Verb.CARRIES: self.value, Verb.COMPUTES: self.value.rpartition(" ")[2], Verb.ADDS: self.field}
         return f"{self.verb} {needs[self.verb]}" if self.verb in needs else self.verb
 
     @property
     def rank(self) -> tuple[int, str, str]:
         """The position of this fact in a list."""
-        return VERBS.index(self.verb), self.field, self.value
+        return list(Verb).index(self.verb), self.field, self.value
 
     @property
     def object(self) -> str:
         """The words after the verb."""
-        if self.verb == CARRIES and self.value != self.field:
+        if self.verb == Verb.CARRIES and self.value != self.field:
             return f"{self.value} as {self.field}"
         texts = {
-            COMPUTES: f"{self.field} as {self.value}",
-            SETS: f"{self.field} to {self.value}",
-            ADDS: f"{self.value} to {self.field}",
+            Verb.COMPUTES: f"{self.field} as {self.value}",
+            Verb.SETS: f"{self.field} to {self.value}",
+            Verb.ADDS: f"{self.value} to {self.field}",
         }
         return texts.get(self.verb, self.field or self.value)
 
@@ -337,6 +339,11 @@ class Demands(NamedTuple):
     def lists_outcomes(self) -> bool:
         """Whether there is a file of approved outcomes, or will be one."""
         return self.approves or self.approvals is not None
+
+    @property
+    def lists_gaps(self) -> bool:
+        """Whether an output or an input that could not be compared needs a line in that file."""
+        return self.lists_outcomes and not self.is_file_older_than(RELEASE_0_8)
 
     def is_file_older_than(self, release: Release) -> bool:
         """Return whether there is an approved file that cannot list what the faults and checks of a release show."""
@@ -435,6 +442,11 @@ class Observation(NamedTuple):
     fault_releases: dict[int, Release] = {}  # noqa: RUF012 - it is never changed
     """The inputs that have met a fault which release 0.7.0 did not have, each with the release of that fault."""
 
+    def stored_values(self, path: str) -> set[str]:
+        """Return the possible states that the stores have had in the fields with the name of this one."""
+        prefix = f"{name_of(path).lower()}="
+        return {word.removeprefix(prefix) for word in self.stored_words if word.startswith(prefix)}
+
 
 class Recording(NamedTuple):
     """A recording is the result of a run without faults."""
@@ -471,8 +483,8 @@ class Difference(NamedTuple):
     """Whether this is a duplicate that a number counts twice, so that no reader can filter it out."""
     judged: Judged | None = None
     """The outcome of the input, if this difference makes it a loss or a new outcome."""
-    since: Release = RELEASE_0_7
-    """For a duplicate, the first release whose checks show it."""
+    is_log_line: bool = False
+    """Whether this is a repeated log line, which releases before 0.9.0 did not count as a duplicate."""
 
 
 class Assessment(NamedTuple):
@@ -483,10 +495,10 @@ class Assessment(NamedTuple):
     """The outcome of each input that was sent."""
     compared: dict[Target, int]
     """How many inputs and keys were compared in each target."""
-    sightings: frozenset[Sighting] = frozenset()
+    sightings: set[Sighting]
     """What the effects and the outcomes that only faults produce have carried and added."""
     roles: dict[Target, Assignment] = {}  # noqa: RUF012 - it is never changed
-    """The roles of the targets that only faults reach."""
+    """The role of each target of the run, including those that only faults reach."""
 
 
 class TrialResult(NamedTuple):
@@ -510,7 +522,7 @@ class TrialResult(NamedTuple):
     """The `profile.ErrorPath` of each moment that the service has reached only after a fault."""
     late_s: dict[Target, float] = {}  # noqa: RUF012 - it is never changed
     """The targets that got an effect only after the service's timeouts, each with the time that the run had waited."""
-    sightings: frozenset[Sighting] = frozenset()
+    sightings: Set[Sighting] = frozenset()
     seconds: float = 0
     """How long the run had lasted when it was judged."""
     cleaned: tuple[Target, ...] = ()

@@ -5,7 +5,7 @@ if they have the same key themselves. For a PUT or a DELETE, the path is that ke
 inputs also occur in their right order: 2, 1, 2 is a repetition after a failed write of 1, but 2, 1 is wrong.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from odradek.sim.testing.judging.fields import Fields
@@ -16,14 +16,13 @@ from odradek.sim.testing.observing.observed import WRONG_ORDER
 KEY_BYTES_SHOWN: Final = 80
 
 
-def wrong_orders(check: PerInput, effects: list[Fields], inputs: Sequence[Input]) -> Iterator[Difference]:
-    """Yield a difference for each key whose effects are out of order. `effects` are in the order of their log."""
+def wrong_orders(check: PerInput, effects: list[Fields], inputs: Mapping[int, Input]) -> Iterator[Difference]:
+    """Yield a difference for each key of these `inputs` whose `effects` are out of order in their log."""
     sequences: dict[tuple[str, bytes, Content], list[int]] = {}
     for effect in effects:
         if key := _key_of(check.target, effect):
-            for index in sorted(check.inputs_in([effect])):
-                record = inputs[index]
-                if record.key is not None:
+            for index in sorted(check.inputs_of(effect)):
+                if (record := inputs.get(index)) and record.key is not None:
                     sequences.setdefault((record.topic, record.key, key), []).append(index)
     for sequence in sequences.values():
         if overtaking := _first_overtaking(sequence):

@@ -14,27 +14,15 @@ differences stand unless one of the first three rules explains them. A changed c
 outcome new.
 """
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping
 from typing import Final
 
-from odradek.sim.testing.judging.fields import IDENTIFIER, field_label
-from odradek.sim.testing.judging.model import (
-    REFUSED_WITH,
-    RELEASE_0_7,
-    RELEASE_0_9,
-    Difference,
-    Input,
-    Judged,
-    Kind,
-    Observation,
-    Outcome,
-    Role,
-    Target,
-)
+from odradek.sim.testing.judging.fields import IDENTIFIER, field_label, grouped
+from odradek.sim.testing.judging.model import REFUSED_WITH, Difference, Judged, Kind, Observation, Outcome, Role, Target
 from odradek.sim.testing.judging.origins import Orphans
-from odradek.sim.testing.judging.roles import DESCRIBES_ERRORS, NOTIFICATIONS, Roles
+from odradek.sim.testing.judging.roles import DESCRIBES_ERRORS, NOTIFICATIONS
 from odradek.sim.testing.judging.summaries import UNDER_WAY, Summary, label_of, meanings
-from odradek.sim.testing.judging.usual import Effects, Result, Usual
+from odradek.sim.testing.judging.usual import Result, Usual
 from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, NEW_OUTCOME
 
 OF_ANOTHER_INPUT: Final = "unusual for this input"
@@ -42,101 +30,73 @@ OF_ANOTHER_INPUT: Final = "unusual for this input"
 
 class RunOutcomes:
     """This class judges the inputs of one `run`, in which `Origins.labelled` has marked each effect with its inputs.
-    `withdrawn` has the differences that a further run without faults has shown too, so that they prove nothing. From
-    the `cleaned` tables the service removes old rows, so a missing row proves nothing there. `allowed` has
-    the outcomes that the approved file allows."""
+    `allowed` has the outcomes that the approved file allows."""
 
-    def __init__(
-        self,
-        inputs: Sequence[Input],
-        usual: Usual,
-        roles: Roles,
-        run: Observation,
-        withdrawn: Mapping[Target, list[Difference]],
-        cleaned: Collection[Target],
-        allowed: Collection[Outcome],
-    ) -> None:
+    def __init__(self, usual: Usual, run: Observation, allowed: Collection[Outcome]) -> None:
         self.effects = usual.effects_by_input(run)
         self.replaced: set[int] = set()
         """The inputs for which `judge` has found a replacement. A total may rightly lack them."""
         self.excused: set[int] = set()
         """The inputs that `judge` has not compared, since what they lack varies without faults."""
-        self._inputs = inputs
         self._usual = usual
-        self._roles = roles
-        self._assignments = {target: roles.of(target, run) for target in run.effects}
+        self.roles = {target: usual.roles.of(target, run) for target in run.effects}
         self._run = run
-        self._new_words = run.stored_words - usual.stored_words
-        self._withdrawn = withdrawn
         self._waiting = usual.waiting(run)
         self.adopters: set[int] = set()
         """The requests that were given orphans. Those may belong to another request, so no values are compared."""
-        self._cleaned = cleaned
         self._allowed = allowed
         self._refusals = {index: refusal for index in run.responses if (refusal := usual.refusal(index, run))}
-
-    def adopt(self, groups: list[Orphans]) -> list[Orphans]:
-        """Give each group of orphans to a request whose response may have had their id, but never came. A request
-        whose effects they complete is preferred. Returns the groups that are left."""
+        self._failed = {index: steps for index, (steps, _) in self._refusals.items()}
+        """The requests that have failed, each with the number of its steps before that."""
+        self._failed |= {index: self._steps_sent(index) - 1 for index in run.unconfirmed}
+        self.orphans = usual.origins.orphans(run, usual.followed)
+        """The groups of effects with a made id that no request can account for."""
         for must_complete in (True, False):
-            groups = [orphans for orphans in groups if not self._adopt(orphans, must_complete)]
-        return groups
+            self.orphans = [group for group in self.orphans if not self._adopt(group, must_complete)]
+        if usual.cleaned:
+            self._restore_cleaned()
 
-    def restore_cleaned(self) -> None:
+    def _restore_cleaned(self) -> None:
         """Give each input the rows that the service has cleaned up, if they are all that it lacks."""
         for index, effects in self.effects.items():
-            if not self._cleaned or self.is_undone(index):
-                continue
-            for usual in self._expected(index):
-                lacking = usual - effects.keys()
-                if effects.keys() < usual and all(own.target in self._cleaned for own in lacking):
+            for lacking in (usual - effects.keys() for usual in self._expected(index) if effects.keys() < usual):
+                if all(own.target in self._usual.cleaned for own in lacking) and not self.is_undone(index):
                     effects.update({summary: [] for summary in lacking})
                     break
 
     def _adopt(self, orphans: Orphans, must_complete: bool) -> bool:
+        """Give orphans to a request whose response may have had their id, but never came; False if there is none.
+        With `must_complete`, that request must then have all of its effects."""
         # A process can also end between the status and the body of its response.
         without_body = [index for index, responses in self._run.responses.items() if not responses[-1].body]
-        failed = sorted([*self._run.unconfirmed, *self._refusals])
-        for index in dict.fromkeys([*sorted(self._run.written.keys() & without_body), *failed]):
+        for index in dict.fromkeys([*sorted(self._run.written.keys() & without_body), *sorted(self._failed)]):
             if index in self.adopters:
                 continue
-            added: Effects = {}
-            for target, effect in orphans:
-                added.setdefault(self._usual.summaries.of(target, effect, self._inputs[index]), []).append(effect)
+            request = self._usual.inputs[index]
+            added = grouped((self._usual.summaries.of(target, effect, request), effect) for target, effect in orphans)
             merged = self.effects[index] | added
             expected = self._expected(index)
             lacking = {summary.target for own in expected for summary in own - self.effects[index].keys()}
-            is_lacking = all(target in lacking for target, _ in orphans if target in self._roles.assignments)
+            is_lacking = all(target in lacking for target, _ in orphans if target in self._usual.roles.assignments)
             if is_lacking and (not must_complete or frozenset(merged) in expected):
                 self.effects[index] = merged
                 self.adopters.add(index)
                 return True
         return False
 
-    def unexplained_targets(self) -> Iterator[Target]:
-        """Return the outputs that only faults reach, and that are in the outcome of no input."""
-        explained = {summary.target for effects in self.effects.values() for summary in effects} | self._usual.targets
-        return (
-            target for target, own in self._assignments.items() if own.role is Role.OUTPUT and target not in explained
-        )
-
     def is_undone(self, index: int) -> bool:
         """Return whether a request has failed, and has none of the effects of the step that failed."""
-        if index not in self._run.unconfirmed:
-            return self.is_refused_in_body(index)
-        return frozenset(self.effects[index]) in self._usual.after_steps(index, self._steps_sent(index) - 1)
+        steps = self._failed.get(index)
+        return steps is not None and frozenset(self.effects[index]) in self._usual.after_steps(index, steps)
 
     def is_finished(self, index: int) -> bool:
         """Return whether an input should have all of its effects."""
-        is_last_step = self._steps_sent(index) >= len(self._inputs[index].steps)
+        is_last_step = self._steps_sent(index) >= len(self._usual.inputs[index].steps)
         return (index in self._run.written or is_last_step) and not self.is_undone(index)
 
     def is_refused_in_body(self, index: int) -> bool:
         """Return whether only the body of a response shows that a request without effects has failed."""
-        if index not in self._refusals or index in self._run.unconfirmed:
-            return False
-        steps_before, _ = self._refusals[index]
-        return frozenset(self.effects[index]) in self._usual.after_steps(index, steps_before)
+        return self.is_undone(index) and index not in self._run.unconfirmed
 
     def compared_targets(self, index: int) -> set[Target]:
         """Return the targets in which an input is held to its usual effects."""
@@ -161,19 +121,19 @@ class RunOutcomes:
                 differences = [_with_reached_target(own, min(result.summaries).target) for own in differences]
         elif kind is Kind.NEW and result in self._usual.of_source(result.source):
             remarks = [OF_ANOTHER_INPUT]
-        return Judged(self._usual.outcome(result, *remarks), kind, result.is_confirmed), differences
+        source, response, effects = self._usual.outcome(result)
+        outcome = Outcome.of(source, response, [*effects, *map(self._usual.text, remarks)])
+        return Judged(outcome, kind, result.is_confirmed), differences
 
-    def with_changes(self, index: int, judged: Judged, changed: Mapping[Summary, set[str]]) -> Judged:
-        """Return an outcome with the constants that have `changed` in its effects and its responses."""
-        effects = self.effects[index]
-        result = self._usual.result(self._run, index, effects)
-        result = result._replace(summaries=frozenset(own.with_changes(changed.get(own, ())) for own in effects))
-        outcome = self._usual.outcome(result, *{OF_ANOTHER_INPUT}.intersection(judged.outcome.effects))
-        response = judged.outcome.response
-        if paths := [path for summary in changed.keys() - effects.keys() for path in changed[summary]]:
+    def with_changes(self, index: int, judged: Judged, changed: Mapping[Summary, set[str]]) -> Judged | None:
+        """Return an outcome with the `changed` constants of its effects and responses; None if they add nothing."""
+        source, response, effects = judged.outcome
+        texts = [self._usual.text(own.with_changes(changed.get(own, ()))) for own in self.effects[index]]
+        if paths := [path for summary in changed.keys() - self.effects[index].keys() for path in changed[summary]]:
             response += f"{REFUSED_WITH}another {field_label(min(paths))}"
-        if (outcome := outcome._replace(response=response)) == judged.outcome:
-            return judged
+        outcome = Outcome.of(source, response, [*texts, *{OF_ANOTHER_INPUT}.intersection(effects)])
+        if outcome == judged.outcome or judged.kind in (Kind.LOSS, Kind.UNCOMPARED) or not self.is_finished(index):
+            return None
         kind = Kind.DEAD_LETTER if judged.kind is Kind.DEAD_LETTER else Kind.NEW
         return Judged(outcome, kind, judged.is_confirmed, only_values_differ=judged.kind is Kind.USUAL)
 
@@ -182,7 +142,7 @@ class RunOutcomes:
         summaries = frozenset(self.effects[index])
         nearest = min(self._expected(index), key=lambda own: len(own ^ summaries), default=frozenset())
         differing = sorted(summaries - nearest) or sorted(summaries.intersection(changed)) or sorted(nearest)
-        target = differing[0].target if differing else Target(self._inputs[index].topic, True)
+        target = differing[0].target if differing else Target(self._usual.inputs[index].topic, True)
         return Difference(NEW_OUTCOME, target, f"has the outcome '{judged.outcome}'", index)
 
     def _kind(self, index: int, result: Result, found: list[Difference]) -> tuple[Kind, list[Difference]]:
@@ -201,7 +161,7 @@ class RunOutcomes:
                 return Kind.NEW, list(self._duplicates(index, set()))
         elif not expected or (index in self._waiting and not is_usual):
             return Kind.LOSS if _has_loss(found) else Kind.UNCOMPARED, found
-        missing = [own for own in _missing(result.summaries, expected) if own.target not in self._cleaned]
+        missing = [own for own in _missing(result.summaries, expected) if own.target not in self._usual.cleaned]
         # To the comparison of one target, a further effect of another sort looks like a duplicate.
         extended = {summary.target for summary in unusual}
         found = [own for own in found if own.rule != DUPLICATE or own.inflates_total or own.target not in extended]
@@ -223,10 +183,9 @@ class RunOutcomes:
             return difference
         is_state = any(summary.target == difference.target for summary in missing)
         for summary, effects in self.effects[index].items():
-            if summary.target != difference.target:
-                continue
-            for path, passed in self._usual.passed_states(summary).items():
-                is_state |= path in difference.paths and any(passed.intersection(row.get(path, ())) for row in effects)
+            for path, passed in self._usual.passed_states.get(summary, {}).items():
+                if summary.target == difference.target and path in difference.paths:
+                    is_state |= any(passed.intersection(row.get(path, ())) for row in effects)
         return difference._replace(rule=LOSS, inflates_total=False) if is_state else difference
 
     def _steps_sent(self, index: int) -> int:
@@ -235,18 +194,17 @@ class RunOutcomes:
     def _expected(self, index: int) -> list[frozenset[Summary]]:
         """Return the alternatives for all effects of an input."""
         if index in self._run.unconfirmed:
-            steps = self._steps_sent(index)
-            undone = self._usual.after_steps(index, steps - 1)
-            done = self._usual.after_steps(index, steps)
+            undone = self._usual.after_steps(index, self._failed[index])
+            done = self._usual.after_steps(index, self._failed[index] + 1)
             return [summaries for summaries in done if summaries not in undone] or done
         usual = self._usual.of_input(index)
         if usual and not any(result.is_confirmed for result in usual):  # Without faults, this request is refused.
-            usual = self._usual.of_source(self._inputs[index].topic)
+            usual = self._usual.of_source(self._usual.inputs[index].topic)
         return [result.summaries for result in usual if result.is_confirmed]
 
     def _is_dead_letter(self, summary: Summary, result: Result, expected: list[frozenset[Summary]]) -> bool:
         """An effect that merely describes an error is no dead letter if its input has all usual effects besides."""
-        role, reason = self._assignments[summary.target]
+        role, reason = self.roles[summary.target]
         is_complete = any(usual and usual <= result.summaries for usual in expected)
         return role is Role.DEAD_LETTERS and not (reason == DESCRIBES_ERRORS and is_complete)
 
@@ -260,17 +218,19 @@ class RunOutcomes:
         if Judged(self._usual.outcome(result), Kind.NEW, result.is_confirmed).is_among(self._allowed):
             return True
         if not usual:
-            return self._assignments[summary.target] != NOTIFICATIONS
+            return self.roles[summary.target] != NOTIFICATIONS
         if summary.target.is_log:
             return bool(states) or "false" in meanings(summary.departures)
         words = {word for _, value in states for word in (value.lower(), *IDENTIFIER.findall(value.lower()))}
         is_final_for_others = bool(states) and result in self._usual.of_source(result.source)
-        return is_final_for_others or "true" in words or not words.isdisjoint(self._new_words)
+        return (
+            is_final_for_others or "true" in words or bool((words & self._run.stored_words) - self._usual.stored_words)
+        )
 
     def _losses(self, index: int, missing: list[Summary], reported: set[Target]) -> Iterator[Difference]:
         reached = {summary.target for summary in self.effects[index]}
         for target, summary in {summary.target: summary for summary in missing}.items():
-            varies = any(target in reached or not own.paths for own in self._withdrawn.get(target, ()))
+            varies = any(target in reached or not own.paths for own in self._usual.withdrawn.get(target, ()))
             if target not in reported and not varies:
                 text = f"lacks its effect '{summary}'" if target in reached else f"never reached {target.name}"
                 yield Difference(LOSS, target, text, index)
@@ -283,8 +243,7 @@ class RunOutcomes:
             usual, *others = self._usual.repetitions.get(summary, [distinct])
             if len(effects) > usual and not (others or summary.target in reported):
                 text = f"reached {summary.target.name} {len(effects)} times instead of {usual}"
-                since = RELEASE_0_9 if summary.is_log_line else RELEASE_0_7
-                yield Difference(DUPLICATE, summary.target, text, index, since=since)
+                yield Difference(DUPLICATE, summary.target, text, index, is_log_line=summary.is_log_line)
 
 
 def _has_loss(differences: list[Difference]) -> bool:
@@ -303,11 +262,7 @@ def _with_reached_target(difference: Difference, reached: Target) -> Difference:
     """Add to the loss of a failed request which target it has reached, since it might rightly have reached none."""
     if difference.rule != LOSS or reached == difference.target:
         return difference
-    lacking = difference.target.name
-    text = difference.text.replace(f"reached {lacking}", f"reached {_with_its_kind(lacking)}", 1)
-    return difference._replace(text=f"reached {_with_its_kind(reached.name)}, but {text}")
-
-
-def _with_its_kind(name: str) -> str:
-    """A topic and a table often have the same name. Only the names of topics are single words."""
-    return name if " " in name else f"the topic {name}"
+    # A topic and a table often have the same name. Only the names of topics are single words.
+    present, lacking = (name if " " in name else f"the topic {name}" for name in (reached.name, difference.target.name))
+    text = difference.text.replace(f"reached {difference.target.name}", f"reached {lacking}", 1)
+    return difference._replace(text=f"reached {present}, but {text}")

@@ -12,20 +12,29 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from odradek.sim.testing.judging.fields import NUMBER, PARTS, Fields, Selector, name_of, number_of, paths_of
+from odradek.sim.testing.judging.fields import (
+    NUMBER,
+    ORIGIN,
+    PARTS,
+    Fields,
+    Selector,
+    grouped,
+    name_of,
+    number_of,
+    paths_of,
+)
 from odradek.sim.testing.judging.model import Difference, Input, Observation, References, Target
 from odradek.sim.testing.observing.observed import DUPLICATE, LOSS
 
 Ids = dict[str, int]
 """The index of the input that has each value of a unique field."""
+ByInput = dict[int, list[Fields]]
 Content = tuple[tuple[str, ...], ...]
 """The values of some fields of one effect."""
 
 DIAGNOSTIC: Final = re.compile(r"error|exception|reason|attempt|retry|retries|redeliver", re.IGNORECASE)
-"""Fields with such names may describe the processing, so their change is a new outcome (`values.py`), and no loss."""
+"""A field with such a name may describe the processing, which a fault rightly changes. See `_is_result`."""
 CANDIDATES_MAX: Final = 200
-PATHS_MAX: Final = 300
-"""Only so many fields of the inputs and of the effects are searched for ids."""
 
 
 class PerInput(NamedTuple):
@@ -37,64 +46,50 @@ class PerInput(NamedTuple):
     ids: Ids
     paths: list[str]
     """The fields that depend only on the input. Times and fresh ids are not among them."""
-    expected: dict[int, Counter[Content]]
+    expected: ByInput
     holds_back: bool
     """Whether the service keeps its last inputs until more arrive, as one does that writes only full batches."""
     offsets_show_waiting: bool
     """Whether it leaves all those inputs uncommitted. A committed input without its effects is then lost."""
 
-    def unattributed(self, effects: list[Fields]) -> list[Fields]:
-        """Return the effects that this check does not cover."""
-        return [effect for effect in effects if self.ids.keys().isdisjoint(self.selector.values(effect))]
-
-    def inputs_in(self, effects: list[Fields]) -> list[int]:
-        """Return the inputs that have one of these effects."""
-        return list(_attributed(effects, self.selector, self.ids))
+    def inputs_of(self, effect: Fields) -> list[int]:
+        """Return the inputs whose ids an effect has; none if this check does not cover it."""
+        return list(_attributed([effect], self.selector, self.ids))
 
     def waiting(self, effects: list[Fields], observation: Observation) -> set[int]:
         """Return the inputs whose effects the service may still hold back."""
         if not self.holds_back:
             return set()
-        by_input = _attributed(effects, self.selector, self.ids)
-        waiting = set(observation.uncommitted)
-        if not self.offsets_show_waiting:
-            waiting |= _after_last_effect(by_input, observation)
-        return waiting
+        if self.offsets_show_waiting:
+            return set(observation.uncommitted)
+        return _after_last_effect(_attributed(effects, self.selector, self.ids), observation) | observation.uncommitted
 
     def differences(self, effects: list[Fields], observation: Observation) -> Iterator[Difference]:
         by_input = _attributed(effects, self.selector, self.ids)
-        waiting = self.waiting(effects, observation)
-        for index, expected in self.expected.items():
-            if index in observation.written and index not in waiting:
-                seen = _contents(by_input.get(index, []), self.paths)
-                if seen != expected:
-                    yield self._difference(index, seen, index in observation.redelivered)
+        due = observation.written.keys() - self.waiting(effects, observation)
+        for index in sorted(due & self.expected.keys()):
+            seen = _contents(by_input.get(index, []), self.paths)
+            if seen != _contents(self.expected[index], self.paths):
+                yield self._difference(index, seen, index in observation.redelivered)
 
     def without_fields(self, paths: Sequence[str]) -> "PerInput":
         """Return this check, but without the comparison of these fields."""
-        kept = [position for position, path in enumerate(self.paths) if path not in paths]
-        expected = {
-            index: Counter(tuple(content[position] for position in kept) for content in contents.elements())
-            for index, contents in self.expected.items()
-        }
-        return self._replace(paths=[self.paths[position] for position in kept], expected=expected)
+        return self._replace(paths=[path for path in self.paths if path not in paths])
 
     def _difference(self, index: int, seen: Counter[Content], was_redelivered: bool) -> Difference:
         target = self.target
         name = target.name
-        expected = self.expected[index]
+        expected = _contents(self.expected[index], self.paths)
         missing = expected - seen
         if not seen:
             return Difference(LOSS, target, f"never reached {name}", index)
         if not missing:
-            return Difference(
-                DUPLICATE, target, f"reached {name} {seen.total()} times instead of {expected.total()}", index
-            )
+            text = f"reached {name} {seen.total()} times instead of {expected.total()}"
+            return Difference(DUPLICATE, target, text, index)
         unexpected = next((content for content in seen if content not in expected), None)
         if unexpected is None or seen.total() < expected.total():
-            return Difference(
-                LOSS, target, f"lacks {missing.total()} of its {expected.total()} effects in {name}", index
-            )
+            text = f"lacks {missing.total()} of its {expected.total()} effects in {name}"
+            return Difference(LOSS, target, text, index)
         pairs = zip(self.paths, next(iter(missing)), unexpected, strict=True)
         changed = {path: (before, now) for path, before, now in pairs if before != now}
         # A number that each processing adds to, such as a balance, shows a duplicate by its value.
@@ -102,6 +97,11 @@ class PerInput(NamedTuple):
         path, (before, now) = next(iter(changed.items()))
         text = f"reached {name} with {shown(path, now)}, not {shown(path, before)}"
         return Difference(DUPLICATE if is_repeated else LOSS, target, text, index, tuple(changed), is_repeated)
+
+
+def uncovered(effects: Sequence[Fields], checks: Sequence[PerInput]) -> list[Fields]:
+    """Return the effects that none of these checks covers."""
+    return [effect for effect in effects if not any(check.inputs_of(effect) for check in checks)]
 
 
 def shown(path: str, values: tuple[str, ...]) -> str:
@@ -116,13 +116,10 @@ def unique_fields(inputs: Sequence[Input]) -> list[tuple[Selector, Ids]]:
     found: list[tuple[Selector, Ids]] = []
     for topic in dict.fromkeys(record.topic for record in inputs):
         records = {index: record.fields for index, record in enumerate(inputs) if record.topic == topic}
-        for path in paths_of(list(records.values()))[:PATHS_MAX]:
+        for path in paths_of(list(records.values())):
             for selector in (Selector(path, part) for part in PARTS):
-                owners: dict[str, set[int]] = {}
-                for index, fields in records.items():
-                    for value in selector.values(fields):
-                        owners.setdefault(value, set()).add(index)
-                ids = {value: min(indexes) for value, indexes in owners.items() if len(indexes) == 1}
+                owners = grouped((value, index) for index in records for value in selector.values(records[index]))
+                ids = {value: indexes[0] for value, indexes in owners.items() if len(set(indexes)) == 1}
                 is_new = all(ids != known or path != other.path for other, known in found)
                 if is_new and 2 * len(ids) > sum(path in fields for fields in records.values()):
                     found.append((selector, ids))
@@ -142,28 +139,22 @@ def learn_per_input(
         if not retimed or not thinned.keys() <= kept or (is_numeric and plain.keys() <= kept):
             continue
         known = thinned | retimed | plain
-        holds_back = False
-        offsets_show_waiting = True
-        for by_input, observation in zip(runs, references, strict=True):
-            differing = {at for at in observation.written if len(by_input.get(at, ())) != len(known.get(at, ()))}
-            if not differing <= _after_last_effect(by_input, observation) or 2 * len(differing) > len(known):
-                break
-            holds_back = holds_back or bool(differing)
-            offsets_show_waiting = offsets_show_waiting and differing <= observation.uncommitted
-        else:
-            paths = [path for path in paths_of(effects[0])[:PATHS_MAX] if _is_compared(path, target, known, runs)]
-            if 2 * len(known) <= len(ids):
-                # In a target that most inputs do not reach, a sentence may explain an error: its change is no loss.
-                paths = [path for path in paths if not _has_sentences(path, effects[0])]
-            expected = {index: _contents(known[index], paths) for index in sorted(known)}
-            return PerInput(target, selector, ids, paths, expected, holds_back, offsets_show_waiting)
+        # The runs may differ only in their last inputs, which can wait for a batch to fill.
+        written = zip(runs, references, strict=True)
+        waiting = [{at for at in run.written if len(own.get(at, ())) != len(known.get(at, ()))} for own, run in written]
+        last = map(_after_last_effect, runs, references)
+        if all(map(set.issubset, waiting, last)) and 2 * max(map(len, waiting)) <= len(known):
+            is_rare = 2 * len(known) <= len(ids)
+            paths = [path for path in paths_of(effects[0]) if _is_result(path, target, is_rare, runs, references)]
+            are_uncommitted = all(own <= run.uncommitted for own, run in zip(waiting, references, strict=True))
+            return PerInput(target, selector, ids, paths, known, any(waiting), are_uncommitted)
     return None
 
 
 def _candidates(effects: list[Fields], unique: list[tuple[Selector, Ids]]) -> list[tuple[Selector, Ids, bool]]:
     """Return the parts of effects that have ids of inputs, the most convincing first, and whether these are numbers."""
     ranked = []
-    for selector in (Selector(path, part) for path in paths_of(effects)[:PATHS_MAX] for part in PARTS):
+    for selector in (Selector(path, part) for path in paths_of(effects) for part in PARTS):
         values = {value for effect in effects for value in selector.values(effect)}
         for source, ids in unique:
             if shared := values & ids.keys():
@@ -174,36 +165,33 @@ def _candidates(effects: list[Fields], unique: list[tuple[Selector, Ids]]) -> li
     return [candidate for _, candidate in sorted(ranked, key=lambda entry: entry[0])]
 
 
-def _attributed(effects: list[Fields], selector: Selector, ids: Ids) -> dict[int, list[Fields]]:
+def _attributed(effects: list[Fields], selector: Selector, ids: Ids) -> ByInput:
     """Return the effects of each input. An effect with several ids, such as a batch, belongs to each of them."""
-    by_input: dict[int, list[Fields]] = {}
-    for effect in effects:
-        for value in selector.values(effect):
-            if value in ids:
-                by_input.setdefault(ids[value], []).append(effect)
-    return by_input
+    return grouped((ids[value], effect) for effect in effects for value in selector.values(effect) if value in ids)
 
 
-def _after_last_effect(by_input: dict[int, list[Fields]], observation: Observation) -> set[int]:
+def _after_last_effect(by_input: ByInput, observation: Observation) -> set[int]:
     """Return the inputs that come after the last input of their partition that has an effect."""
     last = dict(sorted(location for index, location in observation.written.items() if index in by_input))
     return {index for index, (partition, offset) in observation.written.items() if offset > last.get(partition, -1)}
 
 
-def _is_compared(
-    path: str, target: Target, known: dict[int, list[Fields]], runs: list[dict[int, list[Fields]]]
-) -> bool:
-    if DIAGNOSTIC.search(path):
+def _is_result(path: str, target: Target, is_rare: bool, runs: list[ByInput], references: References) -> bool:
+    """Return whether another value in a field means a loss. In the other fields it is a new outcome (`values.py`).
+    A target `is_rare` if most inputs do not reach it."""
+    known = runs[2] | runs[1] | runs[0]
+    values = {effect.get(path, ()) for effects in known.values() for effect in effects}
+    has_sentences = any(" " in text for texts in values for text in texts)
+    # A constant in a row is a result, since it may be all that shows the last step, as `step = 2` does.
+    if path == ORIGIN or (target.is_log and len(values) == 1) or (is_rare and has_sentences):
         return False
-    # In a log, a constant that changes is a new outcome (`values.py`). In a table, a constant such as
-    # `status = 'sent'` may be all that shows the last step of the work.
-    if target.is_log and len({effect.get(path) for effects in known.values() for effect in effects}) == 1:
-        return False
+    # Only the name distinguishes `attempts = 2` from a quantity that was added twice. But it does not count for a field
+    # with many values, nor for a state, which passes through more words than it ends with.
+    if DIAGNOSTIC.search(path) and (len(values - {()}) <= 2 or has_sentences):
+        words = {word for word in references.plain.stored_values(path) if not word.isdecimal()}
+        if target.is_log or len(words) <= len(values):
+            return False
     return all(_contents(run[index], [path]) == _contents(known[index], [path]) for run in runs for index in run)
-
-
-def _has_sentences(path: str, effects: list[Fields]) -> bool:
-    return any(" " in text for effect in effects for text in effect.get(path, ()))
 
 
 def _contents(effects: list[Fields], paths: list[str]) -> Counter[Content]:

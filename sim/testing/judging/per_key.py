@@ -10,9 +10,10 @@ from collections.abc import Iterator, Sequence
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
-from odradek.sim.testing.judging.fields import NUMBER, TEXT_FIELD, Fields, name_of, number_of, paths_of
+from odradek.sim.testing.judging.fields import NUMBER, ORIGIN, TEXT_FIELD, Fields, grouped, name_of, number_of, paths_of
 from odradek.sim.testing.judging.model import Difference, Input, Observation, Target
-from odradek.sim.testing.judging.per_input import PATHS_MAX, Content, content_of, shown
+from odradek.sim.testing.judging.origins import Origins
+from odradek.sim.testing.judging.per_input import Content, PerInput, content_of, shown, uncovered
 from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, WRONG_STATE
 
 ByKey = dict[Content, list[Fields]]
@@ -43,24 +44,31 @@ class PerKey(NamedTuple):
     expected: ByKey
     is_counted: bool
     """Whether the inputs determine the number of effects for each key."""
+    other_checks: Sequence[PerInput] = ()
+    """This check leaves out the effects that those cover."""
+    is_running_total: bool = False
+    """Whether each effect belongs to an input, and only a total in it is compared here."""
+
+    def effects_in(self, run: Observation) -> list[Fields]:
+        return uncovered(run.effects.get(self.target, []), self.other_checks)
 
     def without_keys_of(self, uncertain: Sequence[Input], inputs: Sequence[Input]) -> "PerKey":
         """Return this check for only the keys that no `uncertain` input can have changed. Such an input may or may not
         have been processed. A key is safe if it names something, such as a customer, that only other inputs name."""
         if not uncertain:
             return self
-        sources = paths_of([record.fields for record in inputs])[:PATHS_MAX]
         safe: set[Content] = set()
-        for source in sources:
-            given = _values_in(inputs, source)
-            doubtful = _values_in(uncertain, source)
+        doubtful = values_by_path(uncertain)
+        for source, given in values_by_path(inputs).items():
+            if source not in doubtful or not all(source in record.fields for record in uncertain):
+                continue
             for position, path in enumerate(self.key_paths):
                 named = {key: given & with_words(key[position]) for key in self.expected}
                 used = set().union(*named.values())
                 # Numbers agree by chance, as the index of a window does with the number of an order.
                 is_chance = all(map(NUMBER.fullmatch, used)) and used != given and name_of(path) != name_of(source)
-                if all(named.values()) and not is_chance and all(source in record.fields for record in uncertain):
-                    safe.update(key for key, values in named.items() if values.isdisjoint(doubtful))
+                if all(named.values()) and not is_chance:
+                    safe.update(key for key, values in named.items() if values.isdisjoint(doubtful[source]))
         return self._replace(expected={key: state for key, state in self.expected.items() if key in safe})
 
     def without_fields(self, paths: Sequence[str]) -> "PerKey | None":
@@ -68,8 +76,8 @@ class PerKey(NamedTuple):
         trends = {path: trend for path, trend in self.trends.items() if path not in paths}
         return self._replace(trends=trends) if trends or self.is_counted or not self.trends else None
 
-    def differences(self, effects: list[Fields], observation: Observation) -> Iterator[Difference]:
-        by_key = effects_by_key(effects, self.key_paths)
+    def differences(self, observation: Observation) -> Iterator[Difference]:
+        by_key = effects_by_key(self.effects_in(observation), self.key_paths)
         for key, expected in self.expected.items():
             seen = by_key.get(key, [])
             names = [shown(path, values) for path, values in zip(self.key_paths, key, strict=True) if values]
@@ -102,8 +110,10 @@ class PerKey(NamedTuple):
         return next(((rule, broken[rule]) for rule in (LOSS, DUPLICATE, WRONG_STATE) if rule in broken), None)
 
 
-def _values_in(inputs: Sequence[Input], path: str) -> set[str]:
-    return {value for record in inputs for value in record.fields.get(path, ())}
+def values_by_path(inputs: Sequence[Input]) -> dict[str, set[str]]:
+    """Return the values that these inputs have in each of their fields."""
+    paths = paths_of(record.fields for record in inputs)
+    return {path: {value for record in inputs for value in record.fields.get(path, ())} for path in paths}
 
 
 def with_words(values: tuple[str, ...]) -> set[str]:
@@ -123,12 +133,31 @@ def _rule(trend: Trend, expected: tuple[str, ...], seen: tuple[str, ...], has_re
     return LOSS if (now < before) == (trend is Trend.RISES) else DUPLICATE
 
 
-def learn_per_key(target: Target, effects: list[list[Fields]], inputs: Sequence[Input]) -> PerKey | None:
+def learn_per_key(target: Target, origins: Origins) -> PerKey | None:
+    """Return a check of the effects that `origins.checks` leave over or, without any, of a *running total*. An example
+    is a record that has the id of an order, and also the sum of all orders of its customer so far."""
+    checks = origins.checks.get(target, [])
+    effects = [run.effects.get(target, []) for run in origins.references]
+    rest = [uncovered(of_run, checks) for of_run in effects]
+    if rest[0] or not target.is_log:
+        state = _learn(target, rest, origins.inputs, {ORIGIN})
+        return state and state._replace(other_checks=tuple(checks))
+    compared = {path for check in checks for path in (check.selector.path, *check.paths)}
+    # A field that differs in most effects is an id. It is skipped, or else it would be taken for the total's key.
+    ids = {path for path in compared if 2 * len({effect.get(path) for effect in effects[0]}) > len(effects[0])}
+    if (state := _learn(target, effects, origins.inputs, ids | {ORIGIN})) is None or not state.key_paths:
+        return None
+    monotonic = [path for path, trend in state.trends.items() if trend in (Trend.RISES, Trend.FALLS)]
+    totals = {path: state.trends[path] for path in monotonic if path not in compared}
+    return state._replace(trends=totals, is_counted=False, is_running_total=True) if totals else None
+
+
+def _learn(target: Target, effects: list[list[Fields]], inputs: Sequence[Input], skipped: set[str]) -> PerKey | None:
     """Return a check of the final state, unless it could not notice missing inputs. `effects` has a list for each
     reference."""
     if not effects[0] or not effects[1]:
         return None
-    paths = paths_of(effects[0])[:PATHS_MAX]
+    paths = [path for path in paths_of(effects[0]) if path not in skipped]
     key_paths = _key_paths(paths, effects)
     plain, retimed, thinned = (effects_by_key(of_run, key_paths) for of_run in effects)
     is_single = len(plain) == len(effects[0]) == len(effects[1])
@@ -204,7 +233,4 @@ def _final(by_key: ByKey, path: str) -> dict[Content, tuple[str, ...]]:
 
 def effects_by_key(effects: list[Fields], key_paths: list[str]) -> ByKey:
     """Group effects by the values of these fields."""
-    by_key: ByKey = {}
-    for effect in effects:
-        by_key.setdefault(content_of(effect, key_paths), []).append(effect)
-    return by_key
+    return grouped((content_of(effect, key_paths), effect) for effect in effects)

@@ -12,9 +12,10 @@ from collections.abc import Iterator, Sequence
 from math import isclose
 from typing import Final
 
-from odradek.sim.testing.judging.fields import WHOLE, WORDS, Fields, Selector, name_of, number_of, paths_of
+from odradek.sim.testing.judging.fields import WHOLE, WORDS, Fields, Selector, grouped, name_of, number_of, paths_of
 from odradek.sim.testing.judging.model import Input, Target
-from odradek.sim.testing.judging.per_input import PATHS_MAX, shown
+from odradek.sim.testing.judging.per_input import shown
+from odradek.sim.testing.judging.usual import Usual
 
 Rows = dict[str, Fields]
 """The only row of each entity, such as a customer, by the value that names the entity."""
@@ -24,15 +25,14 @@ Entities = dict[str, list[Input]]
 TOTAL_NAME: Final = re.compile(r"total|sum|count|balance", re.IGNORECASE)
 
 
-def derived_fields(
-    target: Target, plain: list[Fields], retimed: list[Fields], inputs: Sequence[Input]
-) -> dict[str, str]:
+def derived_fields(target: Target, usual: Usual) -> dict[str, str]:
     """Return the paths of the fields of a table that are derived from the inputs of a key. Each comes with the
     description of its race, which is empty if both runs end alike."""
+    plain, retimed, _ = (run.effects.get(target, []) for run in usual.references)
     if target.is_log or not plain or len(plain) != len(retimed):
         return {}
-    paths = paths_of(plain)[:PATHS_MAX]
-    for entities in _entities(inputs):
+    paths = paths_of(plain)
+    for entities in _entities(usual.inputs):
         for selector in (Selector(path, part) for part in (WHOLE, WORDS) for path in paths):
             first = _rows(plain, selector, entities)
             if first and first.keys() == (second := _rows(retimed, selector, entities)).keys():
@@ -48,11 +48,8 @@ def _entities(inputs: Sequence[Input]) -> Iterator[Entities]:
     topics_and_keys = {(record.topic, record.key) for record in keyed}
     if len({key for _, key in topics_and_keys}) < len(topics_and_keys):
         return  # Topics share keys, and Kafka promises no order between topics.
-    for path in paths_of([record.fields for record in keyed])[:PATHS_MAX]:
-        entities: Entities = {}
-        for record in keyed:
-            for value in Selector(path, WHOLE).values(record.fields):
-                entities.setdefault(value, []).append(record)
+    for path in paths_of([record.fields for record in keyed]):
+        entities = grouped((value.lower(), record) for record in keyed for value in record.fields.get(path, ()))
         has_one_key_each = all(len({record.key for record in own}) == 1 for own in entities.values())
         if has_one_key_each and any(len(own) > 1 for own in entities.values()):
             yield entities
@@ -71,21 +68,16 @@ def _rows(effects: list[Fields], selector: Selector, entities: Entities) -> Rows
 
 def _is_derived(target: Target, path: str, runs: list[Rows], entities: Entities) -> bool:
     states = [(row.get(path, ()), entities[name]) for rows in runs for name, row in rows.items()]
-    sources = paths_of([record.fields for record in states[0][1]])[:PATHS_MAX]
-    if any(
-        all(any(record.fields.get(source) == value for record in own) for value, own in states) for source in sources
-    ):
-        return True
+    sources = paths_of([record.fields for record in states[0][1]])
     # A Redis key has its name in the name of its family, and its field is only called `value`.
     is_called_total = bool(TOTAL_NAME.search(target.name if path == "value" else name_of(path)))
     counts = [(number_of(value), [1.0] * len(own)) for value, own in states]
-    if is_called_total and _is_total(counts, True):
-        return True
     for source in sources:
+        is_copy = all(any(record.fields.get(source) == value for record in own) for value, own in states)
         sums = [(number_of(value), _numbers(own, source)) for value, own in states]
-        if _is_total(sums, is_called_total or name_of(source) == name_of(path)):
+        if is_copy or _is_total(sums, is_called_total or name_of(source) == name_of(path)):
             return True
-    return False
+    return is_called_total and _is_total(counts, True)
 
 
 def _numbers(inputs: list[Input], path: str) -> list[float]:

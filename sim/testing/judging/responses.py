@@ -7,28 +7,21 @@ field has refused nothing, and neither has one that only adds another field, or 
 
 import re
 from collections.abc import Sequence
-from typing import Final, NamedTuple
+from typing import Final
 
-from odradek.sim.testing.judging.fields import Fields, field_label, paths_of
-from odradek.sim.testing.judging.summaries import SAMPLES_MIN, UNDER_WAY, constants_of, meanings
+from odradek.sim.testing.judging.fields import Fields, field_label
+from odradek.sim.testing.judging.summaries import UNDER_WAY, constants_of, meanings
 
 ERROR_NAME: Final = re.compile(r"error|exception", re.IGNORECASE)
 
 
-class Shape(NamedTuple):
-    """This is what the usual responses to one step have in common."""
+class Shape:
+    """What the usual `responses` to one step have in common."""
 
-    required: frozenset[str]
-    """The fields that all of them have."""
-    known: frozenset[str]
-    """The fields that any of them has."""
-    constants: dict[str, str]
-
-    @classmethod
-    def of(cls, responses: Sequence[Fields]) -> "Shape":
-        known = frozenset(paths_of(list(responses)))
-        required = frozenset(path for path in known if all(path in fields for fields in responses))
-        return cls(required, known, constants_of(responses) if len(responses) >= SAMPLES_MIN else {})
+    def __init__(self, responses: Sequence[Fields]) -> None:
+        self.known = {path for fields in responses for path in fields}
+        self.required = self.known.intersection(*responses)
+        self.constants = constants_of(responses)
 
     def refusal_in(self, response: Fields) -> str:
         """Return the name of the field with which a response departs from this shape, such as `errors`; else empty."""

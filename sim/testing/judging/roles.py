@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from fnmatch import fnmatchcase
 from typing import Final
 
-from odradek.sim.testing.judging.fields import Fields, name_of, paths_of
+from odradek.sim.testing.judging.fields import Fields, name_of
 from odradek.sim.testing.judging.model import Assignment, Input, Observation, Role, Target
 
 STREAMS_TOPICS: Final = (
@@ -22,12 +22,6 @@ STREAMS_TOPICS: Final = (
 """The endings of the topics that Kafka Streams creates for itself."""
 QUIX_TOPICS: Final = ("changelog__", "repartition__")
 """The beginnings of the topics that Quix Streams creates for itself."""
-MIGRATION_TABLES: Final = re.compile(
-    r"[ .](flyway_schema_history|databasechangelog(lock)?|alembic_version|goose_db_version|\w*migrations\w*)$", re.I
-)
-LOCK_TABLES: Final = re.compile(r"[ .](shedlock|qrtz_\w+|int_lock)$", re.I)
-DEDUPLICATION_NAME: Final = re.compile(r"[ .](processed_messages?|idempotency(_keys?|:.*)|dedupe?:.*)$", re.I)
-CACHE_NAME: Final = re.compile(r"(?<![a-z])cache[ds]?(?![a-z])", re.I)
 RETRY_NAME: Final = re.compile(r"[._-]retry([._-]?\d+[a-z]*)?$", re.I)
 DEAD_LETTER_NAME: Final = re.compile(r"(?<![a-z])(dlt|dlq|dead[._-]?letter|poison|parking[._-]?lot)", re.I)
 FAILURE_NAME: Final = re.compile(r"(?<![a-z])(errors?|failed|failures?|invalid|rejected|quarantined?)(?![a-z])", re.I)
@@ -45,8 +39,15 @@ COMPENSATION_NAME: Final = re.compile(r"cancel|declin|refund|compensat", re.I)
 GIVING_UP: Final = re.compile(r"cancel|fail|reject|declin|denied|refus|refund|abort|compensat|expired", re.I)
 DESCRIBES_ERRORS: Final = "since each entry describes an error"
 NAMED: Final = "as you have named it"
+HISTORY: Final = Assignment(Role.BOOKKEEPING, "as the history of migrations")
 CACHE: Final = Assignment(Role.BOOKKEEPING, "as a cache")
 DEDUPLICATION: Final = Assignment(Role.BOOKKEEPING, "as the ids that it has processed")
+BOOKKEEPING_TABLES: Final = {
+    r"[ .](flyway_schema_history|databasechangelog(lock)?|alembic_version|goose_db_version|\w*migrations\w*)$": HISTORY,
+    r"[ .](shedlock|qrtz_\w+|int_lock)$": Assignment(Role.BOOKKEEPING, "as the table of a scheduler"),
+    r"[ .](processed_messages?|idempotency(_keys?|:.*)|dedupe?:.*)$": DEDUPLICATION,
+    r"(?<![a-z])cache[ds]?(?![a-z])": CACHE,
+}
 NOTIFICATIONS: Final = Assignment(Role.OUTPUT, "but replaces no other one, since it may only notify or queue")
 
 
@@ -56,8 +57,8 @@ class Roles:
 
     def __init__(self, named: Mapping[str, Role], inputs: Sequence[Input], plain: Observation) -> None:
         self._named = named
-        self._inputs = inputs
-        self._inherited = {name_of(path) for path in paths_of([record.fields for record in inputs])}
+        self._input_values = {_value_of(record.fields) for record in inputs}
+        self._inherited = {name_of(path) for record in inputs for path in record.fields}
         self._exact_names = {target.name for target in plain.effects}
         self.assignments = {target: self._assign(target, plain) for target in plain.effects}
         """The role of each target that is written without faults."""
@@ -65,6 +66,7 @@ class Roles:
             # Without an output or dead letters, the caches and the stores of processed ids are the output.
             stores = [target for target, own in self.assignments.items() if own in (CACHE, DEDUPLICATION)]
             self.assignments |= dict.fromkeys(stores, Assignment(Role.OUTPUT, "since nothing else is written"))
+        self.compared = [target for target, own in self.assignments.items() if own.role is not Role.IGNORED]
 
     def targets(self, role: Role) -> list[Target]:
         """Return the targets with this role that are written without faults."""
@@ -98,13 +100,10 @@ class Roles:
             return Assignment(Role.BOOKKEEPING, "as an internal topic of a stream processor")
         if is_topic and is_read_again and RETRY_NAME.search(target.name):
             return Assignment(Role.BOOKKEEPING, "as a topic for retries")
-        if not target.is_log and MIGRATION_TABLES.search(target.name):
-            return Assignment(Role.BOOKKEEPING, "as the history of migrations")
-        if not target.is_log and LOCK_TABLES.search(target.name):
-            return Assignment(Role.BOOKKEEPING, "as the table of a scheduler")
-        if not target.is_log and DEDUPLICATION_NAME.search(target.name):
-            return DEDUPLICATION
-        if target.expires or (not target.is_log and CACHE_NAME.search(target.name)):
+        for pattern, assignment in BOOKKEEPING_TABLES.items():
+            if not target.is_log and re.search(pattern, target.name, re.I):
+                return assignment
+        if target.expires:
             return CACHE
         if DEAD_LETTER_NAME.search(target.name):
             return Assignment(Role.DEAD_LETTERS, "by its name")
@@ -124,10 +123,8 @@ class Roles:
         has_other_purpose = COMPENSATION_NAME.search(target.name) or any(is_log_line(target, own) for own in added)
         if all(map(_describes_error, added)) and not has_other_purpose:
             return DESCRIBES_ERRORS
-        if FAILURE_NAME.search(target.name):
-            values = {_value_of(record.fields) for record in self._inputs}
-            if all(_value_of(effect) in values for effect in effects):
-                return "by its name, and since it gets unchanged inputs"
+        if FAILURE_NAME.search(target.name) and self._input_values.issuperset(map(_value_of, effects)):
+            return "by its name, and since it gets unchanged inputs"
         return ""
 
 

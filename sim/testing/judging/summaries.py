@@ -13,11 +13,11 @@ from collections.abc import Iterable, Sequence
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from odradek.sim.testing.judging.fields import Fields, name_of, words_of
+from odradek.sim.testing.judging.fields import Fields, grouped, name_of, words_of
 from odradek.sim.testing.judging.model import Input, Target
 from odradek.sim.testing.judging.per_input import DIAGNOSTIC
 from odradek.sim.testing.judging.roles import is_log_line
-from odradek.sim.testing.reporting.redaction import Redact, is_secret_field
+from odradek.sim.testing.reporting.redaction import is_secret_field
 
 STATE_NAME: Final = re.compile(
     r"(^| )(status|state|stage|phase|result|outcome|decision|verdict|type|kind|event|event name|action|command|success"
@@ -50,7 +50,7 @@ class Summary(NamedTuple):
     """This is what an outcome shows of one effect."""
 
     target: Target
-    states: Shown
+    states: Shown = ()
     departures: Shown = ()
     is_log_line: bool = False
 
@@ -65,7 +65,7 @@ class Summary(NamedTuple):
 
     def __str__(self) -> str:
         fields = ", ".join(f"{name}: {value}" for name, value in sorted({*self.states, *self.departures}))
-        return label_of(self.target.name) + f" {{{_plain(fields)}}}" * bool(fields)
+        return label_of(self.target.name) + f" {{{plain_text(fields)}}}" * bool(fields)
 
 
 class Summaries:
@@ -82,25 +82,19 @@ class Summaries:
             field for field, seen in values.items() if len(seen) > VALUES_MAX or any(len(own) > 1 for own in seen)
         }
         """The fields that are named like states, but have too many values, or several in one effect."""
-        alike: dict[tuple[Target, Shown], list[Fields]] = {}
-        for target, effect, source in effects:
-            alike.setdefault((target, self._states(target, effect, source)), []).append(effect)
-        self._constants = {sort: constants_of(own) for sort, own in alike.items() if len(own) >= SAMPLES_MIN}
+        alike = grouped(((target, self._states(target, effect, source)), effect) for target, effect, source in effects)
+        self.constants = {sort: constants_of(own) for sort, own in alike.items()}
         """The fields that have only one value in the effects with the same target and states."""
 
     def of(self, target: Target, effect: Fields, source: Input) -> Summary:
         """Return the summary of an effect of the input `source`."""
         states = self._states(target, effect, source)
         departures = set()
-        for path, usual in self._constants.get((target, states), {}).items():
+        for path, usual in self.constants.get((target, states), {}).items():
             for value in effect.get(path, (NO_VALUE,)):
                 if value != usual and (value == "0" or WORD_VALUE.fullmatch(value)):
                     departures.add(_shown(path, value))
         return Summary(target, states, tuple(sorted(departures)[:STATES_MAX]), is_log_line(target, effect))
-
-    def constants(self, summary: Summary) -> dict[str, str]:
-        """Return the fields that have only one value in the usual effects with the states of this summary."""
-        return self._constants.get((summary.target, summary.states), {})
 
     def _states(self, target: Target, effect: Fields, source: Input) -> Shown:
         states = []
@@ -117,20 +111,13 @@ def label_of(name: str) -> str:
     """Return what outcomes call a target or a source of inputs. A port is left out, because `--real` changes it."""
     if " " not in name:
         return f"topic {name}"
-    for beginning, noun in NOUNS.items():
-        if name.startswith(beginning):
-            name = noun + name.removeprefix(beginning)
-            break
-    return LIKE_FIELDS.sub("?", _plain(PORT.sub(r"\1", name)))
+    beginning = next(filter(name.startswith, NOUNS), "")
+    name = NOUNS.get(beginning, "") + name.removeprefix(beginning)
+    return LIKE_FIELDS.sub("?", plain_text(PORT.sub(r"\1", name)))
 
 
-def masked_label(text: str, redact: Redact) -> str:
-    """Mask the secrets in the path of a URL, as a webhook has them, because outcomes go into a committed file."""
-    host, slash, path = text.partition("/")
-    return host + slash + _plain(redact(path))
-
-
-def _plain(text: str) -> str:
+def plain_text(text: str) -> str:
+    """Return a text without the characters that the approved file cannot hold."""
     printable = "".join(character if character.isprintable() else "?" for character in text)
     return RESERVED.sub("?", " ".join(printable.split()))
 
@@ -163,6 +150,7 @@ def meanings(fields: Iterable[tuple[str, str]]) -> list[str]:
 
 
 def constants_of(effects: Sequence[Fields]) -> dict[str, str]:
-    """Return the fields that have one and the same value in all these effects."""
-    first = {path: values[0] for path, values in effects[0].items() if _may_be_shown(path)}
+    """Return the fields that have one and the same value in all these effects; none if there are too few."""
+    is_enough = len(effects) >= SAMPLES_MIN
+    first = {path: values[0] for path, values in effects[0].items() if _may_be_shown(path) and is_enough}
     return {path: value for path, value in first.items() if all(set(own.get(path, ())) == {value} for own in effects)}

@@ -8,15 +8,17 @@ lacks a third of the inputs. A run with faults then determines those of its othe
 Invariant: no factor is guessed. If the equations contradict each other or leave it open, an outcome has none.
 """
 
-from collections.abc import Iterator, Mapping, Sequence, Set
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from itertools import combinations
 from math import isclose, prod
 from typing import Final, NamedTuple
 
-from odradek.sim.testing.judging.fields import NUMBER, Fields, field_label, number_of, paths_of
-from odradek.sim.testing.judging.model import ADDS, Fact, Input, Outcome, Sighting
-from odradek.sim.testing.judging.per_input import PATHS_MAX, Content
-from odradek.sim.testing.judging.per_key import PerKey, Trend, effects_by_key, with_words
+from odradek.sim.testing.judging.fields import NUMBER, Fields, field_label, number_of
+from odradek.sim.testing.judging.model import Fact, Observation, Outcome, Sighting, Verb
+from odradek.sim.testing.judging.per_input import Content
+from odradek.sim.testing.judging.per_key import PerKey, Trend, effects_by_key, values_by_path, with_words
+from odradek.sim.testing.judging.summaries import Summary
+from odradek.sim.testing.judging.usual import Usual
 
 NUMERIC_TRENDS: Final = (Trend.RISES, Trend.FALLS, Trend.FLUCTUATES)
 NUMBERS_MAX: Final = 8
@@ -27,9 +29,11 @@ TOLERANCE: Final = 1e-6
 
 Measure = tuple[str, ...]
 """The paths of the numbers in an input whose product it adds; empty if it adds 1."""
+Factors = dict[Outcome, float]
 Outcomes = Mapping[int, Outcome]
 """The outcomes of some inputs of one run."""
-Measured = list[dict[Content, float]]
+Amounts = dict[Content, float]
+Measured = list[Amounts]
 """The measure of each input, for each key that it names."""
 
 
@@ -45,35 +49,26 @@ class Fit(NamedTuple):
 
     measure: Measure
     measured: Measured
-    factors: dict[Outcome, float]
+    factors: Factors
 
 
 class Total:
-    """This class describes the field `path` of the keys that `state` checks, under the name `name`. `effects` and
-    `outcomes` have an entry for each run without faults, of which the first had all inputs."""
+    """The total in the field `path` of the keys that `state` checks."""
 
-    def __init__(
-        self,
-        name: str,
-        state: PerKey,
-        path: str,
-        inputs: Sequence[Input],
-        effects: Sequence[list[Fields]],
-        outcomes: Sequence[Outcomes],
-    ) -> None:
-        self.name = name
-        self.target = state.target
-        self._key_paths = state.key_paths
+    def __init__(self, state: PerKey, path: str, usual: Usual) -> None:
+        self.name = f"{field_label(path)} in {usual.text(Summary(state.target))}"
+        self.state = state
         self.path = path
-        self._usual = outcomes[0]
-        self._full = self._values(effects[0])
+        self._usual = usual.outcomes[0]
+        self._full, *others = map(self._values, usual.references)
         """The total of each key after all inputs."""
         self._fits: list[Fit] = []
         """All of these describe the same amounts. The most natural description comes first."""
-        for key_field, keys in _key_fields(list(self._full), inputs):
-            for measure in _measures(inputs):
-                measured = [_measured(record.fields, measure, key_field, keys) for record in inputs]
-                if (factors := self._usual_factors(measured, effects[1:], outcomes[1:])) is not None:
+        given = values_by_path(usual.inputs)
+        for key_field, keys in _key_fields(list(self._full), given):
+            for measure in _measures(given):
+                measured = [_measured(record.fields, measure, key_field, keys) for record in usual.inputs]
+                if factors := self._usual_factors(measured, others, usual.outcomes[1:]):
                     self._fits.append(Fit(measure, measured, factors))
             if self._fits:
                 break
@@ -81,63 +76,56 @@ class Total:
 
     def usual_sightings(self) -> Iterator[Sighting]:
         """Yield what each outcome of the runs without faults adds."""
-        factors = [fit.factors for fit in self._fits]
-        for outcome in dict.fromkeys(self._usual.values()):
-            if not factors or outcome in factors[0]:
-                yield self._sighting(outcome, factors)
+        return self._sightings(self._usual.values(), [fit.factors for fit in self._fits])
 
     def sightings(
-        self, effects: list[Fields], unusual: Outcomes, doubtful: Set[int], repeated: Set[int]
+        self, run: Observation, unusual: Outcomes, doubtful: Set[int], repeated: Set[int]
     ) -> Iterator[Sighting]:
         """Yield what each `unusual` outcome has added in a run with all inputs. The keys of the `doubtful` inputs are
         left out, since it is unknown how often those were counted. The `repeated` inputs may have been counted twice,
         so their keys are left out too, unless nothing was added or several keys confirm each other."""
         if not self._fits:
             return
-        values = self._values(effects)
+        values = self._values(run)
         equations = list(self._equations(self._fits[0], values, unusual, doubtful))
         is_zero = all(abs(equation.value) <= TOLERANCE for equation in equations)
         if not (is_zero or 0 < len(solved(equations) or ()) < len(equations)):
             doubtful = doubtful | repeated
         systems = [list(self._equations(fit, values, unusual, doubtful)) for fit in self._fits]
-        factors = [solved(equations) for equations in systems]
-        for outcome in dict.fromkeys(outcome for equation in systems[0] for outcome in equation.weights):
-            if factors[0] is None or outcome in factors[0]:
-                yield self._sighting(outcome, [own or {} for own in factors])
+        outcomes = (outcome for equation in systems[0] for outcome in equation.weights)
+        yield from self._sightings(outcomes, list(map(solved, systems)))
 
-    def _sighting(self, outcome: Outcome, factors: list[dict[Outcome, float]]) -> Sighting:
-        """`factors` has those of each fit."""
-        fits = zip(self._fits, factors, strict=True)
-        facts = [Fact(ADDS, _amount(own[outcome], fit.measure), self.name) for fit, own in fits if outcome in own]
-        certain = facts[:1] if factors and outcome in factors[0] else []
-        return Sighting(outcome, frozenset([Fact(ADDS, "", self.name).aspect]), frozenset(certain), frozenset(facts))
+    def _sightings(self, outcomes: Iterable[Outcome], factors: list[Factors | None]) -> Iterator[Sighting]:
+        """`factors` has the solution of each fit. An outcome whose factor the best fit leaves open has no sighting."""
+        best = factors[0] if factors else None
+        examined = frozenset([Fact(Verb.ADDS, "", self.name).aspect])
+        for outcome in dict.fromkeys(outcomes):
+            fits = [(fit, own) for fit, own in zip(self._fits, factors, strict=True) if own and outcome in own]
+            facts = [Fact(Verb.ADDS, _amount(own[outcome], fit.measure), self.name) for fit, own in fits]
+            if best is None or outcome in best:
+                yield Sighting(outcome, examined, frozenset(facts[:1] if best else []), frozenset(facts))
 
-    def _values(self, effects: list[Fields]) -> dict[Content, float]:
-        last = {key: own[-1].get(self.path, ()) for key, own in effects_by_key(effects, self._key_paths).items()}
+    def _values(self, run: Observation) -> Amounts:
+        by_key = effects_by_key(self.state.effects_in(run), self.state.key_paths)
+        last = {key: effects[-1].get(self.path, ()) for key, effects in by_key.items()}
         return {key: number for key, values in last.items() if (number := number_of(values)) is not None}
 
-    def _usual_factors(
-        self, measured: Measured, effects: Sequence[list[Fields]], outcomes: Sequence[Outcomes]
-    ) -> dict[Outcome, float] | None:
+    def _usual_factors(self, measured: Measured, totals: list[Amounts], outcomes: Sequence[Outcomes]) -> Factors:
         """Solve the differences between the first run and the others, in which the initial totals cancel out."""
         full = _weights(measured, self._usual)
         equations = []
-        for of_run, own in zip(effects, outcomes, strict=True):
+        for of_run, own in zip(totals, outcomes, strict=True):
             fewer = _weights(measured, own)
-            for key, value in self._values(of_run).items():
+            for key, value in of_run.items():
                 if key in self._full:
                     weights = _minus(full.get(key, {}), fewer.get(key, {}))
                     equations.append(Equation(weights, self._full[key] - value))
-        factors = solved(equations)
-        if not factors:
-            return None
+        factors = solved(equations) or {}
         # With no more equations than factors, any measure has a solution.
         is_confirmed = sum(bool(equation.weights) for equation in equations) > len(factors)
-        return factors if is_confirmed or _are_units(factors) else None
+        return factors if is_confirmed or _are_units(factors) else {}
 
-    def _equations(
-        self, fit: Fit, values: dict[Content, float], unusual: Outcomes, doubtful: Set[int]
-    ) -> Iterator[Equation]:
+    def _equations(self, fit: Fit, values: Amounts, unusual: Outcomes, doubtful: Set[int]) -> Iterator[Equation]:
         skipped = {key for index in doubtful for key in fit.measured[index]}
         full = _weights(fit.measured, self._usual)
         omitted = _weights(fit.measured, {index: self._usual[index] for index in unusual if index in self._usual})
@@ -149,7 +137,7 @@ class Total:
             yield Equation(weights, values.get(key, initial) - of_the_others)
 
 
-def solved(equations: Sequence[Equation]) -> dict[Outcome, float] | None:
+def solved(equations: Sequence[Equation]) -> Factors | None:
     """Return the factors that the equations determine, by Gauss-Jordan elimination; None if they contradict."""
     pivots: dict[Outcome, Equation] = {}
     for equation in equations:
@@ -169,16 +157,15 @@ def solved(equations: Sequence[Equation]) -> dict[Outcome, float] | None:
 def _without(equation: Equation, outcome: Outcome, pivot: Equation) -> Equation:
     """Eliminate an outcome from an equation, with the `pivot` in which it has the weight 1."""
     scale = equation.weights.get(outcome, 0)
-    scaled = {other: weight * scale for other, weight in pivot.weights.items()}
-    return Equation(_minus(equation.weights, scaled), equation.value - pivot.value * scale)
+    return Equation(_minus(equation.weights, pivot.weights, scale), equation.value - pivot.value * scale)
 
 
-def _minus(left: dict[Outcome, float], right: dict[Outcome, float]) -> dict[Outcome, float]:
-    differences = {outcome: left.get(outcome, 0) - right.get(outcome, 0) for outcome in left | right}
+def _minus(left: dict[Outcome, float], right: dict[Outcome, float], scale: float = 1) -> dict[Outcome, float]:
+    differences = {outcome: left.get(outcome, 0) - right.get(outcome, 0) * scale for outcome in left | right}
     return {outcome: weight for outcome, weight in differences.items() if abs(weight) > TOLERANCE}
 
 
-def _sum(weights: dict[Outcome, float], factors: dict[Outcome, float]) -> float:
+def _sum(weights: dict[Outcome, float], factors: Factors) -> float:
     return sum(weight * factors[outcome] for outcome, weight in weights.items())
 
 
@@ -192,37 +179,32 @@ def _weights(measured: Measured, outcomes: Outcomes) -> dict[Content, dict[Outco
     return weights
 
 
-def _are_units(factors: dict[Outcome, float]) -> bool:
+def _are_units(factors: Factors) -> bool:
     return all(round(factor, 6) in (-1, 0, 1) for factor in factors.values())
 
 
-def _key_fields(keys: list[Content], inputs: Sequence[Input]) -> list[tuple[str, dict[str, Content]]]:
+def _key_fields(keys: list[Content], given: dict[str, set[str]]) -> list[tuple[str, dict[str, Content]]]:
     """Return the fields of the inputs that name all keys, each with the key for each of its values. A single key may
     also get all inputs, for which the field is empty."""
     found = [("", {"": keys[0]})] if len(keys) == 1 else []
     words = {key: with_words(tuple(value for values in key for value in values)) for key in keys}
-    for path in paths_of([record.fields for record in inputs])[:PATHS_MAX]:
-        given = {value for record in inputs for value in record.fields.get(path, ())}
-        named = {value: key for key in keys for value in sorted(given & words[key])}
+    for path, values in given.items():
+        named = {value: key for key in keys for value in sorted(values & words[key])}
         if keys and len(set(named.values())) == len(keys):
             found.append((path, named))
     return found[:KEY_FIELDS_MAX]
 
 
-def _measures(inputs: Sequence[Input]) -> list[Measure]:
-    numbers = []
-    for path in paths_of([record.fields for record in inputs])[:PATHS_MAX]:
-        values = {value for record in inputs for value in record.fields.get(path, ())}
-        if values != {"1"} and all(map(NUMBER.fullmatch, values)):
-            numbers.append(path)
+def _measures(given: dict[str, set[str]]) -> list[Measure]:
+    numbers = [path for path, values in given.items() if values != {"1"} and all(map(NUMBER.fullmatch, values))]
     return [measure for size in (0, 1, 2) for measure in combinations(numbers[:NUMBERS_MAX], size)]
 
 
-def _measured(fields: Fields, measure: Measure, key_field: str, keys: dict[str, Content]) -> dict[Content, float]:
+def _measured(fields: Fields, measure: Measure, key_field: str, keys: dict[str, Content]) -> Amounts:
     """Return the measure of one input for each key. Lists, such as the lines of an order, are read side by side."""
     names = fields.get(key_field, ()) if key_field else ("",)
     columns = [names, *(fields.get(path, ()) for path in measure)]
-    amounts: dict[Content, float] = {}
+    amounts: Amounts = {}
     for line in range(max(map(len, columns)) if all(columns) else 0):
         name, *numbers = (column[line % len(column)] for column in columns)
         if name in keys:

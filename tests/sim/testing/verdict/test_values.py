@@ -14,7 +14,7 @@ from odradek.sim.testing.judging.fields import flattened
 from odradek.sim.testing.judging.model import RELEASE_0_8, RELEASE_0_9, Kind, Response, Role, Target
 from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, NEW_OUTCOME
 from tests.sim.testing.verdict import test_rules
-from tests.sim.testing.verdict.test_details import approve
+from tests.sim.testing.verdict.test_details import approve, judge_with_stored, numbered
 from tests.sim.testing.verdict.test_judge import ALL, FRESH, TABLE
 from tests.sim.testing.verdict.test_outcomes import (
     CANCELLED,
@@ -75,6 +75,51 @@ def test_a_constant_of_a_rare_effect_is_compared_too():
     assert failing_rules(judge_of(system("DE89"), strict=True), observe(system("DE89"), system("DE00"))) == {
         NEW_OUTCOME
     }
+
+
+@pytest.mark.parametrize("target", [PAID, ORDER_ROWS])
+@pytest.mark.parametrize("field", ["fee", "retry_fee", "attempts", "reason"])
+def test_a_wrong_value_that_depends_on_the_input_is_a_loss_whatever_it_is_called(target, field):
+    def system(order, serial):
+        return writes(target, **{field: order["amount"]})(order, serial)
+
+    judge = judge_of(system)
+
+    assert failing_rules(judge, observe(system, writes(target, **{field: 5}))) == {LOSS}
+    assert judge.differences(observe(system)) == []
+
+
+@pytest.mark.parametrize(
+    ("field", "first", "last", "seen", "rules"),
+    [
+        ("progress", "open", "done", "open", {LOSS}),
+        ("retry_status", "open", "done", "open", {LOSS}),
+        ("attempts", 0, 1, 2, set()),
+        ("last_error", "none", "none", "timeout", set()),
+    ],
+)
+def test_the_name_of_a_column_excuses_no_unfinished_work(field, first, last, seen, rules):
+    judge = judge_with_stored([f"{field}={first}", f"{field}={last}"], numbered(field, last))
+
+    assert failing_rules(judge, observe(numbered(field, last), numbered(field, seen))) == rules
+
+
+def test_the_constants_of_two_similar_effects_of_one_input_are_compared():
+    def system(reason):
+        return all_of(writes(PAID, reason="debit"), writes(PAID, reason=reason))
+
+    judge = judge_of(system("credit"), strict=True)
+
+    assert failing_rules(judge, observe(system("credit"), system("unknown"))) == {NEW_OUTCOME}
+    assert judge.differences(observe(system("credit"))) == []
+
+
+@pytest.mark.parametrize(("account", "rules"), [("DE89", set()), ("DE00", {NEW_OUTCOME})])
+def test_a_repetition_with_another_constant_is_more_than_a_duplicate(account, rules):
+    system = all_of(writes(PAID, type="receipt"), writes(PAID, type="payout", account="DE89"))
+    run = observe(system, all_of(system, writes(PAID, type="payout", account=account)))
+
+    assert failing_rules(judge_of(system, strict=True), run) == rules
 
 
 def test_a_constant_beside_a_total_is_compared_too():
@@ -178,6 +223,14 @@ def test_what_chance_decides_is_not_checked_but_its_loss_is(field, name):
     code, text = verdict(judge, observe(system))
     assert (code, f"not checked: {name}: timing or chance decides" in text) == (0, True), text
     assert failing_rules(judge, observe(system, NOTHING)) == {LOSS}
+
+
+@pytest.mark.parametrize(("jump", "rules"), [(-20, {NEW_OUTCOME}), (100, set())], ids=["repeated", "skipped"])
+def test_a_fault_may_skip_the_numbers_of_a_counter_but_not_repeat_them(jump, rules):
+    def system(order, serial, jump=0):
+        return [(TICKETS, {"order": order["id"], "seat": serial + jump * (serial > 20)})]
+
+    assert failing_rules(judge_of(system, strict=True), observe(partial(system, jump=jump))) == rules
 
 
 def test_numbers_that_have_agreed_only_by_chance_are_no_longer_compared():
