@@ -180,7 +180,7 @@ class Judge:
     # Assessing a run -------------------------------------------------------------------------------------------------
 
     def differences(self, observation: Observation) -> list[Difference]:
-        """Return all in which a run departs from the references."""
+        """Return the differences between a run and the references."""
         return self.assess(observation).differences
 
     def assess(self, observation: Observation, has_unjudged_input: bool = False) -> Assessment:
@@ -202,16 +202,18 @@ class Judge:
         return assessment._replace(differences=list(filterfalse(self._is_harmless_duplicate, assessment.differences)))
 
     def _assess_each_input(self, run: Observation, outcomes: RunOutcomes, assessment: Assessment) -> None:
+        """Add the outcome and the differences of each input, and count the targets in which it was compared."""
         for check, effects in self._checks_of(run, Role.BOOKKEEPING):  # Bookkeeping is no part of an outcome.
             assessment.differences.extend(check.differences(effects, run))
         checks = self._checks_of(run, Role.OUTPUT, Role.DEAD_LETTERS)
         found = grouped((own.input, own) for check, effects in checks for own in check.differences(effects, run))
         for index, of_input in self._values.with_responses(run, outcomes.effects).items():
             judged, differences = outcomes.judge(index, found.get(index, []))
-            if index in outcomes.excused and self.demands.lists_gaps:
+            if index in outcomes.excused and self.demands.lists_gaps:  # It was not compared, which needs approval.
                 judged = judged._replace(kind=Kind.NEW)
             since = run.fault_releases.get(index, RELEASE_0_8 if outcomes.is_refused_in_body(index) else RELEASE_0_7)
             judged = self._with_approval(judged, since)
+            # If a response was lost, the effects given to its request may be those of another one.
             changed = dict(self._values.changed(None if index in outcomes.adopters else index, of_input))
             if changed and (with_changes := outcomes.with_changes(index, judged, changed)):
                 # If the outcome would pass without its changed constants, only a check of 0.9.0 objects to it.
@@ -243,9 +245,8 @@ class Judge:
                 since = RELEASE_0_9 if all(is_log_line(target, own) for own in run.effects[target]) else RELEASE_0_7
                 add_outcome(target, Summary(target), f"{target.name} gets effects that name no input", since)
         for target, state in self.per_key.items():
-            if (constants := self._values.of_keys.get(target)) and (
-                paths := constants.changed_in(state.effects_in(run))
-            ):
+            constants = self._values.of_keys.get(target)
+            if constants and (paths := constants.changed_in(state.effects_in(run))):
                 text = f"{target.name} has another {field_label(min(paths))}"
                 add_outcome(target, Summary(target).with_changes(paths), text, RELEASE_0_9)
         by_input = self._values.with_responses(run, outcomes.effects)

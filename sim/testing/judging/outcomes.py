@@ -43,7 +43,8 @@ class RunOutcomes:
         self._run = run
         self._waiting = usual.waiting(run)
         self.adopters: set[int] = set()
-        """The requests that were given orphans. Those may belong to another request, so no values are compared."""
+        """The requests that were given *orphans*: effects whose id was in a response that never came. Those may belong
+        to another request, so the values that depend on the input are not compared."""
         self._allowed = allowed
         self._refusals = {index: refusal for index in run.responses if (refusal := usual.refusal(index, run))}
         self._failed = {index: steps for index, (steps, _) in self._refusals.items()}

@@ -34,6 +34,8 @@ Content = tuple[tuple[str, ...], ...]
 
 DIAGNOSTIC: Final = re.compile(r"error|exception|reason|attempt|retry|retries|redeliver", re.IGNORECASE)
 """A field with such a name may describe the processing, which a fault rightly changes. See `_is_result`."""
+VALUES_MAX: Final = 12
+"""A field with more values than this holds data, and no state or code."""
 CANDIDATES_MAX: Final = 200
 
 
@@ -185,9 +187,9 @@ def _is_result(path: str, target: Target, is_rare: bool, runs: list[ByInput], re
     # A constant in a row is a result, since it may be all that shows the last step, as `step = 2` does.
     if path == ORIGIN or (target.is_log and len(values) == 1) or (is_rare and has_sentences):
         return False
-    # Only the name distinguishes `attempts = 2` from a quantity that was added twice. But it does not count for a field
-    # with many values, nor for a state, which passes through more words than it ends with.
-    if DIAGNOSTIC.search(path) and (len(values - {()}) <= 2 or has_sentences):
+    # Only the name distinguishes `attempts = 2` from a quantity that was added twice. The name does not count for data,
+    # such as amounts, nor for the state of a row, which passes through more words than it ends with.
+    if DIAGNOSTIC.search(path) and (len(values) <= VALUES_MAX or has_sentences):
         words = {word for word in references.plain.stored_values(path) if not word.isdecimal()}
         if target.is_log or len(words) <= len(values):
             return False

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 from odradek.sim.testing.judging.fields import Fields, grouped, name_of, words_of
 from odradek.sim.testing.judging.model import Input, Target
-from odradek.sim.testing.judging.per_input import DIAGNOSTIC
+from odradek.sim.testing.judging.per_input import DIAGNOSTIC, VALUES_MAX
 from odradek.sim.testing.judging.roles import is_log_line
 from odradek.sim.testing.reporting.redaction import is_secret_field
 
@@ -30,8 +30,7 @@ WORD_VALUE: Final = re.compile(r"[^\W\d](?:[^\W\d]|[ .-](?=\w)){0,59}(?:(?<=[vV]
 UNDER_WAY: Final = re.compile(r"retry|pending|processing|progress|waiting|queued", re.IGNORECASE)
 """A state with such a word says that the work is still to be done."""
 STATES_MAX: Final = 3
-VALUES_MAX: Final = 12
-"""A summary has at most so many states, and a field with more than so many values is none."""
+"""A summary has at most so many states."""
 SAMPLES_MIN: Final = 10
 """A field counts as constant if it has the same value in at least so many effects."""
 NO_VALUE: Final = "null"

@@ -15,8 +15,9 @@ from typing import Final, NamedTuple, TypeVar
 from odradek.sim.testing.judging.fields import STATE_VALUE, Fields, grouped, name_of, paths_of
 from odradek.sim.testing.judging.model import Difference, Observation, Outcome, Role, Target
 from odradek.sim.testing.judging.origins import Origins
+from odradek.sim.testing.judging.per_input import VALUES_MAX
 from odradek.sim.testing.judging.responses import Shape
-from odradek.sim.testing.judging.summaries import SAMPLES_MIN, VALUES_MAX, Summaries, Summary, label_of, plain_text
+from odradek.sim.testing.judging.summaries import SAMPLES_MIN, Summaries, Summary, label_of, plain_text
 
 RELIABLE_COUNT: Final = 24
 """An alternative that chance has chosen so often in the references will not vanish from them by chance."""

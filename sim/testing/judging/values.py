@@ -14,8 +14,9 @@ from typing import NamedTuple
 
 from odradek.sim.testing.judging.fields import ORIGIN, PATHS_MAX, Fields, field_label, grouped, paths_of
 from odradek.sim.testing.judging.model import Judged, Kind, Observation, Outcome, Role, Target
+from odradek.sim.testing.judging.per_input import VALUES_MAX
 from odradek.sim.testing.judging.per_key import PerKey
-from odradek.sim.testing.judging.summaries import SAMPLES_MIN, VALUES_MAX, Summary, label_of
+from odradek.sim.testing.judging.summaries import SAMPLES_MIN, Summary, label_of
 from odradek.sim.testing.judging.usual import Effects, Usual
 
 

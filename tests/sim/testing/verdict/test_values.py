@@ -81,7 +81,7 @@ def test_a_constant_of_a_rare_effect_is_compared_too():
 @pytest.mark.parametrize("field", ["fee", "retry_fee", "attempts", "reason"])
 def test_a_wrong_value_that_depends_on_the_input_is_a_loss_whatever_it_is_called(target, field):
     def system(order, serial):
-        return writes(target, **{field: order["amount"]})(order, serial)
+        return writes(target, **{field: 1000 + 3 * order["n"]})(order, serial)
 
     judge = judge_of(system)
 
@@ -102,6 +102,13 @@ def test_the_name_of_a_column_excuses_no_unfinished_work(field, first, last, see
     judge = judge_with_stored([f"{field}={first}", f"{field}={last}"], numbered(field, last))
 
     assert failing_rules(judge, observe(numbered(field, last), numbered(field, seen))) == rules
+
+
+def test_another_error_code_is_a_new_outcome_and_no_loss():
+    def system(order, serial):
+        return writes(PAID, error_code=401 + order["n"] % 3)(order, serial)
+
+    assert failing_rules(judge_of(system, strict=True), observe(system, writes(PAID, error_code=503))) == {NEW_OUTCOME}
 
 
 def test_the_constants_of_two_similar_effects_of_one_input_are_compared():
