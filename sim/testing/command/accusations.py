@@ -158,6 +158,7 @@ class CheckingRunner:
 
 
 def _needs_probes(run: Run) -> bool:
-    """Return whether a random seed has passed, although the service may not have recovered from its faults."""
+    """Return whether a random seed has passed, although the service may not have recovered from its faults. It is
+    then repeated with fresh inputs, which the entry `PROBING` among its faults requests."""
     is_random = bool(run.faults) and all(fault.target != EVERY_INSTANCE and fault != PROBING for fault in run.faults)
     return is_random and not run.failure and run.result.ends_unusually

@@ -209,7 +209,8 @@ class Judge:
         found = grouped((own.input, own) for check, effects in checks for own in check.differences(effects, run))
         for index, of_input in self._values.with_responses(run, outcomes.effects).items():
             judged, differences = outcomes.judge(index, found.get(index, []))
-            if index in outcomes.excused and self.demands.lists_gaps:  # It was not compared, which needs approval.
+            # An input is not compared if what it lacks varies without faults too. The approved file must allow that.
+            if index in outcomes.excused and self.demands.lists_gaps:
                 judged = judged._replace(kind=Kind.NEW)
             since = run.fault_releases.get(index, RELEASE_0_8 if outcomes.is_refused_in_body(index) else RELEASE_0_7)
             judged = self._with_approval(judged, since)

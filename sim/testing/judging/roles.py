@@ -95,7 +95,7 @@ class Roles:
             most_specific = max(names, key=lambda name: ("*" not in name, len(name)))
             return Assignment(self._named[most_specific], NAMED)
         is_topic = " " not in target.name
-        is_read_again = target in observation.queues  # That is unfinished work, and no dead letter.
+        is_read_again = target in observation.queues  # Only its name can make unfinished work a dead letter.
         if is_topic and (target.name.endswith(STREAMS_TOPICS) or target.name.startswith(QUIX_TOPICS)):
             return Assignment(Role.BOOKKEEPING, "as an internal topic of a stream processor")
         if is_topic and is_read_again and RETRY_NAME.search(target.name):
