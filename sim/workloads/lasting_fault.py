@@ -70,6 +70,11 @@ def is_ordinary_cluster(plan: Plan) -> bool:
     return len(plan.nodes) > 1 and not plan.beyond and OWN_FAULTS.isdisjoint(plan.workloads)
 
 
+def may_lose_a_disk(plan: Plan) -> bool:
+    """Return whether the other nodes can have all data of a disk. No replica copies a topic that is in the trash."""
+    return "trash" not in plan.workloads
+
+
 def fits(plan: Plan) -> bool:
     """Return whether the cluster must serve a new client. With `full-nodes` it rightly refuses new clients, until all
     its brokers run again."""
@@ -80,6 +85,8 @@ def extend(plan: Plan, rng: Random) -> Plan:
     """Draw the fault, the role of its machine, and the requests. Only one machine may stay broken, so the plan no
     longer kills a node for good (`Plan.dead`)."""
     (fault,) = rng.choices(list(WEIGHTS), list(WEIGHTS.values()))
+    if fault == LOST_DISK and not may_lose_a_disk(plan):
+        fault = "killed process"
     if fault == "killed process" and any(planned.kind in LOSING_THE_CACHE for planned in plan.faults):
         fault = "death"  # This is a kill or a power cut. The checkers expect the latter only in such a plan.
     requests = [request for request in REQUESTS if rng.random() < 0.5]

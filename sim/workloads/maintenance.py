@@ -15,7 +15,7 @@ from odradek.sim.plans.plan import ClientPlan, Plan
 from odradek.sim.simulation import Simulation
 from odradek.sim.workloads import hand_written
 from odradek.sim.workloads.index_files import with_limits
-from odradek.sim.workloads.lasting_fault import is_ordinary_cluster
+from odradek.sim.workloads.lasting_fault import is_ordinary_cluster, may_lose_a_disk
 from odradek.sim.world.faults import RESTORE_SNAPSHOT
 from odradek.sim.world.randomness import between, chosen
 
@@ -49,6 +49,8 @@ def extend(plan: Plan, rng: Random) -> Plan:
     if not has_registrar:  # That client changes the voters at will, and decides when a disk may be lost.
         on_machines += [tasks.NEW_DISK, tasks.NEW_DISK, tasks.NEW_ADDRESS]
         on_machines += [tasks.NEW_DISK, tasks.NEW_DISK, tasks.REPLACE_VOTER] if plan.voters else []
+    if not may_lose_a_disk(plan):
+        on_machines = [task for task in on_machines if task != tasks.NEW_DISK]
     drawn = {"topics": rng.choices(on_topics, k=between(rng, 0, TASKS_MAX))}
     if OWN_OPERATORS.isdisjoint(plan.workloads):
         drawn["machines"] = rng.choices(on_machines, k=TASKS_MAX)
