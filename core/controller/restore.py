@@ -134,9 +134,12 @@ def _elect(
     if not complete and (in_sync or (absent and not copies)):
         return _waiting(new, number, in_sync, absent, live)
 
-    leader = _best(copies, complete or list(copies)) if copies else without_copy[0]
+    candidates = complete or list(copies)
+    leader = _best(copies, candidates) if copies else without_copy[0]
     outcome = _outcome(number, leader, copies, bool(complete), topic.tiers.get(number))
-    isr = tuple(node for node in copies if _end(copies[node]) == _end(copies[leader])) or (leader,)
+    # The end of a copy includes appends that are not durable. So a replica that was out of sync must join by a fetch.
+    equal = [node for node in copies if _end(copies[node]) == _end(copies[leader])]
+    isr = tuple(node for node in equal if node in candidates or node == leader) or (leader,)
     if old.adding or old.removing:
         isr = (leader,)  # The change of the ISR that follows completes the reassignment.
     catching_up = tuple(node for node in new.catching_up if node not in isr)
