@@ -43,6 +43,8 @@ def contradiction(stored: VoterHistory, era: Era, me: Voter, config: BrokerConfi
             f"{FORK_ADVICE} If the voters were changed on purpose, replace the setting with "
             "controller.quorum.bootstrap.servers. Otherwise restore it."
         )
+    if not voters.has(me.key):  # The entry is that of this node's former disk, which may have had another address.
+        return None
     if len(voters.ids) == 1 or not _has_left(voters, me, config):
         return None
     return (

@@ -93,6 +93,9 @@ SECOND_CLUSTER_SERVES: Final = Edit("odradek.core.metadata.founding", "if self._
 """With this edit, a sole voter that meets a larger quorum goes on."""
 
 RELAPSES: Final[dict[str, Relapse]] = {
+    "new-disk-at-a-new-address": _without(
+        "core.metadata.stored_voters", "if not voters.has(me.key):", "if False:", "HaltsForAReason"
+    ),
     "restore-trusts-a-hung-disk": _without(
         "core.controller.restore", "if node in candidates or node == leader", "if True", "QuorumSuperset"
     ),
