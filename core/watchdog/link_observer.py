@@ -82,7 +82,8 @@ class LinkObserver:
                 del self._tests[target]
             elif test.state is not None:
                 state = test.state
-                if state is LinkState.NO_CONNECTION and not target.listener and target.node in members.brokers:
+                serves_no_clients = not target.listener and target.node in members.brokers
+                if state is LinkState.NO_CONNECTION and serves_no_clients and not self._start_waits_for(target.node):
                     state = LinkState.NO_CONTROLLER_CONNECTION
                 links.append(ObservedLink(self._id, target.node, state, self._check - test.since))
         links += self._fetch_links(now, out)
@@ -90,6 +91,12 @@ class LinkObserver:
             if speed_test.is_too_slow:
                 links.append(ObservedLink(self._id, node, LinkState.TOO_SLOW, BUSY_FAILED_CHECKS))
         return _select_for_report(links)
+
+    def _start_waits_for(self, node: NodeId) -> bool:
+        """Return whether this node is starting, and must register at `node`. A controller listener that accepts no
+        connections then shuts out the clients of this node."""
+        raft = self._broker.metadata.raft
+        return not self._broker.ready and raft is not None and raft.leader == node
 
     def _fetch_links(self, now: Now, out: Out) -> Iterator[ObservedLink]:
         """Yield the links whose fetches are slow or stalled. Replace the connection of those that stall although the
