@@ -23,6 +23,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.observations import FaultKind
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.config.address import Address
+from odradek.core.controller import level
 from odradek.core.controller.sites import Site, broker_sites
 from odradek.core.metadata.leader_reports import STALLED_LEADER
 from odradek.core.replica.context import NO_BROKER_EPOCH
@@ -186,7 +187,15 @@ class NetworkWatch:
             slow_leaders=tuple(self._verdict.slow_leaders[:NAMED_MAX]),
             receiver_fault="" if blame is None else blame.kind.name,
             is_full=self._is_full,
+            needs_witness=self._needs_witness(receiver),
         )
+
+    def _needs_witness(self, receiver: NodeId) -> bool:
+        peer = self._peers.known.get(receiver)
+        if peer is None or peer.status.metadata_offset > 0:
+            return False
+        has_failure = any(link.has_failed for link in self._own_links or ())
+        return has_failure and level.reached(self._broker.metadata.image, level.STARTING_WITNESSES)
 
     @property
     def _is_full(self) -> bool:

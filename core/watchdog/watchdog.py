@@ -302,6 +302,9 @@ class Watchdog:
         metadata = self._broker.metadata
         if self._broker.config.node_id not in self.peers.voters:
             return False
+        reports = [peer.status.link_report for peer in self.peers.known.values()]
+        if any(report is not None and report.needs_witness for report in reports):
+            return True
         if self._level_in_log is None:
             self._level_in_log = level.current(metadata.expected(elections=False))
         return max(self._level_in_log, level.current(metadata.image)) >= level.STARTING_WITNESSES

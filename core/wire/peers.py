@@ -34,6 +34,9 @@ class LinkReport:
     """From the active controller: the name of the fault for which it blames the receiver, if it does."""
     is_full: bool = boolean(tag=0)
     """Whether a limit of the sender has recently turned away a connection that may have been a node's."""
+    needs_witness: bool = boolean(tag=1)
+    """Whether the receiver, which has no metadata yet, is to report its links, because a link of the sender has failed.
+    It is set only from the level `STARTING_WITNESSES` on, which a node with a new disk cannot look up."""
 
 
 @struct

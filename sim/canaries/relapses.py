@@ -93,6 +93,9 @@ SECOND_CLUSTER_SERVES: Final = Edit("odradek.core.metadata.founding", "if self._
 """With this edit, a sole voter that meets a larger quorum goes on."""
 
 RELAPSES: Final[dict[str, Relapse]] = {
+    "new-disk-is-no-witness": _without(
+        "core.watchdog.watchdog", "and report.needs_witness", "and False", "HealthyNodesServe"
+    ),
     "closed-controller-keeps-two-voters-starting": _without(
         "core.watchdog.link_observer", " and not self._start_waits_for(target.node)", "", "HealthyNodesServe"
     ),
