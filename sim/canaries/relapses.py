@@ -93,6 +93,9 @@ SECOND_CLUSTER_SERVES: Final = Edit("odradek.core.metadata.founding", "if self._
 """With this edit, a sole voter that meets a larger quorum goes on."""
 
 RELAPSES: Final[dict[str, Relapse]] = {
+    "undone-batch-returns-on-one-node": _without(
+        "sim.checkers.refinement.producers", 'self._appended_between(log, walk["end"], end)', "[]", "StepAllowed"
+    ),
     "new-disk-is-no-witness": _without(
         "core.watchdog.watchdog", "and report.needs_witness", "and False", "HealthyNodesServe"
     ),

@@ -82,7 +82,7 @@ class ProducerWalk:
         self.leaders: dict[Leader, None] = {}
         """In a cluster, all leaders so far. A deposed one may still commit batches, and respond."""
         self.appended: dict[tuple[int, int], Header] = {}
-        """In a cluster, every batch that a leader has appended, by its leader epoch and its base offset."""
+        """Every batch that a leader has appended, by its leader epoch and its base offset."""
         self.batches: list[Header] = []
         """In a cluster, the batches in the log of `leader`, also those without a producer."""
 
@@ -150,6 +150,7 @@ class ProducerWalk:
         if len(walk["log"]) > BATCHES_MAX:
             self._stop("too many batches")
             return
+        self._remember(new)
         producers = log.producers
         if producers.verdicts is None:
             producers.verdicts = []
@@ -262,7 +263,7 @@ class ProducerWalk:
     def replica_stepped(self, replica: Leader | Follower | None, log: Log, new: list[Header], wall: WallMs) -> None:
         """Check a step in which a node of a cluster may have changed its log, and has appended the batches `new`.
         `wall` is the latest time by which that node may have let producers expire."""
-        self.appended.update({(header.leader_epoch, header.base_offset): header for header in new})
+        self._remember(new)
         if not isinstance(replica, Leader) or log.quarantined:
             log.producers.verdicts = None
             return
@@ -306,11 +307,9 @@ class ProducerWalk:
             if header.next_offset <= end
             and (header.next_offset <= log.start or log.epochs.at(header.next_offset - 1) == header.leader_epoch)
         ]
-        common = offset = kept[-1].next_offset if kept else 0
-        others: list[Header] = []
-        while offset < end and (header := self.appended.get((log.epochs.at(offset), offset))) is not None:
-            others.append(header)
-            offset = header.next_offset
+        common = kept[-1].next_offset if kept else 0
+        others = self._appended_between(log, common, end)
+        offset = others[-1].next_offset if others else common
         if offset != end or kept != self.batches[: len(kept)] or (common < walk["hw"] and (log.start or others)):
             self._stop("a new leader has other batches than those that were committed")
             return
@@ -328,6 +327,18 @@ class ProducerWalk:
             return
         walk.take([], {"prodState": state, "end": end})
         self.count("spec producers of a new leader")
+
+    def _remember(self, new: list[Header]) -> None:
+        for header in new:
+            self.appended[header.leader_epoch, header.base_offset] = header
+
+    def _appended_between(self, log: Log, offset: int, end: int) -> list[Header]:
+        """Return the consecutive batches that leaders have appended from `offset` up to `end`, in the log's epochs."""
+        headers: list[Header] = []
+        while offset < end and (header := self.appended.get((log.epochs.at(offset), offset))) is not None:
+            headers.append(header)
+            offset = header.next_offset
+        return headers
 
     def _stop(self, why: str) -> None:
         self.count(f"spec producers left alone: {why}")
@@ -354,7 +365,10 @@ class ProducerWalk:
         self.deaths = []
         self.rereading = log.rebuild is not None
         first = log.bases[0] if log.bases else log.end
-        labels: list[Label] = [("Crash", (end,)), ("Rebuild", ())]
+        # Batches that a full disk has undone return if the process dies before their truncation is durable.
+        returned = self._appended_between(log, walk["end"], end)
+        kept_end = walk["end"] if returned and returned[-1].next_offset == end else end
+        labels: list[Label] = [("Crash", (kept_end,)), ("Rebuild", ()), *map(self._append_label, returned)]
         if walk["files"] < first <= walk["hw"]:
             # They were deleted shortly before, and are removed only now.
             labels = [("Snapshot", (first,)), ("Delete", (first,)), *labels]
