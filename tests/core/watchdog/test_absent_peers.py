@@ -75,6 +75,66 @@ def test_a_faulty_controller_gives_way_to_a_voter_that_cannot_start_without_it(s
     assert not any(cluster.labs[node].noted(GIVES_WAY) for node in others)
 
 
+def restart_both_other_voters(cluster):
+    cluster.restart(*cluster.voters_beside_the_controller())
+
+
+def replace_the_disk_of_a_voter(cluster):
+    node = cluster.voters_beside_the_controller()[0]
+    cluster.kill(node)
+    cluster.files[node] = {}
+    former_id = cluster.directory_id
+    cluster.directory_id = lambda of: b"a new directory." if of == node else former_id(of)
+    cluster.up(node)
+
+
+MAINTENANCE = [restart_both_other_voters, replace_the_disk_of_a_voter]
+
+
+@pytest.mark.parametrize("maintain", MAINTENANCE)
+def test_a_controller_that_accepts_no_connections_gives_way_during_maintenance(maintain):
+    cluster = Cluster()
+    bad = cluster.controller
+    cluster.run(20_000)
+
+    accept_no_connections(cluster, bad)
+    maintain(cluster)
+
+    assert cluster.serves_without(bad)
+
+
+@pytest.mark.parametrize("maintain", MAINTENANCE)
+def test_a_controller_that_accepts_no_connections_for_a_moment_stays_during_maintenance(maintain):
+    cluster = Cluster()
+    controller = cluster.controller
+    cluster.run(20_000)
+
+    accept_no_connections(cluster, controller)
+    maintain(cluster)
+    cluster.run(1000)
+    cluster.heal()
+
+    assert not cluster.run(PROMISED_MS, lambda: cluster.controller != controller)
+    assert cluster.ready
+    assert not any(lab.noted(GIVES_WAY) for lab in cluster.labs.values())
+
+
+@pytest.mark.parametrize("has_new_disk", [False, True])
+def test_a_controller_stays_if_only_one_starting_voter_cannot_connect_to_it(has_new_disk):
+    cluster = Cluster()
+    controller, starting = cluster.controller, cluster.voters_beside_the_controller()[0]
+    cluster.run(20_000)
+
+    cluster.is_blocked = lambda source, target, port: (source, target) == (starting, controller)
+    if has_new_disk:
+        replace_the_disk_of_a_voter(cluster)
+    else:
+        cluster.restart(starting)
+
+    assert not cluster.run(2 * PROMISED_MS, lambda: cluster.controller != controller)
+    assert not any(lab.noted(GIVES_WAY) for lab in cluster.labs.values())
+
+
 def test_a_controller_with_a_hung_disk_gives_way_to_a_voter_that_it_has_fenced():
     cluster = Cluster()
     bad, others = cluster.controller, cluster.voters_beside_the_controller()
