@@ -57,7 +57,7 @@ class RealClients:
 
     def mark(self) -> list[float]:
         began, sent_before, first_delay = self.last_mark
-        self._wait_until(lambda: len(self.delays_s) > first_delay)
+        wait_until(lambda: len(self.delays_s) > first_delay, "a record to measure", 0.005)
         self.last_mark = ended, sent, end_delay = time.monotonic(), self.sent, len(self.delays_s)
         delays_s = sorted(self.delays_s[first_delay:end_delay])
         percentiles_ms = (delays_s[len(delays_s) * percent // 100] * 1000 for percent in (50, 99))
