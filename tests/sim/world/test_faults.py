@@ -1,5 +1,8 @@
 """Which faults the budget grants, and what they do to a host."""
 
+import re
+from pathlib import Path
+
 import attrs
 import pytest
 
@@ -23,6 +26,17 @@ def ran(*planned: FaultPlan, beyond: bool = False) -> Run:
 
 
 CRASH = {"down_ms": 100, "pending": False, "lag_us": 0, "mood": 5}
+
+
+def test_the_readme_explains_every_fault_and_says_which_are_beyond_the_budget():
+    readme = (Path(__file__).parents[3] / "sim/README.md").read_text("utf-8")
+    section = readme.partition("\n## The faults\n")[2].partition("\n## ")[0]
+
+    def names(table):
+        return {name for cell in re.findall(r"(?m)^\| (`[^|]+)", table) for name in re.findall(r"\w+", cell)}
+
+    assert names(section) == set(faults.KINDS)
+    assert names(section.partition("beyond the fault budget")[2]) == set(faults.BEYOND)
 
 
 def test_a_fault_beyond_the_budget_is_granted_only_in_a_run_that_is_labelled_so():
