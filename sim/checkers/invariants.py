@@ -97,11 +97,12 @@ def check_replicas(replicas: Iterable[Readable], marks: Marks, beyond: bool, los
 
         if high_watermark > durable:
             if high_watermark > end:
-                raise Violation("HighWithinLog", f"{replica.name} {name}: high {high_watermark}, end {end}")
+                raise Violation("HighWithinLog", f"{replica.name} {name}: high watermark {high_watermark}, end {end}")
             sync = log.config.durability is SYNC
             if (sync or high_watermark > written) and high_watermark > start and type(replica) is Leader:
-                rule, most = ("FlushedPrefixSurvives", durable) if sync else ("AckedIsWritten", written)
-                raise Violation(rule, f"{replica.name} {name}: high {high_watermark}, may be promised up to {most}")
+                rule = "FlushedPrefixSurvives" if sync else "AckedIsWritten"
+                stored = f"synced up to {durable}" if sync else f"written up to {written}"
+                raise Violation(rule, f"{replica.name} {name}: high watermark {high_watermark}, but only {stored}")
         if high_watermark != mark.high_watermark or start != mark.start:
             check_move(replica, mark, marks, forgiven=beyond or (lossy and log.config.durability is not SYNC))
         if (
