@@ -1,10 +1,11 @@
 """The tables that the manual and the README publish, and how they follow from the trials of separate runs.
 
-Each run starts the brokers anew, and gives one value for a cell: the median of its trials. For a ratio, that is the
-median of the ratios within its pairs of trials.
+A *side* is one of the compared brokers with its settings, and a *trial* measures one load on one side. The sides take
+turns, so the trials of two sides in the same turn form a *pair*. Each *run* starts the brokers anew, and gives one
+value for a cell: the median of its trials. For a ratio, that is the median of the ratios within its pairs of trials.
 
 Invariant: a cell has the median of the runs' values, and in brackets the lowest and the highest of them. The trials of
-one run share their JVM and their minute, so their range would be too narrow.
+one run use the same JVM and follow each other closely, so their range would be too narrow.
 """
 
 from collections.abc import Callable, Iterator
@@ -20,7 +21,7 @@ Run = dict[str, Result]
 
 NOT_MEASURED = "not measured"
 RATES = ("records_per_s", "per_s")
-"""The fields of a trial in which more is better. In all others, less is."""
+"""The names that the kinds of trials have for their records per second. Only in these fields is more better."""
 
 
 class Row(NamedTuple):
@@ -31,6 +32,7 @@ class Row(NamedTuple):
 
     @property
     def load(self) -> str:
+        """The last word of the key: the load `1k` has the keys `produce 1k` and `consume 1k`."""
         return self.key.split()[-1]
 
     def values(self, run: Run, side: str) -> list[float]:
@@ -91,7 +93,8 @@ TABLES = {
         "DescribeConfigs for all settings, ms": Row("configs", "cpu_ms"),
     },
 }
-"""The rows of each table of absolute figures, by the heading of its section. Its columns are the measured `SIDES`."""
+"""The rows of each table of absolute figures, by the heading of its section. Its columns are the measured `SIDES`.
+The load `full` runs at full speed, and the load `fixed` at a fixed rate."""
 
 RATIOS_HEADING = "Ratios to Apache Kafka"
 RATIO_COLUMNS = {
@@ -100,7 +103,7 @@ RATIO_COLUMNS = {
     "`sync` / Kafka": ("sync", "kafka"),
 }
 RATIO_ROWS = {
-    "production: records that reach the consumers": Row("full", "records_per_s"),
+    "three nodes as in production": Row("full", "records_per_s"),
     "producing records of 100 bytes": Row("produce 100b", "per_s"),
     "producing records of 1 kB": Row("produce 1k", "per_s"),
     "the same with `batch.size=500000` and `linger.ms=10`": Row("produce large-batches", "per_s"),
@@ -116,7 +119,7 @@ HEADLINE_COLUMNS = {
     "with Odradek's default, which survives a power cut": "`sync` / Kafka",
 }
 HEADLINE_ROWS = {
-    "three nodes with TLS, ACLs and a consumer group": "production: records that reach the consumers",
+    "three nodes with TLS, ACLs and a consumer group": "three nodes as in production",
     "one node, producing records of 1 kB": "producing records of 1 kB",
     "one node, consuming records of 1 kB": "consuming records of 1 kB",
 }
@@ -161,7 +164,11 @@ def headline_table(ratios_table: str) -> str:
 
 
 def regressions(runs: list[Run]) -> Iterator[str]:
-    """Yield a line for each figure that is worse than that of the last release by more than the range of the runs."""
+    """Yield a line for each figure of the default durability that has become worse than that of the last release.
+
+    Each run gives a ratio of the two figures. A figure is worse if the median of these ratios differs from 1, in the
+    bad direction, by more than the highest ratio differs from the lowest.
+    """
     for heading, rows in TABLES.items():
         for title, row in rows.items():
             ratios = row.ratios(runs, "sync", LAST_RELEASE)

@@ -1,11 +1,11 @@
-"""Measures every figure of docs/reference/benchmarks.md, beside the last release and Apache Kafka, and writes them
-there with the commit and the machine. Only the OpenMessaging Benchmark is left out. README.md gets a few of the ratios.
+"""Measures every figure of docs/reference/benchmarks.md, beside Odradek's last release and Apache Kafka, and writes
+them there with the commit and the machine. Only the OpenMessaging Benchmark is left out. README.md gets a few ratios.
 
-Each run takes about half an hour, and needs Java, Maven, Go and a machine on which nothing else runs. At its end, the
-command names the figures that have become worse than those of the last release.
+The command measures everything in three separate runs, each of about half an hour. It needs Java, Maven, Go and a
+machine on which nothing else runs. At its end, it names the figures that have become worse than those of that release.
 
-Invariant: the page names the commit that was measured. So the checkout must have no changes, and the files of the
-installed package must equal those of the checkout.
+Invariant: the page names the commit that was measured. So the checkout must have no changes, and the installed sources
+of core/ and io/ must equal those of the checkout.
 """
 
 import argparse
@@ -34,9 +34,9 @@ README = "README.md"
 BENCHMARKS = "docs/reference/benchmarks.md"
 RUNS = 3
 
-TABLE = r"^\|.*?\n(?!\|)"
-PARAGRAPH = r"^[^#\n].*?\n(?=\n)"
-HEADLINES = """\
+TABLE_PATTERN = r"^\|.*?\n(?!\|)"
+PARAGRAPH_PATTERN = r"^[^#\n].*?\n(?=\n)"
+README_PARAGRAPH = """\
 A node starts in {start_s:.1f} s, and takes {memory_mb:.0f} MB of memory. The table divides Odradek's throughput by \
 that of Apache Kafka {kafka} with its defaults, so **below 1, Kafka wins**. All nodes and clients shared {cores} cores.
 """
@@ -46,7 +46,7 @@ MEASUREMENT = """\
 beside Apache Kafka {kafka}. A cell has the median of {runs} separate runs, and in brackets their range. **All nodes \
 and clients shared {cores} cores** of the type {processor}, with {file_system} and CPython {python}. The \
 [record kernel](../operating/compiled.md) was {kernel}, and the request path {request_path}. Kafka's JIT compilers \
-still took up to {jit_percent:.0f} % of its processor time, which is not counted.
+still took up to {jit_percent:.0f} % of its processor time, and the tables subtract that time.
 """
 
 
@@ -96,27 +96,32 @@ def measurement(runs: list[figures.Run], commit: str, kafka_version: str) -> str
     return wrapped(text)
 
 
-def replaced(page: str, heading: str, part: str, text: str) -> str:
-    """Return the page with this text in place of the first `TABLE` or `PARAGRAPH` in the section with this heading."""
+def replaced(page: str, heading: str, pattern: str, text: str) -> str:
+    """Return the page with this text in place of the pattern's first match in the section with this heading."""
     section = re.search(rf"(?ms)^#+ {re.escape(heading)}\n.*?(?=^#|\Z)", page)
-    found = section and re.compile(part, re.MULTILINE | re.DOTALL).search(page, section.start(), section.end())
+    found = section and re.compile(pattern, re.MULTILINE | re.DOTALL).search(page, section.start(), section.end())
     if not found:
         raise SystemExit(f'the page must have a section "{heading}" with the figures that this command replaces')
     return f"{page[: found.start()]}{text.rstrip()}\n{page[found.end() :]}"
 
 
 def pages(runs: list[figures.Run], commit: str, kafka_version: str) -> dict[str, str]:
-    """Return the new text of both pages, by their names. Their other paragraphs have no measured figure, and stay."""
+    """Return the new text of both pages, by their names.
+
+    Only the tables and the paragraphs of `MEASUREMENT` and `README_PARAGRAPH` change. The other paragraphs stay, so
+    compare what they say with the new tables.
+    """
     tables = figures.tables(runs)
     benchmarks = (CHECKOUT / BENCHMARKS).read_text("utf-8")
-    benchmarks = replaced(benchmarks, MEASUREMENT_HEADING, PARAGRAPH, measurement(runs, commit, kafka_version))
+    benchmarks = replaced(benchmarks, MEASUREMENT_HEADING, PARAGRAPH_PATTERN, measurement(runs, commit, kafka_version))
     for heading, table in tables.items():
-        benchmarks = replaced(benchmarks, heading, TABLE, table)
+        benchmarks = replaced(benchmarks, heading, TABLE_PATTERN, table)
     headlines = figures.headline_table(tables[figures.RATIOS_HEADING])
-    readme = replaced((CHECKOUT / README).read_text("utf-8"), "Figures", TABLE, headlines)
+    readme = replaced((CHECKOUT / README).read_text("utf-8"), "Figures", TABLE_PATTERN, headlines)
     start_ms, memory_mb = (median(row.medians(runs, "sync")) for row in figures.START.values())
-    text = HEADLINES.format(start_s=start_ms / 1000, memory_mb=memory_mb, kafka=kafka_version, cores=os.cpu_count())
-    return {README: replaced(readme, "Figures", PARAGRAPH, wrapped(text)), BENCHMARKS: benchmarks}
+    cores = os.cpu_count()
+    text = README_PARAGRAPH.format(start_s=start_ms / 1000, memory_mb=memory_mb, kafka=kafka_version, cores=cores)
+    return {README: replaced(readme, "Figures", PARAGRAPH_PATTERN, wrapped(text)), BENCHMARKS: benchmarks}
 
 
 def kafka_version() -> str:
@@ -131,7 +136,8 @@ def chosen_options() -> argparse.Namespace:
     parser.add_argument("--quick", action="store_true", help="tiny sizes: shows that it works, and writes nothing")
     parser.add_argument("--runs", type=int, default=RUNS, help=f"separate runs, each with new brokers ({RUNS})")
     loads = tuple(published.LOADS)
-    parser.add_argument("--loads", type=listed(loads), default=loads, help=f"measure only these: {', '.join(loads)}")
+    only_these = f"measure only these of {', '.join(loads)}; the pages change once --keep has a result for every load"
+    parser.add_argument("--loads", type=listed(loads), default=loads, help=only_these)
     parser.add_argument(
         "--keep", metavar="DIR", type=Path, help="keep each result there, so that a later call for this commit uses it"
     )
@@ -165,5 +171,7 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    os.environ["ODRADEK_PLAIN_START"] = "1"  # A forked node would distort the figures of time and memory.
+    # Each node starts as a new program. A node that is forked from a preloaded process would start sooner than a
+    # user's node, and share its memory.
+    os.environ["ODRADEK_PLAIN_START"] = "1"
     main()

@@ -150,13 +150,13 @@ def test_the_figures_of_the_readme_are_those_of_the_manual():
 def test_only_the_table_of_the_section_is_replaced():
     page = "## A\n\n| a |\n\n## B\n\nText.\n\n| b |\n| c |\n\nMore.\n"
 
-    assert readme.replaced(page, "B", readme.TABLE, "| d |") == page.replace("| b |\n| c |", "| d |")
+    assert readme.replaced(page, "B", readme.TABLE_PATTERN, "| d |") == page.replace("| b |\n| c |", "| d |")
 
 
 @pytest.mark.parametrize("page", ["# Odradek\n", "## Figures\n\nText.\n\n## Next\n\n| a |\n"])
 def test_a_page_without_the_table_is_refused(page):
     with pytest.raises(SystemExit, match='must have a section "Figures"'):
-        readme.replaced(page, "Figures", readme.TABLE, "| b |")
+        readme.replaced(page, "Figures", readme.TABLE_PATTERN, "| b |")
 
 
 def test_a_clean_checkout_gives_its_commit(checkout, tmp_path):

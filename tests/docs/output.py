@@ -1,9 +1,10 @@
-"""This module compares the output that a page shows with what a command has printed, and renews the former.
+"""This module compares the output that a page shows with what a command has printed, and updates the page.
 
 A page shows real output. A line that has only `...` stands for any number of whole lines. In the other lines, the
-comparison ignores the widths of columns, and the values that differ between two runs (`VARYING`).
+comparison ignores the widths of columns, and the kinds of values that can differ between two runs (`VARYING`). It goes
+by their form, so it also ignores a constant of such a form, such as a simulated duration.
 
-Invariant: `renewed` returns only lines that were printed, and `...`. So `matches` accepts its result.
+Invariant: `renewed` returns printed lines in their order, with `...` for every gap. So `matches` accepts its result.
 """
 
 import os
@@ -48,10 +49,10 @@ def matches(shown: str, printed: str, varying: Sequence[str] = ()) -> bool:
 
 
 def renewed(shown: str, printed: str) -> str:
-    """Return the printed lines, without those at the positions where the page has an ellipsis now.
+    """Return the printed lines that correspond to the passages which the page shows, with `...` for each gap.
 
     Each passage between two ellipses becomes the printed lines from the one that is most like its first line, to the
-    one that is most like its last line.
+    one that is most like its last line. If the page does not begin or end with `...`, it keeps that end of the output.
     """
     remaining = [line.rstrip() for line in printed.splitlines()]
     groups = [list(lines) for _, lines in groupby(shown.splitlines(), ELLIPSIS.__eq__)]
@@ -73,7 +74,7 @@ def renewed(shown: str, printed: str) -> str:
 
 
 def _most_similar(line: str, candidates: Sequence[str]) -> int:
-    """Return the index of the candidate that is most like the line. Numbers decide only among equal words."""
+    """Return the index of the candidate that is most like the line. Digits are ignored, except to break a tie."""
 
     def likeness(candidate: str) -> list[float]:
         without_numbers = [masked(text, [r"\d+"]) for text in (line, candidate)]
