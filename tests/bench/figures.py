@@ -62,8 +62,11 @@ SIDES = {
     "Kafka": "kafka",
     "Odradek, `sync`": "sync",
     "Kafka that syncs": "kafka-flush",
-    f"release {RELEASE}, `sync`": LAST_RELEASE,
 }
+RELEASE_COLUMN = f"`sync` / release {RELEASE}"
+"""The last column of each of `TABLES`. It has a ratio, because the speed of a machine changes more between two trials
+than a release changes it."""
+
 START = {"start, ms": Row("start", "took_ms"), "idle memory, MB": Row("start", "memory_mb")}
 TABLES = {
     "Start and memory": START,
@@ -93,8 +96,8 @@ TABLES = {
         "DescribeConfigs for all settings, ms": Row("configs", "cpu_ms"),
     },
 }
-"""The rows of each table of absolute figures, by the heading of its section. Its columns are the measured `SIDES`.
-The load `full` runs at full speed, and the load `fixed` at a fixed rate."""
+"""The rows of each table of absolute figures, by the heading of its section. Its columns are the measured `SIDES`,
+and `RELEASE_COLUMN`. The load `full` runs at full speed, and the load `fixed` at a fixed rate."""
 
 RATIOS_HEADING = "Ratios to Apache Kafka"
 RATIO_COLUMNS = {
@@ -136,9 +139,10 @@ def tables(runs: list[Run]) -> dict[str, str]:
 
 def _absolute(runs: list[Run], rows: dict[str, Row]) -> str:
     sides = {title: side for title, side in SIDES.items() if any(row.values(runs[0], side) for row in rows.values())}
-    lines = [["", *sides]]
+    lines = [["", *sides, RELEASE_COLUMN]]
     for title, row in rows.items():
-        lines.append([title, *(_cell(row.medians(runs, side), _three_digits) for side in sides.values())])
+        cells = [_cell(row.medians(runs, side), _three_digits) for side in sides.values()]
+        lines.append([title, *cells, _cell(row.ratios(runs, "sync", LAST_RELEASE), "{:.2f}".format)])
     return markdown(lines)
 
 

@@ -74,8 +74,8 @@ def test_a_ratio_has_the_median_and_the_range_of_separate_runs():
 def test_a_figure_stands_beside_those_of_kafka_and_of_the_last_release():
     head, first, *_ = cells(table_of(written(), "Small traffic"))
 
-    assert head[1:] == ["Kafka", "Odradek, `sync`", "release 0.8.0, `sync`"]
-    assert first[1:] == ["200", "300 (150 to 600)", "150"]
+    assert head[1:] == ["Kafka", "Odradek, `sync`", "`sync` / release 0.8.0"]
+    assert first[1:] == ["200", "300 (150 to 600)", "2.00 (1.00 to 4.00)"]
 
 
 def test_every_load_is_published_and_no_quantity_twice():
