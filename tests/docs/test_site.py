@@ -249,3 +249,15 @@ def test_a_build_replaces_an_earlier_site_and_no_other_folder(tmp_path):
 
     assert (tmp_path / "site/index.html").exists()
     assert not (tmp_path / "site/outdated.html").exists()
+
+
+def test_the_punctuation_of_a_query_is_not_searched_as_words(served, tmp_path, page):
+    root = small_repository(tmp_path, "# Operators\n\nThey are called lt, gt and amp.\n")
+    build(served / "operators", root=root)
+    page.goto("../operators/docs/")
+    page.get_by_role("button", name="Search").first.click()
+
+    page.get_by_role("combobox").fill("<called>")
+    expect(page.get_by_role("option")).to_have_count(1)
+    page.get_by_role("combobox").fill("<zebras> &")
+    expect(page.get_by_text("No results")).to_be_visible()

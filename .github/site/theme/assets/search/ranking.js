@@ -24,6 +24,7 @@ const STOP_WORDS = new Set(
 
 // The markup becomes as many spaces, so that each word keeps its position.
 const wordsIn = (html) => [...html.replace(MARKUP, (markup) => " ".repeat(markup.length)).matchAll(WORD)];
+const tokenize = (html) => wordsIn(html).map(([word]) => word);
 
 // A name such as kafka-node or RecordTooLarge counts as a whole and by its parts.  The whole finds exactly that name,
 // and the parts find another client's spelling of the same error or setting.
@@ -39,10 +40,11 @@ const stemsOf = (word) => partsOf(word).map((part) => stemmer(part));
 const termsOf = (word) => [...new Set([...stemsOf(word), ...partsOf(word)])];
 
 // Returns a function from a query to its results, the best first.  The `id` of a result is its place in `sections`.
+// A query is HTML, like the sections: the dialog escapes what the reader has typed.
 export function ranking(sections) {
   const index = new MiniSearch({
     fields: Object.keys(WEIGHTS),
-    tokenize: (html) => wordsIn(html).map(([word]) => word),
+    tokenize,
     processTerm: termsOf,
   });
   index.addAll(sections.map((section, id) => ({ ...section, id })));
@@ -50,7 +52,7 @@ export function ranking(sections) {
 
   return (query) =>
     index.search(query, {
-      tokenize: (text) => (text.match(WORD) ?? []).slice(0, WORDS_MAX),
+      tokenize: (html) => tokenize(html).slice(0, WORDS_MAX),
       processTerm: stemsOf,
       boost: WEIGHTS,
       // A word that the manual lacks may be half typed, or a fifth of its letters may be typing mistakes.
