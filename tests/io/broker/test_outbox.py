@@ -125,7 +125,7 @@ def test_a_slow_peer_gets_each_byte_once_and_in_order(shelf):
 def test_a_peer_that_does_not_read_keeps_about_one_piece_of_its_files_in_memory(shelf, slice_bytes, is_cached):
     shelf.is_cached = lambda file, at, size: is_cached
     outbox = Outbox(32 * KIB)
-    outbox.put([FileSlice("log", 0, slice_bytes)] * 100, shelf)
+    outbox.put((FileSlice("log", 0, slice_bytes),) * 100, shelf)
 
     try:
         outbox.flush(RecordingStream(0), shelf, MIB)
