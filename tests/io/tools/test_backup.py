@@ -61,6 +61,9 @@ def test_another_cluster_gets_the_records_settings_and_positions(odradek, name, 
 def test_a_broker_that_is_stopped_counts_for_the_replicas_of_a_restored_topic(odradek, name, saved):
     with Cluster(3) as cluster:
         cluster.nodes[2].stop()
+        for node in cluster.nodes[:2]:  # Each broker learns of the fencing by itself, perhaps after node 3 has ended.
+            with Client(node.bootstrap_servers) as survivor:
+                wait_until(survivor.nodes, "the fencing of node 3", accept=lambda nodes: nodes.keys() == {1, 2})
         at = ("-b", cluster.nodes[0].bootstrap_servers)
 
         assert "has 4 replicas, but 2 brokers run" in odradek("restore", saved, "-r", 4, *at).err
