@@ -14,6 +14,8 @@ ALONE, BOTH = ("compaction",), ("compaction", "transactions")
 RUNS = (("12", 1, ALONE), ("7", 1, ALONE), ("31", 1, BOTH), ("34", 3, BOTH), ("5", 3, ALONE))
 ACTIONS = ("Write", "Commit", "Truncate", "Delete", "Begin", "Abandon", "Swap", "Record", "Crash")
 
+pytestmark = pytest.mark.timeout(1800)  # The seed of three nodes with transactions takes 7 minutes on a slow machine.
+
 
 @cache
 def outcome_of(seed, nodes, workloads):
