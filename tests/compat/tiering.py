@@ -118,13 +118,15 @@ class Trial:
         first = TopicPartition(next(iter(self.written)), 0)
         commit(self.admin, "readers", {first: 7})
         ends, since_ms = offsets_at(self.admin, {first: LATEST}), time() * 1000
-        wait_until(
-            lambda: self.restore("--list").get("parts", []),
-            "a description of everything in the bucket",
-            accept=lambda parts: (
-                len(parts) == 2 + len(self.written) and all((one["as_of_ms"] or 0) > since_ms for one in parts)
-            ),
-        )
+
+        def has_everything(listed: dict) -> bool:
+            # The first copy of the group's offsets is listed as soon as its records are in the bucket.  Until its list
+            # of pieces has arrived too, a restore reports that list as a bad object.
+            parts = listed.get("parts", [])
+            are_current = all((one["as_of_ms"] or 0) > since_ms for one in parts)
+            return len(parts) == 2 + len(self.written) and are_current and not listed.get("bad_objects")
+
+        wait_until(lambda: self.restore("--list"), "a description of everything in the bucket", accept=has_everything)
         self.logs += "".join(node.log() for node in self.cluster.nodes)
         self.cluster.close()
         for worker in self.workers.values():
