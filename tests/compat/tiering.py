@@ -120,11 +120,12 @@ class Trial:
         ends, since_ms = offsets_at(self.admin, {first: LATEST}), time() * 1000
 
         def has_everything(listed: dict) -> bool:
-            # The first copy of the group's offsets is listed as soon as its records are in the bucket.  Until its list
-            # of pieces has arrived too, a restore reports that list as a bad object.
-            parts = listed.get("parts", [])
-            are_current = all((one["as_of_ms"] or 0) > since_ms for one in parts)
-            return len(parts) == 2 + len(self.written) and are_current and not listed.get("bad_objects")
+            """Whether the output of `restore --list` has a current row for the metadata, for the group offsets and for
+            each topic, and reports no damage.  The row for the group offsets appears as soon as their batches are in
+            the bucket, but a restore reports damage until the object that lists these batches has arrived too."""
+            rows = listed.get("parts", [])
+            are_current = all((row["as_of_ms"] or 0) > since_ms for row in rows)
+            return len(rows) == 2 + len(self.written) and are_current and not listed.get("bad_objects")
 
         wait_until(lambda: self.restore("--list"), "a description of everything in the bucket", accept=has_everything)
         self.logs += "".join(node.log() for node in self.cluster.nodes)
