@@ -14,7 +14,7 @@ must check the level every time:
 The controller passes the image that it decides with (`View.image`), all other code the committed one
 (`broker.metadata.image`).  Reading needs no check: a release reads all levels up to its own.
 
-To write something new, name it below with the level `NEWEST`: `SOMETHING: Final = 9`.  To add a level, after a release
+To write something new, name it below with the level `NEWEST`: `SOMETHING: Final = 10`.  To add a level, after a release
 with `NEWEST` was published: keep data of that release in `tests/released/` as described in the README there, then add
 one to `NEWEST`.  A setting is not named here: it declares its level (`Setting.level`).
 """
@@ -36,7 +36,7 @@ FEATURE: Final = "odradek.version"
 FIRST: Final = 1
 """The level of the first release, which had no levels: clusters and nodes that name no level have this one."""
 
-NEWEST: Final = 9
+NEWEST: Final = 10
 """The highest level that this release supports."""
 
 COMPACTION: Final = 2
