@@ -74,7 +74,7 @@ def test_a_ratio_has_the_median_and_the_range_of_separate_runs():
 def test_a_figure_stands_beside_those_of_kafka_and_of_the_last_release():
     head, first, *_ = cells(table_of(written(), "Small traffic"))
 
-    assert head[1:] == ["Kafka", "Odradek, `sync`", "`sync` / release 0.8.0"]
+    assert head[1:] == ["Kafka", "Odradek, `sync`", "`sync` / release 0.9.0"]
     assert first[1:] == ["200", "300 (150 to 600)", "2.00 (1.00 to 4.00)"]
 
 
@@ -88,7 +88,7 @@ def test_every_load_is_published_and_no_quantity_twice():
 def test_a_figure_is_reported_only_if_it_is_worse_than_the_last_release_by_more_than_its_range():
     doubled = list(figures.regressions([made_up_run(2), made_up_run(2.2)]))
 
-    assert "Small traffic, µs for a record: 2.10 (2.00 to 2.20) times that of 0.8.0" in doubled
+    assert "Small traffic, µs for a record: 2.10 (2.00 to 2.20) times that of 0.9.0" in doubled
     assert [line for line in doubled if "records/s" in line] == []
     assert any("records/s" in line for line in figures.regressions([made_up_run(0.5), made_up_run(0.6)]))
     assert list(figures.regressions([made_up_run(0.9), made_up_run(1.5)])) == []

@@ -10,7 +10,9 @@ Node 1 lacks the mount of the shared bucket, and so has uploaded to a folder of 
 * `unverified`: node 1 has appended records while it could not see its bucket.
 """
 
+import fnmatch
 import json
+import os
 import shutil
 import subprocess
 import sys
@@ -101,10 +103,11 @@ def produce(servers: str, topic: str, numbers: range) -> None:
 def files_with_record(folder: Path, topic: str, number: int, pattern: str = "*") -> list[Path]:
     """Search the files of a node or of a bucket, which may change meanwhile."""
     files = []
-    for file in folder.rglob(pattern):
-        with suppress(FileNotFoundError, IsADirectoryError):
-            if value_of(topic, number) in file.read_bytes():
-                files.append(file)
+    for parent, _, names in os.walk(folder):  # Unlike `rglob`, it skips a folder that is removed meanwhile.
+        for file in (Path(parent, name) for name in fnmatch.filter(names, pattern)):
+            with suppress(FileNotFoundError):
+                if value_of(topic, number) in file.read_bytes():
+                    files.append(file)
     return files
 
 

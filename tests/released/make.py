@@ -1,6 +1,6 @@
 """Writes data with the installed release, to be kept for all that follow.
 
-    python -m tests.released.make tests/released/format-9
+    python -m tests.released.make tests/released/format-10
 
 The folder gets the directories of one node that was stopped, of one that was killed, and of three that were stopped,
 each with its bucket, a backup, a cluster with held records, and an export, all as archives; `expected.json` with

@@ -87,6 +87,6 @@ def test_a_module_that_moved_into_a_folder_keeps_its_path(home):
         assert old.origin == find_spec(f"odradek.io.{home}.{name}").origin
 
 
-@pytest.mark.parametrize("folder", ["format-6", "format-7", "format-8"])
+@pytest.mark.parametrize("folder", ["format-6", "format-7", "format-8", "format-9"])
 def test_each_module_of_the_last_releases_under_io_is_found(folder):
     assert [name for name in released_modules(folder) if find_spec(name) is None] == []

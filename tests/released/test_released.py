@@ -27,8 +27,8 @@ FORMATS = sorted(HERE.glob("format-*"))
 DIRECTORIES = ("cluster-stopped", "single-killed", "single-stopped")
 KEPT = [folder / f"{name}.tar.xz" for folder in FORMATS for name in DIRECTORIES]
 DOWNGRADED = [folder / "cluster-stopped.tar.xz" for folder in FORMATS]
-CONTENTS = (contents, contents_2, contents_3, contents_4, contents_5, contents_6, contents_7, contents_8)
-"""For each format, the module that stores and finds what it has."""
+CONTENTS = (contents, contents_2, contents_3, contents_4, contents_5, contents_6, contents_7, *[contents_8] * 2)
+"""For each format, the module that stores and finds what it has. What format 9 has added needs samples of its own."""
 UNEXPIRING = {"offsets.retention.minutes": str(2**30)}
 """The samples grow old."""
 

@@ -114,7 +114,7 @@ def test_a_pipeline_may_use_digits_as_names_and_dots_in_settings():
 
 
 @pytest.mark.parametrize(("before", "after"), [(1, {}), (3, {}), (1, {"replicas": 3, "initialReplicas": 1})])
-@pytest.mark.parametrize("released", ["format-4", "format-5", "format-6", "format-7", "format-8"])
+@pytest.mark.parametrize("released", ["format-4", "format-5", "format-6", "format-7", "format-8", "format-9"])
 def test_reused_values_of_an_earlier_chart_keep_what_cannot_change(tmp_path, released, before, after):
     def fixed_parts(values, chart):
         nodes = render(values, chart=chart)["StatefulSet/odradek"]
