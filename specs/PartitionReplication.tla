@@ -311,15 +311,16 @@ Holds(l, n, e) ==
 
 (* The fetch request of f, which reports its position. *)
 Request(f, l) == [from |-> f, to |-> l, end |-> Len(log[f]), last |-> EpochAt(log[f], Len(log[f])),
-                  epoch |-> seen[f].epoch, be |-> reg[f]]
+                  epoch |-> seen[f].epoch, be |-> reg[f], overtaken |-> FALSE]
 
-(* A leader counts a request of its own epoch, from a log that agrees with its own, and from no process that it knows to
-   have been replaced. *)
+(* A leader counts a request of its own epoch, from a log that agrees with its own, from no process that it knows to have
+   been replaced, and only if no later request has overtaken it. *)
 Counts(q) ==
     /\ Leads(q.to)     \* defensive: a new leader resets the positions
     /\ Bug = "R3" \/ q.epoch = seen[q.to].epoch
     /\ Holds(q.to, q.end, q.last)
     /\ Bug = "R15L" \/ q.be >= pos[q.to][q.from].be
+    /\ Bug = "overtaken" \/ ~q.overtaken
     /\ pos' = [pos EXCEPT ![q.to][q.from] = [end |-> q.end, be |-> q.be]]
 
 Fetch(f, l) ==
@@ -328,7 +329,7 @@ Fetch(f, l) ==
     /\ Counts(Request(f, l))
     /\ UNCHANGED <<controller, ask, late, phase, seen, start, pend, hw, log, disk, told, count>>
 
-(* A request is delayed, and may outlive its sender. *)
+(* A request is delayed on a connection that f gives up, and may outlive its sender. *)
 Delay(f, l) ==
     /\ Follows(f, l)     \* defensive: Counts refuses other epochs
     /\ Promised(f) = Len(log[f])     \* defensive: Fetch is the same, and needs it
@@ -481,18 +482,26 @@ Shorten(r, n) ==
 
 (* r finds its log damaged, and quarantines it.  The records stay in log, because they are not served or deleted. *)
 Damage(r) ==
+    /\ phase[r] # "blank"     \* a new disk has no log yet
     /\ Stops(r, "damaged", Len(log[r]))
     /\ count' = [count EXCEPT !.crashes = @ + 1]
 
-(* The damaged replica f fetches as if its log were empty. *)
+IsLateFrom(f) == IF late = NoRequest THEN FALSE ELSE late.from = f
+
+(* The damaged replica f fetches as if its log were empty.  It uses a newer connection than its late request, so l can
+   recognise that one from now on.  The code does so after every fetch, but safety needs it only after this one. *)
 ReportDamage(f, l) ==
     /\ phase[f] = "damaged"     \* defensive: a lower position is safe
     /\ Leads(l)     \* defensive: a new leader resets the positions
     /\ pos' = [pos EXCEPT ![l][f] = [end |-> 0, be |-> reg[f]]]
-    /\ UNCHANGED <<controller, ask, late, phase, seen, start, pend, hw, log, disk, told, count>>
+    /\ late' = IF IsLateFrom(f) /\ late.to = l THEN [late EXCEPT !.overtaken = TRUE] ELSE late
+    /\ UNCHANGED <<controller, ask, phase, seen, start, pend, hw, log, disk, told, count>>
 
-(* The current leader may have r added to the ISR, because of what r had before its log was damaged. *)
-MayJoin(r) == \E l \in {ctl.leader} \ {None} : seen[l].epoch = ctl.epoch /\ (pos[l][r].end > 0 \/ r \in pend[l])
+(* The current leader may have r added to the ISR, because of what r had before its log was damaged.  r learns that this
+   is over from the response to ReportDamage. *)
+MayJoin(r) ==
+    \/ \E l \in {ctl.leader} \ {None} : seen[l].epoch = ctl.epoch /\ (pos[l][r].end > 0 \/ r \in pend[l])
+    \/ IsLateFrom(r) /\ late.epoch = ctl.epoch /\ ~late.overtaken
 
 (* r empties its damaged log, to copy the leader's. *)
 Recopy(r) ==
@@ -639,6 +648,7 @@ UnsyncedLost       == count'.crashes > count.crashes /\ log' # log
 LeaderLacksTold    == \E r \in Replicas : Leads(r) /\ seen[r].epoch = ctl.epoch /\ ~IsCut(told, log[r])
 BlankCatchesUp     == count.losses > 0 /\ \E r \in fenced : ~IsCut(told, log[r]) /\ IsCut(told, log'[r])
 DamagedRecopies    == ReplicaLosesTold /\ \E r \in Replicas : Recopy(r)
+RecopiesBeforeLate == DamagedRecopies /\ \E r \in Replicas : IsLateFrom(r) /\ late.overtaken /\ late.end > 0
 BlankSkips         == \E r \in Replicas : SkipUploaded(r, 1)
 RestartedTrusts    == \E r \in Replicas : TrustUploaded(r, 1)
 ElectedWaits       == told # <<>> /\ \E r \in Replicas : AwaitBucket(r)

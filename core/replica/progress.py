@@ -9,7 +9,7 @@ requires.
 from typing import Final, Protocol
 
 from odradek.core.replica.context import NO_BROKER_EPOCH
-from odradek.core.types import Instant, NodeId, Offset
+from odradek.core.types import ConnId, Instant, NodeId, Offset
 from odradek.core.wire.schema import INT64_MAX
 
 NEVER: Final[Instant] = -(2**63)
@@ -31,6 +31,7 @@ class Progress:
         "accepts_records",
         "broker_epoch",
         "caught_up_at",
+        "conn",
         "copying",
         "end",
         "high_watermark",
@@ -51,6 +52,8 @@ class Progress:
         """The high watermark that the follower knows. When the leader's is beyond it, the follower's fetch gets its
         response at once."""
         self.broker_epoch = NO_BROKER_EPOCH
+        self.conn = ConnId(0)
+        """The newest connection on which the follower has fetched this partition (see `use_connection`)."""
         self.caught_up_at = caught_up
         """The last time at which the follower had everything that the leader had."""
         self.last_fetch_at: Instant = NEVER
@@ -73,6 +76,17 @@ class Progress:
         return self.withdrawn_at > self.last_fetch_at and (
             self.session is None or self.withdrawn_at > self.session.used
         )
+
+    def use_connection(self, conn: ConnId) -> bool:
+        """Record that a fetch has arrived on this connection, and return whether that is the follower's newest one.
+
+        A follower opens a new connection when it gives up waiting on the old one, where a fetch may still be on its
+        way. That fetch must not count, because the follower may have emptied its log since. The broker epoch does not
+        show this: unlike Kafka, a broker empties a damaged log without registering again. Connections are numbered as
+        they are accepted, and a follower fetches on one only after this node has responded on it.
+        """
+        self.conn = max(self.conn, conn)
+        return conn == self.conn
 
     def fetched(self, end: Offset, start: Offset, leader_end: Offset, now: Instant) -> None:
         """Record a fetch from the offset `end`, and update the time at which the follower was last caught up.

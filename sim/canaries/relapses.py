@@ -542,6 +542,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "if lost and _followers(leader).in_maximal_isr(self.node):",
         "CandidateCompleteness",
     ),
+    "emptied-before-a-late-fetch": _without(
+        "core.replica.progress", "return conn == self.conn", "return True", "CandidateCompleteness", "QuorumSuperset"
+    ),
     "emptied-while-it-joined": _unannounced(
         "core.replica.follower", " and not self.damage_unconfirmed", "", "QuorumSuperset"
     ),

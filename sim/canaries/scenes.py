@@ -176,6 +176,26 @@ def _damaged_while_it_joins(plan: Plan) -> Plan:
     return scene.plan
 
 
+def _damaged_behind_a_late_fetch(plan: Plan) -> Plan:
+    """Return a plan in which a follower's fetch hangs in the network. The follower connects again, finds damage, and
+    empties its log. The fetch arrives while the follower is paused, before it has copied anything."""
+    scene = Scene(plan.seed, 3, 17_000)
+    scene.configure(
+        {
+            "log.scrub.interval.ms": "1000",
+            "broker.session.timeout.ms": "9000",
+            "replica.socket.timeout.ms": "2000",
+            "replica.fetch.wait.max.ms": "50",  # Most fetches are then those of followers, and not those of voters.
+        },
+        replica_fetch_sessions=0,  # Without a session, each fetch names its offset.
+    )
+    scene.client("plain", 100, ops=10)
+    scene.aimed(5000, "sends Fetch", 0, "hold", ms=7000)
+    scene.aimed(5000, "sends Fetch", 2_500_000, "flip_rest", files=DATA, header_byte=TIME_BYTE)
+    scene.aimed(5000, REPLICA_COPIED_AGAIN, 0, "pause", ms=6000)
+    return scene.plan
+
+
 def _damaged_beside_a_lost_disk(plan: Plan) -> Plan:
     """Return a plan in which one replica loses its disk, and the others find damage before the controller learns of
     that loss."""
@@ -914,6 +934,7 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "disowned-while-stopping": _reconnected_while_its_marker_hangs,
     "elected-while-writing": _elected_again_while_writing,
     "empty-heir": _moved_while_both_replicas_are_away,
+    "emptied-before-a-late-fetch": _damaged_behind_a_late_fetch,
     "emptied-for-a-lost-disk": _damaged_beside_a_lost_disk,
     "emptied-while-eligible": _damaged_behind_old_metadata,
     "emptied-while-it-joined": _damaged_while_it_joins,

@@ -144,20 +144,22 @@ class Faults:
         """Trigger the faults that wait for this window."""
         self.aiming.opened(window)
         if self.aimed and window.group in CUES:
-            self.noted(window.host, CUES[window.group] + window.name)
+            self.noted(window.host, CUES[window.group] + window.name, window.hold)
 
     def _aim(self, fault: FaultPlan) -> None:
         self.aimed.setdefault(fault.options[AFTER_NOTE], []).append(fault)
 
-    def noted(self, host: Host, text: str) -> None:
-        """Handle a `Note` effect with this text from a node: trigger the first fault that waits for it, and all others
-        that wait for it and were planned for the same time."""
+    def noted(self, host: Host, text: str, hold: Callable[[int], None] | None = None) -> None:
+        """Handle a `Note` effect or a cue with this text from a node: trigger the first fault that waits for it, and
+        all others that wait for it and were planned for the same time. `hold` delays the message of a cue."""
         waiting = self.aimed.get(text)
         first = waiting[0].at_ms if waiting and not self.ended else None
         while waiting and waiting[0].at_ms == first:
             fault = waiting.pop(0)
             if fault.options[ON_NOTER]:
                 fault = attrs.evolve(fault, on=host.name)
+            if fault.kind == HOLD and hold is not None:
+                hold(fault.options["ms"] * MS)
             self.world.count("faults aimed by a note")
             self.world.after(int(fault.options[AFTER_US]) * 1000, "fault", partial(self._strike, fault))
 
@@ -657,7 +659,7 @@ KINDS: Final[dict[str, Kind]] = {
     "flip_read": Kind(2, True, _none, _armed("flip_read")),
     "misdirect": Kind(2, True, _none, lambda f, host, options: f.misdirect(host, options)),
     "stale_read": Kind(2, True, _none, _armed("stale_read")),
-    HOLD: Kind(0, False, _during(100, 5000), lambda f, host, options: None),  # `Aiming` applies it, in its window.
+    HOLD: Kind(0, False, _during(100, 5000), lambda f, host, options: None),  # It is applied in its window.
     **{kind: Kind(0, False, _draw_bucket_fault, partial(_apply_bucket_fault, kind)) for kind in BUCKET_FAULTS},
 }
 

@@ -75,6 +75,7 @@ COUNTS = {
     "PartitionReplication/damaged_follower": (9586, 1109, 18),
     "PartitionReplication/eligible_replica": (29_149, 3110, 19),
     "PartitionReplication/kill": (11_385, 1585, 20),
+    "PartitionReplication/fetch_after_recopy": (33_750, 3610, 22),
     "PartitionReplication/fetch_after_restart": (107_844, 10_390, 23),
     "PartitionReplication/fetch_in_later_epoch": (13_099, 1695, 20),
     "PartitionReplication/operator": (55_619, 5882, 16),

@@ -45,9 +45,11 @@ class FollowerTailFetch(TailFetch):
         return Slot(leader, followers, progress, replication_traffic)
 
     def _is_recorded(self, leader: Leader, progress: Progress) -> bool:
-        """Whether the follower still has a replica of the partition, and the last progress that its leader has recorded
-        came from this process in this session."""
+        """Whether the follower still has a replica of the partition, it has no newer connection, and the last progress
+        that its leader has recorded came from this process in this session."""
         followers = leader.followers
+        if progress.conn != self.call.session.conn:
+            return False
         is_current = progress.session is self.session and progress.broker_epoch == self._broker_epoch
         return is_current and followers is not None and followers.by_node.get(self._node) is progress
 
@@ -64,8 +66,8 @@ class FollowerTailFetch(TailFetch):
             if slot is None or slot.progress is None or not self._is_recorded(slot.leader, slot.progress):
                 wanted.slot = None
                 # This reports the earlier partitions of the loop again, which changes nothing.
-                report_fetch_offsets(self.broker, session, self.view(), now, out)
-                self.general().begin(now, out)
+                if report_fetch_offsets(self.broker, self.call.session, session, self.view(), now, out):
+                    self.general().begin(now, out)
                 return
             slot.leader.record_progress(slot.progress, wanted.partition, now, out)
             if wanted.partition.fetch_offset < slot.leader.log.written:

@@ -81,9 +81,8 @@ def _serve_follower(broker: Broker, call: Call, view: ReplicaView, now: Now, out
     for waiting in list(session.waiting) if session.waiting else ():
         waiting.supersede(out)
     _resend_high_watermarks(session, call.body)
-    if session.dirty:
-        report_fetch_offsets(broker, session, view, now, out)
-    FetchCall(broker, call, session, incremental, view).begin(now, out)
+    if report_fetch_offsets(broker, call.session, session, view, now, out):
+        FetchCall(broker, call, session, incremental, view).begin(now, out)
 
 
 def _count(broker: Broker, call: Call) -> None:

@@ -3,7 +3,8 @@
 A follower reads records that are not committed yet, and its fetch offsets report to the leader how far it has
 replicated.  Budgets and waiting are the same as for clients (`general.py`).
 
-Invariant: a fetch counts as progress only if the leader admits its follower, and the two logs agree.
+Invariant: a fetch counts as progress only if the leader admits its follower, the follower has not fetched the partition
+on a newer connection, and the two logs agree.
 """
 
 from collections.abc import Iterable, Mapping
@@ -11,6 +12,7 @@ from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.fetch_sessions import NO_SESSION, FetchSession, Key, WatchedReplica
+from odradek.core.connections.session import Session
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
 from odradek.core.replica.follower import reports_loss
@@ -23,6 +25,8 @@ from odradek.core.wire.fetch import FetchPartition
 BY_CLIENTS: Final = "FetchConsumer"
 BY_REPLICAS: Final = "FetchFollower"
 """The name under which metrics report the fetches of followers, as distinct from those of consumers."""
+
+OUTDATED_FETCH_DROPPED: Final = "fetch of a follower that has a newer connection dropped"
 
 
 class ReplicaView:
@@ -149,14 +153,26 @@ def _followers(replica: Replica) -> Followers:
     return replica.followers
 
 
-def report_fetch_offsets(broker: Broker, session: FetchSession, view: ReplicaView, now: Now, out: Out) -> None:
+def report_fetch_offsets(
+    broker: Broker, connection: Session, session: FetchSession, view: ReplicaView, now: Now, out: Out
+) -> bool:
     """Report the follower's fetch offsets to the leaders. Partitions without changes in the session keep their last
-    offsets. Errors are ignored here, because each rejected partition gets its error code in the response."""
+    offsets. Errors are ignored here, because each rejected partition gets its error code in the response.
+
+    Returns whether the fetch is to be served. It is not if the follower has fetched one of its partitions on a newer
+    connection. This connection is then closed, so a follower that does still use it connects again, and is served.
+    """
     clock = None if session.id == NO_SESSION else session
     for key, wanted in list(session.dirty.items()):
         try:
             leader = broker.leader_by_key(key)
+            follower = leader.admit(view.node, view.epoch, wanted.partition.current_leader_epoch)
+            if not follower.use_connection(connection.conn):
+                out.note(OUTDATED_FETCH_DROPPED, conn=connection.conn, follower=view.node)
+                connection.close_at_once(out)
+                return False
             if not view.must_reset_empty_log(broker, leader, wanted.partition):
                 leader.fetched(view.node, view.epoch, wanted.partition, clock, now, out)
         except Refused:
             continue
+    return True

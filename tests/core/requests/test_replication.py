@@ -12,6 +12,7 @@ from odradek.core.replica.leader import Leader
 from odradek.core.requests.fetch.views import READ_COMMITTED
 from odradek.core.types import NodeId, Now
 from odradek.core.wire.fetch import FetchRequest, ReplicaState
+from odradek.core.wire.plain_fetch import PLAIN_VERSION
 from tests.support.exchanges import (
     TS,
     alter,
@@ -276,3 +277,92 @@ def test_an_empty_replica_with_a_later_start_waits_until_the_leader_knows_the_el
 
     assert pair.fetch(2, log_start_offset=2).error_code == ErrorCode.REPLICA_NOT_AVAILABLE
     assert not pair.leader.followers.in_maximal_isr(OTHER)
+
+
+def isr_is_requested_with_the_follower(pair: Pair) -> bool:
+    return OTHER in pair.leader.followers.proposed_isr
+
+
+def after_a_report_of_damage() -> tuple[Pair, Client]:
+    """The leader has one record, and its follower has reported a damaged log on a second connection."""
+    pair = Pair(ME)
+    produce(pair.client, "t", batch(b"a"))
+    pair.in_metadata(elr=())
+    newer = pair.lab.connect()
+    assert fetched(newer.request(pair.asking(0, part_bytes=0))).error_code == ErrorCode.NONE
+    return pair, newer
+
+
+@pytest.mark.parametrize("session", [(0, 0), (0, -1)], ids=["new session", "no session"])
+def test_a_fetch_that_a_report_of_damage_has_overtaken_does_not_count(session: tuple[int, int]) -> None:
+    pair, newer = after_a_report_of_damage()
+
+    pair.replica.send(pair.asking(1, last_fetched_epoch=0, session=session))
+
+    assert (pair.replica.is_closed, newer.is_closed) == (True, False)
+    assert pair.leader.followers.by_node[OTHER].end == 0
+    assert not isr_is_requested_with_the_follower(pair)
+
+
+@pytest.mark.parametrize("reconnects", [False, True])
+def test_a_follower_that_has_copied_its_log_again_joins_the_isr(reconnects: bool) -> None:
+    pair, newer = after_a_report_of_damage()
+    follower = pair.lab.connect() if reconnects else newer
+
+    assert values(fetched(follower.request(pair.asking(0)))) == [b"a"]
+    follower.request(pair.asking(1, last_fetched_epoch=0))
+
+    assert isr_is_requested_with_the_follower(pair)
+
+
+@pytest.mark.parametrize("offset", [0, 9], ids=["newer fetch counts", "newer fetch diverges"])
+def test_the_fast_path_counts_no_fetch_of_an_older_connection(offset: int) -> None:
+    pair = Pair()
+    for value in (b"a", b"b"):
+        produce(pair.client, "t", batch(value), acks=1)
+    settings = {"last_fetched_epoch": 0, "wait_ms": 500}
+    pair.replica.send(pair.asking(1, session=(0, 0), **settings), PLAIN_VERSION)
+    session_id = pair.replica.take().session_id
+    assert pair.lab.node.broker.replica_sessions._by_use[session_id].tail_fetch is not None
+    pair.lab.connect().request(pair.asking(offset, last_fetched_epoch=0))
+
+    pair.replica.send(pair.asking(2, session=(session_id, 1), **settings), PLAIN_VERSION)
+
+    assert pair.replica.is_closed
+    assert pair.leader.followers.by_node[OTHER].end < 2
+
+
+def test_a_fetch_that_waited_on_an_older_connection_does_not_count_again() -> None:
+    pair = Pair()
+    produce(pair.client, "t", batch(b"a"), acks=1)
+    pair.replica.send(pair.asking(1, last_fetched_epoch=0, session=(0, 0), wait_ms=500))
+    assert not pair.replica.responses_waiting()
+    pair.lab.connect().request(pair.asking(0, part_bytes=0))
+
+    produce(pair.client, "t", batch(b"b"), acks=1)
+    pair.lab.sleep(500)
+
+    assert pair.replica.responses_waiting()
+    assert pair.leader.followers.by_node[OTHER].end == 0
+
+
+@pytest.mark.parametrize("mistake", [{"epoch": EPOCH - 1}, {"epoch": -1}, {"current_leader_epoch": 7}])
+def test_a_refused_fetch_on_a_newer_connection_does_not_displace_the_follower(mistake: dict[str, int]) -> None:
+    pair = Pair()
+    produce(pair.client, "t", batch(b"a"), acks=1)
+    pair.fetch(0)
+    assert fetched(pair.lab.connect().request(pair.asking(0, **mistake))).error_code
+
+    assert pair.fetch(1, last_fetched_epoch=0).high_watermark == 1
+
+
+def test_a_follower_that_a_client_has_imitated_is_served_when_it_connects_again() -> None:
+    pair = Pair()
+    produce(pair.client, "t", batch(b"a"), acks=1)
+    pair.lab.connect().request(pair.asking(0))
+    pair.replica.send(pair.asking(1, last_fetched_epoch=0))
+    assert pair.replica.is_closed
+
+    pair.replica = pair.lab.connect()
+
+    assert pair.fetch(1, last_fetched_epoch=0).high_watermark == 1
