@@ -18,6 +18,7 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from odradek.io.base.errors import Failed
+from odradek.io.base.file_owners import is_foreign
 from odradek.io.base.installer import install_command, requirements_of
 
 EXTRA = "compile"
@@ -76,5 +77,15 @@ def _installer() -> list[str] | None:
     if find_spec("pip") is not None:
         return [sys.executable, "-P", "-m", "pip", "install", "--disable-pip-version-check"]
     if uv := shutil.which("uv"):
-        return [uv, "pip", "install", "--python", sys.executable]
+        return [uv, "pip", "install", "--python", sys.executable, *_avoiding_foreign_settings()]
     return None
+
+
+def _avoiding_foreign_settings() -> list[str]:
+    """Return the options that keep uv from taking its package index from another user's file. It looks for settings in
+    the current directory and in all above it."""
+    for folder in (Path.cwd(), *Path.cwd().parents):
+        for path in filter(is_foreign, (folder / "uv.toml", folder / "pyproject.toml")):
+            print(f"{path} belongs to another user, so uv gets no settings of a project", file=sys.stderr)
+            return ["--directory", os.sep]
+    return []

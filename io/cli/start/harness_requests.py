@@ -55,7 +55,7 @@ class Request:
 
     def check_names(self, known: Iterable[str]) -> None:
         for name in sorted({name for name, _ in self._fields}.difference(known)):
-            raise Usage(f"this request has no field {ascii(name)[:80]}")
+            raise Usage(f"this request has no field {ascii(name)[:80]}: use an Odradek that is as new as the library")
 
     def texts(self, name: str) -> list[str]:
         return [value for field, value in self._fields if field == name]

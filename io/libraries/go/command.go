@@ -1,11 +1,14 @@
 package odradektest
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -53,16 +56,49 @@ func odradekCommand(arguments ...string) (command *exec.Cmd, advice string, err 
 	return command, fmt.Sprintf("Install %s, which %s names, or set ODRADEK_EXECUTABLE.", words[0], path), nil
 }
 
-// findCommandFile returns the path of the nearest commandFile up to the root of the repository, or "".
+// findCommandFile returns the path of the nearest commandFile up to the root of the repository, or "". A project
+// without .git has no such root, so the search can reach a shared folder. A file that another user has put there is
+// ignored.
 func findCommandFile() string {
 	for folder := firstDirectory; ; folder = filepath.Dir(folder) {
 		if path := filepath.Join(folder, commandFile); exists(path) {
-			return path
+			if hasTrustedOwner(path) || isInTrustedRepository(folder) {
+				return path
+			}
+			fmt.Fprintf(os.Stderr, "odradek: ignoring %s, which belongs to another user. To use it, make it your own.\n", path)
 		}
 		if exists(filepath.Join(folder, ".git")) || folder == filepath.Dir(folder) {
 			return ""
 		}
 	}
+}
+
+// isInTrustedRepository reports whether this folder, or one above it, has a .git with a trusted owner.
+func isInTrustedRepository(folder string) bool {
+	parent := filepath.Dir(folder)
+	return hasTrustedOwner(filepath.Join(folder, ".git")) || (parent != folder && isInTrustedRepository(parent))
+}
+
+// hasTrustedOwner reports whether a file belongs to the owner of the test's directory, to this user, or to root. For a
+// symbolic link, that must hold for both the link and its target.
+func hasTrustedOwner(path string) bool {
+	directory, directoryErr := os.Stat(firstDirectory)
+	link, linkErr := os.Lstat(path)
+	target, targetErr := os.Stat(path)
+	if errors.Join(directoryErr, linkErr, targetErr) != nil {
+		return false
+	}
+	trusted := []int{ownerOf(directory), os.Geteuid(), 0}
+	return slices.Contains(trusted, ownerOf(link)) && slices.Contains(trusted, ownerOf(target))
+}
+
+// ownerOf returns the id of a file's owner, which is always 0 on Windows. It uses reflection because the type with that
+// field does not compile there.
+func ownerOf(file os.FileInfo) int {
+	if uid := reflect.Indirect(reflect.ValueOf(file.Sys())).FieldByName("Uid"); uid.IsValid() {
+		return int(uid.Uint())
+	}
+	return 0
 }
 
 func exists(path string) bool {
@@ -75,6 +111,9 @@ func readWords(path string) ([]string, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
+	}
+	if slices.Contains(data, 0) {
+		return nil, fmt.Errorf("%s seems to be in UTF-16: save it as UTF-8", path)
 	}
 	text := commentPattern.ReplaceAllString(strings.TrimPrefix(string(data), "\uFEFF"), "")
 	words := wordPattern.FindAllString(text, -1)

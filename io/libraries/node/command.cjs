@@ -2,7 +2,7 @@
 // file, or else `odradek`.
 "use strict";
 
-const { existsSync, readFileSync } = require("node:fs");
+const { existsSync, lstatSync, readFileSync, statSync } = require("node:fs");
 const { dirname, join, resolve } = require("node:path");
 
 const COMMAND_FILE = ".odradek-command";
@@ -39,11 +39,42 @@ function odradekCommand() {
   };
 }
 
-/** Returns the path of the nearest file with a command, up to the root of the repository. */
+/**
+ * Returns the path of the nearest file with a command, up to the root of the repository. A project without `.git` has
+ * no such root, so the search can reach a shared folder. A file that another user has put there is ignored.
+ */
 function findCommandFile() {
   for (let folder = FIRST_DIRECTORY; ; folder = dirname(folder)) {
-    if (existsSync(join(folder, COMMAND_FILE))) return join(folder, COMMAND_FILE);
+    const path = join(folder, COMMAND_FILE);
+    if (existsSync(path)) {
+      if (hasTrustedOwner(path) || isInTrustedRepository(folder)) return path;
+      process.stderr.write(`odradek: ignoring ${path}, which belongs to another user. To use it, make it your own.\n`);
+    }
     if (existsSync(join(folder, ".git")) || folder === dirname(folder)) return undefined;
+  }
+}
+
+/**
+ * Whether this folder, or one above it, has a `.git` with a trusted owner.
+ * @param {string} folder
+ * @returns {boolean}
+ */
+function isInTrustedRepository(folder) {
+  const parent = dirname(folder);
+  return hasTrustedOwner(join(folder, ".git")) || (parent !== folder && isInTrustedRepository(parent));
+}
+
+/**
+ * Whether a file belongs to the owner of the test's directory, to this user, or to root. For a symbolic link, that must
+ * hold for both the link and its target. On Windows, Node reports the owner 0 for every file.
+ * @param {string} path
+ */
+function hasTrustedOwner(path) {
+  try {
+    const trusted = [statSync(FIRST_DIRECTORY).uid, process.geteuid?.(), 0];
+    return trusted.includes(lstatSync(path).uid) && trusted.includes(statSync(path).uid);
+  } catch {
+    return false;
   }
 }
 
@@ -52,7 +83,9 @@ function findCommandFile() {
  * @param {string} path
  */
 function readWords(path) {
-  const text = readFileSync(path, "utf8").replace(/^\uFEFF/, "").replace(/^[ \t]*#.*/gm, "");
+  const content = readFileSync(path, "utf8");
+  if (content.includes("\0")) throw new Error(`odradek: ${path} seems to be in UTF-16: save it as UTF-8`);
+  const text = content.replace(/^\uFEFF/, "").replace(/^[ \t]*#.*/gm, "");
   const words = text.match(WORD);
   if (!words || text.replace(WORD, "").trim()) {
     throw new Error(`odradek: ${path} must have a command, in which each quote is closed`);

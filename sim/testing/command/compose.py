@@ -12,6 +12,7 @@ from collections.abc import Collection
 from contextlib import suppress
 from typing import Final
 
+from odradek.io.base.file_owners import is_foreign
 from odradek.io.tools.apply.fields import Fields, Unquoted, json_text, quoted
 from odradek.sim.testing.command.samples import read_text
 
@@ -84,6 +85,8 @@ def _variable(name: str) -> str | None:
     values = re.findall(rf"(?m)^[ \t]*(?:export +)?{re.escape(name)}[ \t]*[=:][ \t]*(.*)", read_text(ENV_FILE))
     if not values:
         return None
+    if is_foreign(ENV_FILE):
+        raise ValueError(f"{name} would come from {ENV_FILE}, which belongs to another user: set it in your shell")
     if not (plain := PLAIN_ENV_VALUE.fullmatch(values[-1])):
         raise ValueError(f"{name} in {ENV_FILE} has a variable, an escape or several lines: set it in your shell")
     return plain[1] or plain[2] or plain[3] or ""

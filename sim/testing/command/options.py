@@ -7,6 +7,7 @@ from argparse import Namespace
 from typing import Final
 from urllib.parse import urlsplit
 
+from odradek.io.base.file_owners import is_foreign
 from odradek.sim.service_options import Url
 from odradek.sim.testing.command.approvals import SUFFIX, read_approvals
 from odradek.sim.testing.command.inputs import before_of, inputs_of, schemas_of, spare_requests_of
@@ -113,6 +114,8 @@ def approved_file_of(options: Namespace, name: str) -> str:
 def _approvals(options: Namespace, path: str) -> Approvals | None:
     if options.approve and not os.access(os.path.dirname(path) or os.curdir, os.W_OK):
         raise ValueError(f"--approve cannot write {path}: its directory is missing or read-only")
+    if not options.approved_file and is_foreign(path):
+        raise ValueError(f"{path} belongs to another user: name it, or another file, with --approved-file")
     is_required = options.approved_file and not options.approve
     return read_approvals(path) if is_required or os.path.lexists(path) else None
 

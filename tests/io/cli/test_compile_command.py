@@ -14,6 +14,7 @@ from odradek.io.broker import compiled
 from odradek.io.cli.installation import build_tools
 from odradek.io.cli.installation import compile as command
 from odradek.io.testing import Broker
+from tests.support.owners import ROOT_USER, STRANGER, give
 
 WITH_OWN_BUILD_IN = """
 import pathlib, sys
@@ -158,3 +159,17 @@ def test_a_failed_download_shows_the_words_of_the_installer(tmp_path, monkeypatc
         build_tools.environment_with_tools(tmp_path)
 
     assert "no index" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("name", ["uv.toml", "pyproject.toml"])
+@pytest.mark.parametrize(("owner", "is_avoided"), [(STRANGER, True), (ROOT_USER, False)])
+def test_uv_gets_no_settings_of_another_user(tmp_path, monkeypatch, capsys, name, owner, is_avoided):
+    (tmp_path / name).touch()
+    give(tmp_path / name, owner)
+    (tmp_path / "work").mkdir()
+    monkeypatch.chdir(tmp_path / "work")
+    monkeypatch.setattr(build_tools, "find_spec", lambda module: None)
+    monkeypatch.setattr(build_tools.shutil, "which", lambda program: program)
+
+    assert (build_tools._installer()[-2:] == ["--directory", "/"]) == is_avoided
+    assert (f"{name} belongs to another user" in capsys.readouterr().err) == is_avoided

@@ -16,6 +16,7 @@ from odradek.sim.testing.command.options import service_test
 from odradek.sim.testing.command.system import system_of
 from odradek.sim.testing.command.system_file import read_system
 from tests.docs.markdown import ROOT, blocks
+from tests.support.owners import STRANGER, give
 
 SERVICE = "services:\n  billing:\n    command: python billing.py\n"
 INPUT = "inputs:\n  - topic: orders\n    records: samples\n"
@@ -123,6 +124,24 @@ def test_a_variable_has_the_value_that_compose_gives_it(form, value, monkeypatch
     test = from_file(f'{SERVICE}    environment: {{A: "{form}", B: True, ITEM: null, UNSET_HERE: ~}}\n{INPUT}---\n')
 
     assert test.services[0].environment == {"A": value, "B": "true", "ITEM": "tea"}
+
+
+def test_no_variable_comes_from_the_file_of_another_user():
+    Path(".env").write_text("PROGRAM=billing.py\n")
+    give(Path(".env"), STRANGER)
+
+    with pytest.raises(ValueError, match=r"PROGRAM would come from \.env, which belongs to another user"):
+        from_file(SERVICE.replace("billing.py", "$PROGRAM") + INPUT)
+    assert from_file(SERVICE + INPUT).services[0].name == "billing"
+
+
+def test_an_approved_file_of_another_user_is_read_only_if_it_is_named():
+    Path("billing.outcomes").touch()
+    give(Path("billing.outcomes"), STRANGER)
+
+    with pytest.raises(ValueError, match=r"billing\.outcomes belongs to another user"):
+        from_file(SERVICE + INPUT)
+    assert from_file(SERVICE + INPUT, "--approved-file", "billing.outcomes").services[0].name == "billing"
 
 
 def test_an_unset_variable_without_braces_is_left_to_the_shell_of_a_command(capsys):

@@ -1,7 +1,9 @@
 package odradek.test;
 
 import java.io.IOException;
+import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
+import java.nio.file.LinkOption;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
@@ -13,6 +15,7 @@ import java.util.regex.Pattern;
  */
 final class OdradekCommand {
     private static final String COMMAND_FILE = ".odradek-command";
+    private static final Path TEST_DIRECTORY = Path.of("").toAbsolutePath();
     private static final Pattern WORD = Pattern.compile("(?:\"[^\"]*\"|'[^']*'|[^\\s\"']++)+");
     private static final Pattern QUOTED = Pattern.compile("\"([^\"]*)\"|'([^']*)'");
     private static final String HOW_TO_INSTALL = """
@@ -48,11 +51,20 @@ final class OdradekCommand {
         }
     }
 
-    /** Returns the nearest file with a command, up to the root of the repository, or null. */
+    /**
+     * Returns the nearest file with a command, up to the root of the repository, or null. A project without
+     * {@code .git} has no such root, so the search can reach a shared folder. A file that another user has put there is
+     * ignored.
+     */
     private static Path findCommandFile() {
-        for (Path folder = Path.of("").toAbsolutePath(); folder != null; folder = folder.getParent()) {
-            if (Files.exists(folder.resolve(COMMAND_FILE))) {
-                return folder.resolve(COMMAND_FILE);
+        for (Path folder = TEST_DIRECTORY; folder != null; folder = folder.getParent()) {
+            Path file = folder.resolve(COMMAND_FILE);
+            if (Files.exists(file)) {
+                if (hasTrustedOwner(file) || isInTrustedRepository(folder)) {
+                    return file;
+                }
+                System.err.println(
+                    "odradek: ignoring " + file + ", which belongs to another user. To use it, make it your own.");
             }
             if (Files.exists(folder.resolve(".git"))) {
                 break;
@@ -61,10 +73,50 @@ final class OdradekCommand {
         return null;
     }
 
+    /** Whether this folder, or one above it, has a {@code .git} with a trusted owner. */
+    private static boolean isInTrustedRepository(Path folder) {
+        return folder != null && (hasTrustedOwner(folder.resolve(".git")) || isInTrustedRepository(folder.getParent()));
+    }
+
+    /**
+     * Whether a file belongs to the owner of the test's directory, to this user, or to root. For a symbolic link, that
+     * must hold for both the link and its target.
+     */
+    private static boolean hasTrustedOwner(Path file) {
+        try {
+            return isTrusted(ownerOf(file, LinkOption.NOFOLLOW_LINKS)) && isTrusted(ownerOf(file));
+        } catch (IOException error) {
+            return false;
+        }
+    }
+
+    private static boolean isTrusted(int owner) throws IOException {
+        return owner == 0 || owner == ownerOf(TEST_DIRECTORY) || owner == currentUser();
+    }
+
+    /** Returns the id of a file's owner, which is always 0 on Windows. */
+    private static int ownerOf(Path file, LinkOption... options) throws IOException {
+        boolean isUnix = file.getFileSystem().supportedFileAttributeViews().contains("unix");
+        return isUnix ? (int) Files.getAttribute(file, "unix:uid", options) : 0;
+    }
+
+    /** Returns the id of this user, as the owner of a new file. In a container, the user may have no name. */
+    private static int currentUser() throws IOException {
+        Path file = Files.createTempFile("odradek", null);
+        try {
+            return ownerOf(file);
+        } finally {
+            Files.delete(file);
+        }
+    }
+
     /** Returns the words of the file, without their quotes. There is at least one. */
     private static List<String> readWords(Path file) {
         String text;
         try {
+            if (Files.readString(file, StandardCharsets.ISO_8859_1).contains("\0")) {
+                throw new IllegalStateException("odradek: " + file + " seems to be in UTF-16: save it as UTF-8");
+            }
             text = Files.readString(file).replaceFirst("^\\uFEFF", "").replaceAll("(?m)^[ \\t]*#.*", "");
         } catch (IOException error) {
             throw new IllegalStateException("odradek: cannot read " + file + " as UTF-8: " + error, error);
