@@ -235,6 +235,15 @@ class InvalidRecords(Refused):
         self.errors = errors
 
 
+def received_code(number: int) -> ErrorCode:
+    """Return the error code in a response of another node. As in Kafka, a number that this release does not know
+    counts as UNKNOWN_SERVER_ERROR."""
+    try:
+        return ErrorCode(number)
+    except ValueError:
+        return ErrorCode.UNKNOWN_SERVER_ERROR
+
+
 class Broken(Exception):
     """A bug was detected: the node must halt, because it can no longer rely on its state."""
 

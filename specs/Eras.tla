@@ -5,8 +5,8 @@
 
    "history"    Disks take their metadata from each other.  An era is the sequence of its ancestors and itself.  Raft is
                 left out: a founding is proposed, and then committed or replaced.
-   "founding"   The steps of "history", but some disks must not found a cluster, and a sole voter that has founded one
-                stops when it meets a larger quorum.  What a disk knows of the voters may be arbitrarily stale.
+   "founding"   The steps of "history", but some disks must not found a cluster, and a node that meets another history
+                may stop, but only before it has joined its own cluster.
    "inventory"  A recovered quorum chooses the leader of one partition.  A log is a sequence of leader epochs.  The
                 metadata is arbitrarily old, so any replicas may be eligible in it.
    "process"    One node has two processes at different addresses, and another node admits one of them.              *)
@@ -20,9 +20,8 @@ VARIABLES era,        \* For each disk, its era; <<>> if it is empty.
           merged,     \* Whether a disk has lost its history without a recovery that replaces it.
           marked,     \* The disks that were formatted with --no-initial-controllers.
           founders,   \* The disks that have founded a cluster.
-          larger,     \* The disks that know several voters.
-          stopped,    \* The sole voters that have met a larger quorum.
-          wronged,    \* Whether one of them was stopped by a descendant of its own founding.
+          joined,     \* The disks whose process has joined its cluster.
+          stopped,    \* The disks whose process was stopped by another history.
           log, committed, eligible, reported,
           outcome,    \* "inventory", "waiting", "held" or "led"
           leader,     \* The elected replica, as a set.
@@ -31,10 +30,10 @@ VARIABLES era,        \* For each disk, its era; <<>> if it is empty.
           displaced   \* Whether a running process has lost its place.
 
 history == <<era, proposed, issued, merged>>
-founding == <<marked, founders, larger, stopped, wronged>>
+founding == <<marked, founders, joined, stopped>>
 inventory == <<log, committed, eligible, reported, outcome, leader>>
 process == <<running, known, displaced>>
-vars == <<era, proposed, issued, merged, marked, founders, larger, stopped, wronged, log, committed, eligible, reported,
+vars == <<era, proposed, issued, merged, marked, founders, joined, stopped, log, committed, eligible, reported,
           outcome, leader, running, known, displaced>>
 
 StartsWith(long, short) == Len(short) <= Len(long) /\ \A i \in 1..Len(short) : long[i] = short[i]
@@ -85,22 +84,24 @@ FoundAlone(d) ==
     /\ Bug = "mark" \/ d \notin marked
     /\ Found(d)
     /\ founders' = founders \union {d}
-    /\ UNCHANGED <<marked, larger, stopped, wronged>>
+    /\ UNCHANGED <<marked, joined, stopped>>
 
-ChangeVoters == larger' \in SUBSET Disks /\ UNCHANGED <<marked, founders, stopped, wronged>> /\ UNCHANGED history
+ServeOrRestart(d) ==
+    /\ HasHistory(d)
+    /\ joined' = IF d \in joined THEN joined \ {d} ELSE joined \union {d}
+    /\ UNCHANGED <<marked, founders, stopped>> /\ UNCHANGED history
 
+(* The code stops a starting node only if most of its voters refuse it.  Here one refusal is enough. *)
 GiveWay(d, other) ==
     /\ HasHistory(d) /\ HasHistory(other)
-    /\ Len(era[d]) = 1 /\ d \notin larger /\ other \in larger
-    /\ ~MayJoin(era[d], era[other])
-    /\ Bug = "original" \/ \A i \in 1..Len(era[other]) : era[other][i].id # era[d][1].id
+    /\ ~MayJoin(era[d], era[other]) /\ ~MayJoin(era[other], era[d])
+    /\ Bug = "original" \/ d \notin joined
     /\ stopped' = stopped \union {d}
-    /\ wronged' = (wronged \/ StartsWith(era[other], era[d]))
-    /\ UNCHANGED <<marked, founders, larger>> /\ UNCHANGED history
+    /\ UNCHANGED <<marked, founders, joined>> /\ UNCHANGED history
 
 MarkedNeverFounds == founders \intersect marked = {}
 
-RightfulVoterStays == ~wronged
+JoinedNodeStays == joined \intersect stopped = {}
 
 -----------------------------------------------------------------------------
 (* Epoch 2 began at offset 1.  If three records of epoch 1 were committed, that election was unclean. *)
@@ -149,7 +150,7 @@ NeverDisplaced == ~displaced
 Init ==
     /\ era = [d \in Disks |-> <<>>] /\ proposed = {} /\ issued = 0 /\ merged = FALSE
     /\ marked \in (IF Part = "founding" THEN SUBSET Disks ELSE {{}})
-    /\ founders = {} /\ larger = {} /\ stopped = {} /\ wronged = FALSE
+    /\ founders = {} /\ joined = {} /\ stopped = {}
     /\ log \in [Disks -> IF Part = "inventory" THEN Logs ELSE {<<1>>}]
     /\ committed \in {c \in [Disks -> 1..3] : \A d \in Disks : c[d] \in {1, Len(log[d])}}
     /\ eligible \in (IF Part = "inventory" THEN SUBSET Disks ELSE {Disks})
@@ -162,9 +163,9 @@ Next ==
                            \/ \E other \in Disks : Join(d, other)
        /\ UNCHANGED founding /\ UNCHANGED inventory /\ UNCHANGED process
     \/ /\ Part = "founding"
-       /\ \/ ChangeVoters
-          \/ \E d \in Disks \ stopped :
+       /\ \E d \in Disks \ stopped :
                 \/ FoundAlone(d)
+                \/ ServeOrRestart(d)
                 \/ \E other \in Disks : GiveWay(d, other)
                 \/ /\ Confirm(d) \/ GoBack(d, "recovery") \/ GoBack(d, "copy") \/ \E other \in Disks : Join(d, other)
                    /\ UNCHANGED founding

@@ -25,6 +25,11 @@ LOST_METADATA: Final = FaultKind(
     "lost-metadata",
     "Another voter went back in time while this node was down. Check the latest changes of topics, settings and ACLs.",
 )
+METADATA_CONFLICT: Final = FaultKind(
+    "conflicting-metadata",
+    "The voters that elected that leader went back in time. The node keeps its metadata, and takes no part in the"
+    " cluster. Save a copy of its data directory, and restart it: it then drops those records.",
+)
 TWO_HISTORIES: Final = FaultKind(
     "conflicting-logs",
     "Such a partition stays without a leader. `odradek partition elect TOPIC:PARTITION --unclean` continues with the"

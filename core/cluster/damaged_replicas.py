@@ -23,7 +23,7 @@ from odradek.core.base.observations import Observed
 from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.ports import ClusterServices
 from odradek.core.controller.damage import LOST, can_do_without
-from odradek.core.errors import ErrorCode
+from odradek.core.errors import received_code
 from odradek.core.log.store import log_name
 from odradek.core.replica.follower import Follower
 from odradek.core.types import MS, NodeId, Now, TopicId, TopicPartition
@@ -128,7 +128,7 @@ class DamagedReplicas:
     def on_response(self, body: AssignReplicasToDirsResponse, now: Now, out: Out) -> None:
         """Handle the controller's response. Its decision for each partition arrives with the metadata."""
         if body.error_code:
-            out.note("damaged replicas not given up yet", code=ErrorCode(body.error_code).name)
+            out.note("damaged replicas not given up yet", code=received_code(body.error_code).name)
             self._retry_later(now)
             return
         for directory in body.directories:

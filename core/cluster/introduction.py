@@ -46,9 +46,7 @@ class Introduction:
     """In a response: the `NodeVerdict` on the sender of the request."""
     probed_address: str = string(tag=0, default="")
     """In a probe: the address to which the sender has connected, as HOST:PORT."""
-    voter_count: int = int32(tag=1)
-    """The number of voters that this process knows; 0 in releases before 0.9.0."""
-    is_voter: bool = boolean(tag=2)
+    # The tags 1 and 2 must stay unused: a sole voter of release 0.9.0 halts if they describe a larger quorum.
 
 
 def read_introduction(data: Buffer) -> Introduction | None:

@@ -16,7 +16,7 @@ from odradek.core.base.facts import IsrProposed
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.ports import ClusterServices
-from odradek.core.errors import ErrorCode
+from odradek.core.errors import received_code
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant, NodeId, Now, TopicPartition
 from odradek.core.wire.placement import (
@@ -88,7 +88,7 @@ class IsrChanges:
     def on_response(self, body: AlterPartitionResponse, now: Now, out: Out) -> None:
         """Pass the controller's result for each partition to its leader."""
         if body.error_code:
-            out.note("no change of in-sync replicas", code=ErrorCode(body.error_code).name)
+            out.note("no change of in-sync replicas", code=received_code(body.error_code).name)
         for topic in body.topics:
             for result in topic.partitions:
                 partition = TopicPartition(bytes(topic.topic_id), result.partition_index)
@@ -101,7 +101,7 @@ class IsrChanges:
                 if proposal is None or not isinstance(leader, Leader):
                     continue
                 if result.error_code:
-                    leader.isr_refused(proposal, ErrorCode(result.error_code), now, out)
+                    leader.isr_refused(proposal, received_code(result.error_code), now, out)
                 elif result.leader_epoch == proposal.leader_epoch:  # Otherwise the metadata brings a new epoch.
                     isr = tuple(NodeId(node) for node in result.isr)
                     leader.isr_settled(proposal, isr, result.partition_epoch, now, out)

@@ -7,7 +7,7 @@ partitions over (`replica.hand_over`), and waits until the controller has moved 
     AWAY ──registered──▶ FENCED ──caught up──▶ IN ──leave──▶ LEAVING ──▶ GONE
 
 Invariant: `broker.epoch` is the epoch of the last registration that the controller confirmed.  A broker whose
-registration was removed or replaced registers again.
+registration was removed or replaced registers again, and keeps trying if the controller refuses that.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from random import Random
 from typing import Any, Final, Protocol
 
 from odradek.core.base.machine import Out
+from odradek.core.base.observations import FaultKind, Observed
 from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.log_reports import LogReports
 from odradek.core.cluster.ports import ClusterServices
@@ -28,7 +29,7 @@ from odradek.core.controller.features import supported
 from odradek.core.controller.log_ends import REPORTS_LOGS
 from odradek.core.controller.partitions import HANDS_OVER
 from odradek.core.controller.placement import machine_feature
-from odradek.core.errors import ErrorCode
+from odradek.core.errors import ErrorCode, received_code
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, NO_OFFSET, Instant, NodeId, Now
@@ -55,6 +56,14 @@ same file, and need a quorum to learn that they are refused too."""
 NOT_REGISTERED_ERRORS: Final = (ErrorCode.STALE_BROKER_EPOCH, ErrorCode.BROKER_ID_NOT_REGISTERED)
 """These errors mean that the controller no longer has this broker's registration."""
 
+REGISTRATION_REFUSED: Final = FaultKind(
+    "registration-refused",
+    "The broker has lost its registration while it ran. It leads no partitions, and keeps trying to register. Remove "
+    "the cause, or stop the broker.",
+)
+REPORTED_ATTEMPTS: Final = 3
+"""A refused registration is reported for this many intervals between two attempts."""
+
 
 class RegistrationState(Enum):
     """The state of this broker in the cluster."""
@@ -76,7 +85,8 @@ class BrokerHost(Protocol):
         """The broker may stop: the controller has allowed it, or no controller responds."""
 
     def refused(self, why: str, out: Out) -> None:
-        """Handle a permanent rejection of the registration: the cluster will never accept this broker."""
+        """Handle a permanent rejection of the registration: the cluster will never accept this broker. This is
+        never called after `joined`."""
 
 
 class BrokerRegistration:
@@ -86,6 +96,7 @@ class BrokerRegistration:
         "_broker",
         "_confirmed_at",
         "_deposed",
+        "_has_joined",
         "_host",
         "_in_flight",
         "_is_refused",
@@ -102,6 +113,8 @@ class BrokerRegistration:
     def __init__(self, broker: ClusterServices, request: BrokerRegistrationRequest, host: BrokerHost) -> None:
         self._broker = broker
         self._host = host
+        self._has_joined = False
+        """Whether this process has ever been a serving member of the cluster. No refusal stops it from then on."""
         self._in_flight = False
         """Whether a registration or a heartbeat is in flight."""
         self._leave_by: Instant = 0
@@ -241,7 +254,7 @@ class BrokerRegistration:
         self._in_flight = False
         if self.state is RegistrationState.GONE:
             return
-        code = ErrorCode(body.error_code)
+        code = received_code(body.error_code)
         if code != ErrorCode.NONE:
             self._rejected(code, now, out)
             return
@@ -253,10 +266,11 @@ class BrokerRegistration:
             self._on_heartbeat_response(body, now, out)
 
     def _rejected(self, code: ErrorCode, now: Now, out: Out) -> None:
-        if code in FATAL_REGISTRATION_ERRORS:
+        if self._has_joined and (code in FATAL_REGISTRATION_ERRORS or code is ErrorCode.INVALID_CONFIG):
+            self._report_refusal(code, now, out)
+        elif code in FATAL_REGISTRATION_ERRORS:
             self._host.refused(rejection_message("broker", code), out)
-            return
-        if code is ErrorCode.INVALID_CONFIG:
+        elif code is ErrorCode.INVALID_CONFIG:
             self._defaults_refused(now, out)
         elif code in NOT_REGISTERED_ERRORS and self.state is not RegistrationState.LEAVING:
             out.note("this broker is no longer registered, and registers again", code=code.name)
@@ -264,6 +278,15 @@ class BrokerRegistration:
             self._send_next(now, out)
         else:
             self._schedule(RETRY_MS, now)
+
+    def _report_refusal(self, code: ErrorCode, now: Now, out: Out) -> None:
+        """Report a refusal that would have stopped a starting broker, and try again after a heartbeat interval."""
+        config = self._broker.config
+        reason = FATAL_REGISTRATION_ERRORS.get(code, "the defaults in its settings are invalid")
+        lasts_ms = REPORTED_ATTEMPTS * config.broker_heartbeat_interval_ms
+        detail = f"is refused by the controller ({code.name}): {reason}"
+        out.emit(Observed(config.node_id, REGISTRATION_REFUSED, detail, lasts_ms))
+        self._schedule(config.broker_heartbeat_interval_ms, now)
 
     def _defaults_refused(self, now: Now, out: Out) -> None:
         """Halt because a new cluster has refused the defaults in this broker's file. One of several voters waits."""
@@ -320,6 +343,7 @@ class BrokerRegistration:
 
     def _join(self, now: Now, out: Out) -> None:
         self.state = RegistrationState.IN
+        self._has_joined = True
         self._schedule_heartbeat(now)
         self._host.joined(now, out)
 

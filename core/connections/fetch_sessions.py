@@ -280,6 +280,9 @@ class FetchSessions:
             why = f"{count} partitions in one fetch, at most {size_max} are allowed"
             raise BoundExceeded(ErrorCode.INVALID_REQUEST, why)
         if request.session_epoch not in (FINAL_EPOCH, INITIAL_EPOCH):
+            known = self._by_use.get(request.session_id)
+            if known is not None and owner is not None and known.owner != owner.node:
+                raise Refused(ErrorCode.FETCH_SESSION_ID_NOT_FOUND, "the session belongs to another follower")
             return self._continue(request, by_id, count, size_max, total_max, now), True
 
         if request.session_id != NO_SESSION:

@@ -186,7 +186,7 @@ class Broker:
         """Whether this broker serves clients: it is registered, and its partitions have their roles."""
         self.outdated = False
         """Whether this node accepts no more requests: it is the whole cluster, and has committed metadata while
-        stopping, without applying it to its topics; or it has founded a second cluster (see `metadata.founding`)."""
+        stopping, without applying it to its topics."""
         self.watchdog = Watchdog(self)
         self.epoch = -1
         """The broker epoch of this process's registration, which is larger than any earlier one; -1 until then."""

@@ -6,7 +6,7 @@ Other machines do the work of each stage.  They report its end with a fact or a 
 next stage.  Events that may come at any time are handled by `node`.
 
 Invariant: the node serves clients only between the note `ready` and the end of its controlled shutdown, when other
-brokers lead its partitions.
+brokers lead its partitions.  Once it has joined its cluster, only its operator or its own disk stops it.
 """
 
 from enum import Enum
@@ -72,6 +72,7 @@ class Life:
         "_broker_registration",
         "_catalog",
         "_controller_registration",
+        "_has_joined",
         "_identity",
         "_opening_logs",
         "_rng",
@@ -88,6 +89,8 @@ class Life:
         self._broker = broker
         self._identity = identity
         self._rng = rng
+        self._has_joined = False
+        """Whether `is_current` has ever been true. It can become false again, as when a client unregisters the node."""
         self.clean = True
         """Whether the last run ended with a clean shutdown."""
         self.logs_intact = True
@@ -224,6 +227,7 @@ class Life:
 
     def controller_known(self, now: Now, out: Out) -> None:
         """There is an active controller (see `Publisher`): register with it at once."""
+        self._has_joined = self._has_joined or self.is_current()
         self._broker.controllers.controller_known(now, out)
         self._broker.watchdog.find_peers(now, out)
         self._poke_trash(now)
@@ -282,6 +286,7 @@ class Life:
 
     def image_changed(self) -> None:
         """Check whether a node that has started has now caught up with the cluster (see `Publisher`)."""
+        self._has_joined = self._has_joined or self.is_current()
         if not self.catch_up.done and self.stage is Stage.SERVING and self._is_member_in_image():
             self.catch_up.update(self._broker.metadata.image)
 
@@ -373,12 +378,12 @@ class Life:
         self.halt(f"the data directory failed: {fact.why}", out)
 
     def refused(self, why: str, out: Out) -> None:
-        """Halt because the cluster has rejected this broker (see `BrokerHost`)."""
+        """Halt because the cluster has rejected the first registration of this process (see `BrokerHost`)."""
         self.halt(why, out)
 
     def not_admitted(self, why: str, out: Out) -> None:
         """Halt because other nodes refuse this process, unless it has joined its cluster (see `AdmissionHost`)."""
-        if self.stage is not Stage.STOPPING and not self.is_current():
+        if self.stage is not Stage.STOPPING and not self._has_joined:
             self.halt(why, out)
 
     def halt(self, why: str, out: Out) -> None:

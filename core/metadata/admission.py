@@ -12,7 +12,7 @@ Introductions precede the login, so they guard against mistakes and grant no rig
 introduction, and are admitted. A *clone* is a second process that has a copy of the first one's data directory.
 
 Invariant: these rules stop a node only before it has joined its cluster, and only because of responses from addresses
-that its own settings or metadata name. `founding` has the one case in which a node stops later.
+that its own settings or metadata name. Two histories that have both begun to serve refuse each other, and go on.
 """
 
 from __future__ import annotations
@@ -33,7 +33,6 @@ from odradek.core.controller import records as r
 from odradek.core.controller.era import Era, EraRecord, Origin, era_in, era_record
 from odradek.core.controller.image import ListenerAddress
 from odradek.core.metadata.addresses import address_of, address_text
-from odradek.core.metadata.founding import FoundingGuard
 from odradek.core.metadata.ports import MetadataServices
 from odradek.core.raft.voters import Endpoint
 from odradek.core.types import Buffer, ConnId, NodeId, Now
@@ -75,9 +74,6 @@ class AdmissionHost(Protocol):
     def not_admitted(self, why: str, out: Out) -> None:
         """Stop the node with this message, unless it has already joined its cluster."""
 
-    def halt(self, why: str, out: Out) -> None:
-        """Stop the node with this message."""
-
 
 class NodeAdmission:
     """This machine introduces one process to other nodes, and judges their introductions. The node's outgoing
@@ -94,7 +90,6 @@ class NodeAdmission:
         "_own",
         "_probes_sent",
         "_waiting",
-        "founding",
         "generation",
     )
 
@@ -113,7 +108,6 @@ class NodeAdmission:
         self._probes_sent = 0
         self._waiting = 0
         """The number of connections that wait for a probe."""
-        self.founding = FoundingGuard(broker, metadata, self, host)
         self.generation = 0
         """Counts the changes of this node's history."""
         # After a restart, most of the metadata is not yet known to be committed. `certain` leaves out the part of
@@ -146,17 +140,8 @@ class NodeAdmission:
             endpoints.append(Endpoint(listener.name, listener.host, listener.port))
         return tuple(map(address_text, endpoints))
 
-    def own(self) -> Introduction:
-        """Return the present introduction of this process."""
-        raft = self._metadata.raft
-        assert raft is not None
-        introduction = copy(self._own)
-        introduction.voter_count = len(raft.voters.voters)
-        introduction.is_voter = raft.is_voter
-        return introduction
-
     def _encoded(self, verdict: NodeVerdict = NodeVerdict.ADMITTED, probed: Endpoint | None = None) -> bytes:
-        introduction = self.own()
+        introduction = copy(self._own)
         introduction.verdict = int(verdict)
         if probed is not None:
             introduction.is_probe = True
@@ -218,9 +203,7 @@ class NodeAdmission:
             return False
         if peer.verdict == NodeVerdict.OTHER_HISTORY or not may_meet(self._own, peer):
             self._refused_by_other_history(peer, out)
-            self.founding.on_refusal(peer, out)
             return False
-        self.founding.on_admitted(peer, out)
         self._foreign_voters.discard(peer.node_id)
         if peer.verdict != NodeVerdict.ADMITTED:
             self._refused_as_second_process(peer, out)
@@ -320,7 +303,6 @@ class NodeAdmission:
             verdict = NodeVerdict.OTHER_HISTORY
             if not peer.is_probe:
                 self._report_other_history(peer, out)
-            self.founding.on_refused_request(session, peer, out)
         elif running is not None and _are_rivals(peer, running):
             verdict = NodeVerdict.CLONE if peer.directory_id == running.directory_id else NodeVerdict.SECOND_PROCESS
             first, second = shown_address(running), shown_address(peer)
@@ -328,7 +310,6 @@ class NodeAdmission:
             out.emit(Observed(peer.node_id, SECOND_PROCESS, f"{detail} (from {session.peer[0]})", REPORTED_MS))
         elif not peer.is_probe:
             self._admitted[session.conn] = peer
-            self.founding.on_admitted(peer, out)
         respond(self._encoded(verdict), out)
         return verdict
 

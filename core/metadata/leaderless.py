@@ -27,8 +27,9 @@ NO_LEADER: Final = (
 )
 HAS_LEADER: Final = "a controller leads the cluster"
 FOREIGN: Final = (
-    "a controller belongs to another cluster and rejects this node: if its address is right, format one of the two data"
-    " directories again, with the cluster id of the other (odradek format -t); all data in it must be deleted first"
+    "a controller belongs to another cluster and rejects this node: if its address is right, give one of the two nodes"
+    " a new data directory, formatted with the cluster id of the other (odradek format -t); keep the old directory,"
+    " which may have the only copies of records"
 )
 NO_LONGER_FOREIGN: Final = "a controller belongs to this cluster now"
 

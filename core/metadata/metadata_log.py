@@ -42,7 +42,7 @@ from odradek.core.metadata.backing import Backing
 from odradek.core.metadata.controller_tasks import ControllerTasks
 from odradek.core.metadata.era_opening import EraOpening
 from odradek.core.metadata.first_election import FirstElection
-from odradek.core.metadata.founding import SECOND_CLUSTER_FILE
+from odradek.core.metadata.founding import SECOND_CLUSTER_FILE, NoQuorumWarning
 from odradek.core.metadata.leaderless import LeaderlessWarning
 from odradek.core.metadata.loading import Loading, StoredMetadata
 from odradek.core.metadata.ports import MetadataServices
@@ -307,7 +307,7 @@ class MetadataLog:
         self._address_probes = AddressProbes(self.raft, admission)
         admission.look_for_original(now, out)
         self.raft.start(now, out)
-        admission.founding.start(now, out)
+        NoQuorumWarning(self._broker, self).start(now)
         self.first_election.expire(now, out)
         if self.controller_address is not None:
             # The controller was known before the restart, so the quorum does not report it as new.
@@ -348,8 +348,9 @@ class MetadataLog:
 
     @property
     def controller_address(self) -> Endpoint | None:
-        """The address of the active controller; None when it is unknown, or when this node leads the quorum."""
-        if self.raft is None or self.raft.leader == self.me.key.id:
+        """The address of the active controller; None when it is unknown, or when this node leads the quorum. It is also
+        None while this node cannot follow the leader's log, so that its heartbeats end and the broker is fenced."""
+        if self.raft is None or self.raft.leader == self.me.key.id or self.raft.has_conflict:
             return None
         endpoints = self.raft.known_leader.endpoints
         return address_of(self.raft.leader, endpoints, self.raft.voters, self._broker.config) if endpoints else None

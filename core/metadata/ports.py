@@ -5,12 +5,10 @@ from collections.abc import Callable
 from typing import Protocol
 
 from odradek.core.base.machine import Out
-from odradek.core.base.observations import Observations
 from odradek.core.cluster.ports import PeerServices
 from odradek.core.connections.session import Call, Session
 from odradek.core.controller.identity import Identity
 from odradek.core.security.access import AccessRules
-from odradek.core.security.authorizer import Authorizer
 from odradek.core.services import DiskServices
 from odradek.core.types import ConnId, Now
 
@@ -20,10 +18,6 @@ class MetadataServices(PeerServices, DiskServices, Protocol):
 
     cluster_id: str
     identity: Identity
-    outdated: bool
-    """Whether this node accepts no more requests."""
-    observations: Observations
-    authorizer: Authorizer
     ready: bool
     """Whether this node serves as a broker."""
     access: AccessRules

@@ -25,7 +25,7 @@ def contradiction(stored: VoterHistory, era: Era, me: Voter, config: BrokerConfi
         return (
             "the data directory is that of a node which joins a quorum, as after --no-initial-controllers, but the "
             "settings name none: set controller.listener.names and controller.quorum.bootstrap.servers. To begin a "
-            "new cluster instead, empty the directory, and format it without that option."
+            "new cluster instead, format another directory without that option."
         )
     listed = voters.of(me.key.id)
     if listed is None:

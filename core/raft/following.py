@@ -12,13 +12,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from odradek.core.base.disk_faults import HEALED_FAULT_MS, METADATA_CONFLICT
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import METADATA_LOG_CUT
-from odradek.core.errors import Broken, ErrorCode, Refused
+from odradek.core.base.observations import Observed
+from odradek.core.errors import ErrorCode, Refused
 from odradek.core.raft import addresses
 from odradek.core.raft import messages as m
 from odradek.core.raft.labels import QUORUM
-from odradek.core.raft.ports import LogCut, RaftLog, SnapshotId, Token
+from odradek.core.raft.ports import LeaderKnown, LogCut, RaftLog, SnapshotId, Token
 from odradek.core.raft.roles import Download, Prospective, RaftFollower, Unattached
 from odradek.core.raft.voters import NO_NODE, Endpoint, Endpoints
 from odradek.core.raft.voting import Due, apply_leader_info
@@ -166,10 +168,14 @@ def on_fetch_response(raft: Raft, token: Token, response: f.FetchResponse, now: 
     snapshot = part.snapshot_id
     if diverging is not None and diverging.epoch >= 0:
         if not truncate(raft, diverging.epoch, diverging.end_offset, now, out):
-            raft.back_off(token, now)
+            pause_ms = raft.config.fetch_wait_ms if raft.has_conflict else raft.config.retry_backoff_ms
+            raft.peers.back_off_until(token.to, now.mono + pause_ms * MS)
     elif snapshot is not None and (snapshot.end_offset >= 0 or snapshot.epoch >= 0):
         _begin_download(raft, role, SnapshotId(snapshot.end_offset, snapshot.epoch), token, now, out)
     else:
+        if raft.has_conflict:
+            raft.has_conflict = False
+            out.emit(LeaderKnown(role.leader, raft.epoch, role.endpoints))
         try:
             _replicate(raft, part.records, now, out)
         except (Refused, WireError) as refused:
@@ -214,13 +220,18 @@ def truncate(raft: Raft, epoch: int, end: Offset, now: Now, out: Out) -> bool:
     """Truncate a diverging log to the part that it can have in common with the leader's (KIP-595).
 
     `epoch` is the leader's last epoch that is not above this log's last epoch, and it ends at `end` in the leader's
-    log.  Returns False if nothing was truncated, or not yet.  Raises `Broken` if committed records would be lost.
+    log.  Returns False if nothing was truncated, or not yet.  A leader that lacks committed records is
+    reported, and the log stays as it is (see `Raft.has_conflict`).
     """
     ours, our_end = raft.log.end_offset_for(epoch)
     to = min(our_end, end) if ours == epoch else our_end
     to = max(to, raft.log.start)
     if not may_cut(raft, to):
-        raise Broken(f"the leader's log diverges at {to}, and everything below {raft.high_watermark} is committed here")
+        raft.has_conflict = True
+        lost = f"from offset {to} to {raft.high_watermark - 1}"
+        detail = f"has committed metadata {lost}, which the leader of the quorum, node {raft.leader}, lacks"
+        out.emit(Observed(raft.key.id, METADATA_CONFLICT, detail, HEALED_FAULT_MS))
+        return False
     if to >= raft.log.end or not raft.log.truncate(to, now, out):
         return False
     out.label(QUORUM, "Diverge", raft.log.end)

@@ -79,6 +79,7 @@ class Raft:
         "config",
         "confirmation",
         "deadline",
+        "has_conflict",
         "has_refused_a_static_quorum",
         "high_watermark",
         "history",
@@ -134,6 +135,9 @@ class Raft:
         self.stopping = False
         self.stands_aside = False
         """Whether this node is impaired, and leaves elections to the other voters (see `watchdog/`). It still votes."""
+        self.has_conflict = False
+        """Whether the last leader that compared its log with this one lacks records that are committed here. The node
+        then learns no new metadata, so it must not use that leader as its controller."""
         self.has_refused_a_static_quorum = False
         """Whether this node has logged that it refuses the candidates of a static quorum. They retry without end."""
         self.retry_at: Instant | None = None
@@ -168,7 +172,7 @@ class Raft:
         one.  The reason: a leader that removed itself may be the only replica with the record of its removal, and then
         no other can win (Ongaro 2014, §4.2.2).  This also holds after a restart, when nothing is known to be committed.
         """
-        if self.stands_aside:
+        if self.stands_aside or self.epoch == voting.LAST_EPOCH:
             return False
         return not self.stopping and any(
             voters.has(self.key) for voters in self.history.possibly_in_force(self.high_watermark)
@@ -456,6 +460,7 @@ class Raft:
         leader = RaftLeader(self.epoch, self.log.end, now, self.limits.raft_observers)
         self._become(leader, self.ballot.election._replace(leader=self.key.id), out)
         self.confirmation.confirm()
+        self.has_conflict = False
         self.log.begin_epoch(self.epoch)
         try:
             leading.begin(self, leader, granting, now, out)

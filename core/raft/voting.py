@@ -23,6 +23,7 @@ from odradek.core.raft.roles import Candidate, Poll, Prospective, RaftFollower, 
 from odradek.core.raft.voters import NO_DIRECTORY, NO_NODE, Endpoint, Endpoints, ReplicaKey, has_new_address
 from odradek.core.types import MS, Instant, NodeId, Now, Offset
 from odradek.core.wire import quorum as q
+from odradek.core.wire.schema import INT32_MAX
 
 if TYPE_CHECKING:
     from odradek.core.raft.raft import Raft
@@ -35,6 +36,11 @@ WITHOUT_ALL_VOTERS: Final = "the election goes on although not every voter has c
 
 SAME_LEADER_BACKOFFS: Final = 5
 """If a node names the leader that an observer cannot reach, the next fetch to it waits this many retry backoffs."""
+
+LAST_EPOCH: Final = INT32_MAX
+"""The protocol has no higher epoch, so no election can follow this one."""
+EPOCH_LEAP_MAX: Final = LAST_EPOCH // 2
+"""A request may raise the epoch by more than one only up to here, so that a wrong one leaves enough for elections."""
 
 Due = tuple[Instant | None, ...]
 """The `act` function of each role returns these times, at which more work will be due. None entries are ignored."""
@@ -123,7 +129,7 @@ def _backoff(raft: Raft, now: Now) -> Instant:
 def act_resigned(raft: Raft, role: Resigned, now: Now, out: Out) -> Due:
     """Do the pending work of a leader that has resigned: send EndQuorumEpoch to the voters that have not acknowledged
     it. After the role's deadline, enter a new epoch, so that no node keeps fetching from this one."""
-    if role.deadline <= now.mono and not raft.stopping:
+    if role.deadline <= now.mono and not raft.stopping and raft.epoch < LAST_EPOCH:
         out.label(QUORUM, "Leave")
         raft.become_unattached(raft.epoch + 1, now, out)
         return ()
@@ -177,7 +183,7 @@ def vote(raft: Raft, request: q.VoteRequest, ticket: Any, now: Now, out: Out) ->
 
 def _vote(raft: Raft, voter: int, part: q.VoteRequestPartitionData, now: Now, out: Out) -> tuple[ErrorCode, bool]:
     newest = part.replica_epoch if part.pre_vote else part.replica_epoch - 1
-    if part.last_offset < 0 or not 0 <= part.last_offset_epoch <= newest:
+    if part.last_offset < 0 or not 0 <= part.last_offset_epoch <= newest or _leaps(raft, part.replica_epoch):
         return ErrorCode.INVALID_REQUEST, False
     if part.replica_epoch < raft.epoch:
         return ErrorCode.FENCED_LEADER_EPOCH, False
@@ -239,7 +245,7 @@ def begin_epoch(raft: Raft, request: q.BeginQuorumEpochRequest, ticket: Any, now
         raft.ballot.send(SendResponse(ticket, q.BeginQuorumEpochResponse(error_code=code)), out)
         return
     code = ErrorCode.NONE
-    if part.leader_id < 0 or part.leader_id == raft.key.id:
+    if part.leader_id < 0 or part.leader_id == raft.key.id or _leaps(raft, part.leader_epoch):
         code = ErrorCode.INVALID_REQUEST
     elif part.leader_epoch < raft.epoch:
         code = ErrorCode.FENCED_LEADER_EPOCH
@@ -269,7 +275,7 @@ def end_epoch(raft: Raft, request: q.EndQuorumEpochRequest, ticket: Any, now: No
         raft.ballot.send(SendResponse(ticket, q.EndQuorumEpochResponse(error_code=code)), out)
         return
     code = ErrorCode.NONE
-    if part.leader_id < 0 or part.leader_id == raft.key.id:
+    if part.leader_id < 0 or part.leader_id == raft.key.id or _leaps(raft, part.leader_epoch):
         code = ErrorCode.INVALID_REQUEST
     elif part.leader_epoch < raft.epoch:
         code = ErrorCode.FENCED_LEADER_EPOCH
@@ -399,6 +405,11 @@ def apply_leader_info(
 
 
 # Checks of requests ---------------------------------------------------------------------------------------------------
+
+
+def _leaps(raft: Raft, epoch: int) -> bool:
+    """Whether the epoch in a request is too far ahead. If it is real, the responses of the voters will report it."""
+    return epoch > max(EPOCH_LEAP_MAX, raft.epoch + 1)
 
 
 def is_other_cluster(raft: Raft, cluster: str | None) -> bool:

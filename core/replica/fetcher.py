@@ -15,7 +15,7 @@ from typing import Any, Final, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.base.timers import Timers
-from odradek.core.errors import ErrorCode
+from odradek.core.errors import ErrorCode, received_code
 from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.follower import FetchResult, Follower
 from odradek.core.replica.labels import SEND_FETCH, label
@@ -269,7 +269,7 @@ class Fetcher:
             self._process_some(None, now, out)
         self._fetches_completed += 1
         if body.error_code:
-            self._refused(ErrorCode(body.error_code), now, out)
+            self._refused(received_code(body.error_code), now, out)
             return
         self._errors = 0
         self._requested_at = self._waiting_since or now.mono

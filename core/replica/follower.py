@@ -15,7 +15,7 @@ from odradek.core.base.facts import LeaderDisputed, ReplicaDamaged
 from odradek.core.base.machine import FileReader, Out
 from odradek.core.base.notes import REPLICA_COPIED_AGAIN, REPLICA_CUT, REPLICA_FETCH_REFUSED, REPLICA_MISSED_TOMBSTONES
 from odradek.core.effects import Read
-from odradek.core.errors import ErrorCode, Refused
+from odradek.core.errors import ErrorCode, Refused, received_code
 from odradek.core.log.partition import gate
 from odradek.core.log.partition.log import Log, Probe
 from odradek.core.log.partition.tier import continues
@@ -254,7 +254,7 @@ class Follower:
             out.note("stale answer to a replica's fetch", topic=self.name, partition=self.partition.partition)
             return
         if data.error_code:
-            self._refused(ErrorCode(data.error_code), data, now, out)
+            self._refused(received_code(data.error_code), data, now, out)
             return
         if data.diverging_epoch is not None:
             # While the follower waits for the controller, the back-off grows.

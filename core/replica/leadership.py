@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterable
 from typing import Final, Protocol
 
 from odradek.core.base.machine import Out
-from odradek.core.errors import ErrorCode
+from odradek.core.errors import ErrorCode, received_code
 from odradek.core.replica.fetcher import NodeLink
 from odradek.core.replica.leader import Leader, Waiter
 from odradek.core.types import MS, NO_OFFSET, Instant, NodeId, Now, Offset, TopicPartition
@@ -135,7 +135,7 @@ class Witness:
         self.responded_at = now.mono
         self.names_changed_at = body.names_changed_at
         codes = {
-            TopicPartition(bytes(topic.topic_id), data.partition_index): ErrorCode(data.error_code)
+            TopicPartition(bytes(topic.topic_id), data.partition_index): received_code(data.error_code)
             for topic in body.responses
             for data in topic.partitions
         }

@@ -16,7 +16,7 @@ from odradek.core.connections.session import Call
 from odradek.core.controller.controller import Controller
 from odradek.core.controller.names import INTERNAL_TOPICS, NAME_CHARS_MAX
 from odradek.core.controller.view import Decision
-from odradek.core.errors import ErrorCode
+from odradek.core.errors import ErrorCode, received_code
 from odradek.core.kernel.broker import Broker
 from odradek.core.requests.decisions import settle
 from odradek.core.requests.mirror_guard import REFUSAL, is_closed_to
@@ -133,7 +133,7 @@ class AutoCreateCall:
     def on_response(self, body: CreateTopicsResponse, now: Now, out: Out) -> None:
         """Resume the call with the errors in the controller's response. A topic that another request created meanwhile
         is no error."""
-        errors = {result.name: ErrorCode(result.error_code) for result in body.topics if result.error_code}
+        errors = {result.name: received_code(result.error_code) for result in body.topics if result.error_code}
         existing = [name for name, code in errors.items() if code == ErrorCode.TOPIC_ALREADY_EXISTS]
         for name in existing:
             del errors[name]

@@ -89,9 +89,6 @@ READ_BACKS_TAKE_TURNS: Final = (
 )
 """With these edits, a partition goes to the back of its queue whenever a slice of it was read from the bucket."""
 
-SECOND_CLUSTER_SERVES: Final = Edit("odradek.core.metadata.founding", "if self._why_stopped:", "if True:")
-"""With this edit, a sole voter that meets a larger quorum goes on."""
-
 RELAPSES: Final[dict[str, Relapse]] = {
     "undone-batch-returns-on-one-node": _without(
         "sim.checkers.refinement.producers", 'self._appended_between(log, walk["end"], end)', "[]", "StepAllowed"
@@ -481,7 +478,18 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.log.recovery.recovery", "if log.quarantined:  # The scan ended", "if False:  #", "CommittedStable"
     ),
     "replaced-disk-founds-a-second-cluster": Relapse(FOUNDS_FROM_ITS_FILE, ("OneHistory",)),
-    "second-cluster-keeps-serving": Relapse(SECOND_CLUSTER_SERVES, ("VoterClaimsOnlyWhatItHas",)),
+    "larger-quorum-stops-a-sole-voter": _without(
+        "core.metadata.admission",
+        "self._report_other_history(peer, out)\n        elif",
+        "self._host.halt('this node has founded a second cluster', out)\n        elif",
+        "HaltsForAReason",
+    ),
+    "refusal-stops-a-running-broker": _without(
+        "core.cluster.registration", "self._has_joined = True", "pass", "HaltsForAReason"
+    ),
+    "leader-stops-its-follower": _without(
+        "core.raft.following", "raft.has_conflict = True", "raise AssertionError(to)", "AssertionError"
+    ),
     "created-while-stopping": _without("core.node", " or self.broker.outdated:", ":", "AckedTopicSurvives"),
     "cut-after-a-damaged-journal": _without(
         "core.log.recovery.scanner", "if self.directory.damaged:", "if False:", "CommitFencedByGen", "EvictedForAReason"

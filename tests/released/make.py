@@ -3,9 +3,9 @@
     python -m tests.released.make tests/released/format-10
 
 The folder gets the directories of one node that was stopped, of one that was killed, and of three that were stopped,
-each with its bucket, a backup, a cluster with held records, and an export, all as archives; `expected.json` with
-what clients must find in the first four; and the release itself with its Helm chart, for tests that upgrade a running
-cluster of it.
+each with its bucket, a backup, a cluster with held records, an export, a converted quorum and a marked directory,
+all as archives; `expected.json` with what clients must find in the first four; and the release itself with its Helm
+chart, for tests that upgrade a running cluster of it.
 """
 
 import json
@@ -17,7 +17,7 @@ from pathlib import Path
 
 import odradek.core.types
 from odradek.io.testing import Broker, Cluster
-from tests.released import exported, held_records
+from tests.released import exported, held_records, quorums
 from tests.released.contents import Found
 from tests.released.contents_2 import back_up, restored
 from tests.released.contents_3 import BUCKET, restored_from_bucket
@@ -35,6 +35,8 @@ def make(folder: Path) -> None:
         expected = keep_single_node(folder, Path(home, "single")) | keep_cluster(folder, Path(home, "cluster"))
         for sample in (held_records, exported):
             pack(folder, sample.NAME, Path(home, sample.NAME), *sample.write(Path(home, sample.NAME)))
+        for name, write in ((quorums.CONVERTED, quorums.write_converted), (quorums.MARKED, quorums.write_marked)):
+            pack(folder, name, Path(home, name), *write(Path(home, name)))
         shutil.copytree(Path(__file__).parents[2] / "io/deploy/chart", Path(home, CHART))  # This resolves its links.
         pack(folder, CHART, Path(home), CHART)
     packages = Path(odradek.core.types.__file__).parents[1]

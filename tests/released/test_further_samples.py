@@ -1,4 +1,4 @@
-"""These tests open the samples of released formats that need steps of their own: held records, and an export."""
+"""These tests open the samples of released formats that need steps of their own: held records, an export, quorums."""
 
 import shutil
 import subprocess
@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from confluent_kafka.admin import AdminClient
 
-from odradek.io.testing import Broker
-from tests.released import exported, held_records
+from odradek.io.testing import Broker, BrokerFailed, held_port
+from tests.released import exported, held_records, quorums
 from tests.released.contents_2 import command, records
 from tests.released.contents_7 import first_partition
 from tests.released.held_records import DAMAGED_RECORD, held_topics, segments_with_record, value_of
@@ -67,3 +67,40 @@ def test_an_export_goes_on_at_its_positions_and_notices_deleted_records(archive,
         rows = command(servers, "sql", f"select n from read_parquet('{lake}/*.parquet') order by n", "-o", "csv")
 
     assert list(map(int, rows.split()[1:])) == exported.SURVIVING_NUMBERS
+
+
+@in_each_format(quorums.CONVERTED)
+def test_a_converted_quorum_serves_without_its_former_setting_and_can_lose_a_voter(archive, tmp_path):
+    unpack(archive.read_bytes(), tmp_path)
+    cluster = quorums.converted_cluster(tmp_path)
+    for node in cluster.nodes:
+        voters = node.config.pop("controller.quorum.voters").split(",")
+        node.config["controller.quorum.bootstrap.servers"] = ",".join(voter.partition("@")[2] for voter in voters)
+    with cluster:
+        assert len(records(cluster.bootstrap_servers, exported.TOPIC)) == quorums.RECORD_COUNT
+        command(cluster.bootstrap_servers, "cluster", "remove-controller", "3")
+
+
+@in_each_format(quorums.MARKED)
+def test_a_marked_directory_founds_no_quorum(archive, tmp_path):
+    unpack(archive.read_bytes(), tmp_path)
+    with held_port() as held, closing(quorums.lone_controller(tmp_path, held.getsockname()[1])) as node:
+        node.launch()
+        wait_until(lambda: quorums.WAITS in node.log(), "the note of the node")
+        assert node.exit_code is None
+
+
+@pytest.mark.expects_errors("this node has founded a second cluster")
+@in_each_format(quorums.HALTED)
+def test_a_halted_directory_is_refused_until_its_file_is_deleted_and_then_has_its_records(archive, tmp_path):
+    unpack(archive.read_bytes(), tmp_path)
+    first_sentence = (
+        "this node has founded a second cluster, and has met a larger quorum with its cluster id, which the file "
+        "second-cluster names. "
+    )
+    with held_port() as held, closing(quorums.lone_controller(tmp_path, held.getsockname()[1])) as node:
+        with pytest.raises(BrokerFailed, match=first_sentence):
+            node.start()
+        Path(node.data_dir, "second-cluster").unlink()
+        node.start()
+        assert len(records(node.bootstrap_servers, exported.TOPIC)) == quorums.RECORD_COUNT

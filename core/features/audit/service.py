@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Final
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Requester, RequestFailure
 from odradek.core.connections.session import Call
-from odradek.core.errors import ErrorCode
+from odradek.core.errors import ErrorCode, received_code
 from odradek.core.features.audit.changes import Change, merged, with_results
 from odradek.core.features.audit.descriptions import DESCRIPTIONS
 from odradek.core.features.audit.lines import (
@@ -281,6 +281,6 @@ def _with_outcome(line: AuditLine, result: Any) -> AuditLine:
         return line._replace(outcome=SUCCESS)
     return line._replace(
         outcome=UNKNOWN if result.error_code in UNCERTAIN else FAILURE,
-        error=ErrorCode(result.error_code).name,
+        error=received_code(result.error_code).name,
         reason=getattr(result, "error_message", None) or line.reason,
     )

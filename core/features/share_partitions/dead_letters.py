@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Computation, Sliced
 from odradek.core.config.shares import TAKES_DEAD_LETTERS
-from odradek.core.errors import ErrorCode, Refused
+from odradek.core.errors import ErrorCode, Refused, received_code
 from odradek.core.features.share_partitions.in_flight import REJECTED
 from odradek.core.features.share_partitions.reading import ShareReading
 from odradek.core.features.share_partitions.states import ARCHIVING, StateRange
@@ -231,7 +231,7 @@ class DeadLetters:
 
     def on_response(self, body: ProduceResponse, now: Now, out: Out) -> None:
         """Handle the produce response: retry after a retriable error, otherwise archive the records."""
-        code = ErrorCode(body.responses[0].partition_responses[0].error_code)
+        code = received_code(body.responses[0].partition_responses[0].error_code)
         if code and code not in NOT_RETRIABLE:
             self._retry(code.name, now, out)
         else:

@@ -23,7 +23,7 @@ from odradek.core.base.notes import SHARE_LIMIT_REACHED
 from odradek.core.config.shares import duration_ms
 from odradek.core.controller import level
 from odradek.core.effects import Chunks
-from odradek.core.errors import ErrorCode, Refused
+from odradek.core.errors import ErrorCode, Refused, received_code
 from odradek.core.features.share_partitions import reading, states
 from odradek.core.features.share_partitions.capacity import ACQUIRED_MAX, PARTITION_BYTES, RECORD_BYTES, capacity_of
 from odradek.core.features.share_partitions.delivery_delay import DeliveryDelay
@@ -620,7 +620,7 @@ class SharePartition:
         An error that fences this leader or its state epoch stops the share partition. Any other error begins a pause
         before the next request.
         """
-        self.request_in_flight, code = False, ErrorCode(result.error_code)
+        self.request_in_flight, code = False, received_code(result.error_code)
         if self.state is SharePartitionState.ENDED:
             return False
         if not code:

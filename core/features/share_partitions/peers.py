@@ -14,7 +14,7 @@ from odradek.core.cluster.links import Requester
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.cluster.new_topics import CREATE_MS, auto_created_topic
 from odradek.core.connections.session import Call
-from odradek.core.errors import ErrorCode
+from odradek.core.errors import ErrorCode, received_code
 from odradek.core.types import MS, Instant, NodeId, Now
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.topics import CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse
@@ -69,7 +69,7 @@ class SharePeers:
         """Log the errors of a CreateTopics response."""
         for result in body.topics:
             if result.error_code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS, ErrorCode.NOT_CONTROLLER):
-                why = result.error_message or ErrorCode(result.error_code).name
+                why = result.error_message or received_code(result.error_code).name
                 out.note("a topic that share groups need was not created", level="warning", topic=result.name, why=why)
 
     def on_no_response(self, why: object, now: Now, out: Out) -> None:

@@ -60,13 +60,12 @@ WITHOUT_OBLIGATION: Final[dict[str, str]] = {
     "It only frees memory or descriptors, which no client can observe.": """FetchSessions SeriesExpiry Observations
         ShareShard Descriptors""",
     "It only writes a line or a report for the operator.": """LeaderlessWarning FloodLimiter AuditedRequest LossReports
-        AbsentTopics""",
+        AbsentTopics NoQuorumWarning""",
     "It only makes later work faster.": "ReadAhead",
     "It is due after a day by default, which is longer than a run; a walkthrough shortens it.": "ProducerExpiry",
     "It ends a grace for the previous password of a node, which no plan changes.": "Authenticator",
     "It only moves a silent connection out of the reserve, from which a new connection would displace it.": "Newcomer",
     "It writes a backup or repairs an object, for which the manual promises no time.": "Describer LogCopy PartRepair",
-    "It logs why a node waits, or searches again for a larger quorum; no rule bounds that search.": "FoundingGuard",
     "It fails a request at once, on a broker that was configured without a bucket.": "NoStore",
 }
 """By reason, the classes for which only `TimerFires` holds."""

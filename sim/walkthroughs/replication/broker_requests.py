@@ -88,7 +88,7 @@ def _hurry_heartbeats(controller: ScriptedController) -> None:
 def broker_keeps_its_registration(sandbox: Sandbox) -> None:
     """A broker serves clients only when it is unfenced, sends heartbeats at its interval, and registers again if the
     controller has forgotten it. It stops when the controller allows that, or after a bounded wait. It halts if the
-    cluster will never accept it."""
+    cluster will never accept it, unless it has joined before."""
     controller = ScriptedController(
         sandbox, {"broker.heartbeat.interval.ms": HEARTBEAT_MS}, {"stop_ms_max": 2 * HANDOVER_MS}
     )
@@ -129,11 +129,17 @@ def broker_keeps_its_registration(sandbox: Sandbox) -> None:
     controller.accept_heartbeat(_next(controller, heartbeat, RETRY_MS))
     _hurry_heartbeats(controller)
     _next(controller, heartbeat, HEARTBEAT_MS).respond(stale)
-    node.may_halt = True
     fatal = sandbox.rng.choice(
         (ErrorCode.INCONSISTENT_CLUSTER_ID, ErrorCode.INVALID_REGISTRATION, ErrorCode.UNSUPPORTED_VERSION)
     )
     _next(controller, registration, 0).respond(brokers.BrokerRegistrationResponse(error_code=fatal))
+    controller.accept_registration(_next(controller, registration, HEARTBEAT_MS))
+    node.host.kill()
+    sandbox.sleep(SOON_MS)
+    controller.inbox.clear()
+    node.start()
+    node.may_halt = True
+    controller.take(registration).respond(brokers.BrokerRegistrationResponse(error_code=fatal))
     sandbox.eventually(f"the broker has halted for {fatal.name}", lambda: fatal.name in (node.host.halted or ""))
     node.host.wipe()
     node.start()

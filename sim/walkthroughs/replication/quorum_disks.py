@@ -1,16 +1,16 @@
 """These walkthroughs give a real voter of the metadata quorum a disk that is slow, full or damaged."""
 
-from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from odradek.core.base.disk_faults import METADATA_CONFLICT
 from odradek.core.controller import level, records
-from odradek.core.errors import Broken, ErrorCode
+from odradek.core.errors import ErrorCode
 from odradek.core.metadata import snapshots
-from odradek.core.metadata.founding import STOPPED_EARLIER
+from odradek.core.metadata.admission import OTHER_HISTORY
 from odradek.core.raft.ballot import ELECTION_FILE
 from odradek.core.raft.control import KRaftVersionRecord, build_control
-from odradek.core.raft.ports import SnapshotId
+from odradek.core.raft.ports import FETCH_WAIT_MS, SnapshotId
 from odradek.core.raft.voting import REFUSES_STATIC_QUORUM
 from odradek.core.records.build import Record, build
 from odradek.core.security.records import AccessControlEntryRecord
@@ -228,8 +228,8 @@ def _leader_loses_its_first_record(sandbox: Sandbox) -> None:
 
 
 def _committed_records_stay(sandbox: Sandbox) -> None:
-    """A follower refuses a feature level that it does not know, and skips such control records. It halts
-    if its leader lacks committed records."""
+    """A follower refuses a feature level that it does not know, and skips such control records. If its leader
+    lacks committed records, it keeps them and reports that."""
     follower = SnapshotFollower(sandbox)
     follower.send_records(4, high_watermark=3)
     too_new = records.FeatureLevelRecord(name=level.FEATURE, feature_level=level.NEWEST + 1)
@@ -241,14 +241,9 @@ def _committed_records_stay(sandbox: Sandbox) -> None:
     follower.respond(records=follower.log.read(4))
     follower.compare("control records of an unknown form", 0)
     follower.respond(diverging_epoch=fetch.EpochEndOffset(epoch=follower.epoch, end_offset=2))
-    with suppress(Broken):  # This exception ends the process of a real node.
-        sandbox.sleep(SOON_MS)
-        sandbox.fail("a follower goes on although its leader has lost committed records")
-    follower.host.kill()
-    sandbox.sleep(SOON_MS)
-    follower.node.start()
-    follower.high_watermark = 0
-    follower.compare("a halt", 0)
+    follower.compare("a divergence below the high watermark", FETCH_WAIT_MS)
+    reported = follower.node.running[HOST].broker.observations.current
+    sandbox.require((NODE, METADATA_CONFLICT.name) in reported, "a leader that lacks committed records is not reported")
 
 
 def _truncation_takes_back_the_version(sandbox: Sandbox) -> None:
@@ -312,25 +307,24 @@ def _empty_node_is_no_static_voter(sandbox: Sandbox) -> None:
     sandbox.require(result_of(response).vote_granted, "a new node refuses a candidate that names its directory")
 
 
-def _replaced_disk_serves_no_second_cluster(sandbox: Sandbox) -> None:
-    """The first voter of three gets an empty disk, and settings that name no other node. It founds a cluster, halts
-    when the others reach it, and does not start again."""
+def _two_histories_keep_serving(sandbox: Sandbox) -> None:
+    """The first voter of three gets an empty disk, and settings that name no other node, so it founds a cluster. When
+    the others reach it, each side reports the other, and neither stops."""
     cluster = SandboxCluster(sandbox, name="grown", nodes=3)
     first, *others = cluster.hosts.values()
     first.wipe()
     cluster.reconfigure({"controller.quorum.voters": f"1@{first.name}:{QUORUM_PORT}"}, first.name)
     for host in others:
         host.kill()  # A leader could otherwise make the empty node its follower, before that has founded anything.
-    cluster.may_halt = True
     first.start()
     sandbox.eventually("whether the empty node serves", lambda: first.ready)
     for host in others:
         host.start()
-    has_halted = sandbox.run_until(lambda: first.node is None, MEETING_MS)
-    sandbox.require(has_halted, "a second cluster serves beside a larger quorum with its id")
-    first.start()
-    sandbox.eventually("why the next start fails", lambda: first.halted, STOPPED_EARLIER)
-    sandbox.eventually("whether the larger quorum serves", lambda: all(host.ready for host in others))
+    sandbox.sleep(MEETING_MS)
+    sandbox.eventually("whether both clusters serve", lambda: all(host.ready for host in cluster.hosts.values()))
+    reported = {key for node in cluster.running.values() for key in node.broker.observations.current}
+    foreign = {node for node, fault in reported if fault == OTHER_HISTORY.name}
+    sandbox.require(1 in foreign and len(foreign) > 1, f"only the nodes {foreign} are reported with another history")
 
 
 def voter_claims_only_what_it_has(sandbox: Sandbox) -> None:
@@ -343,5 +337,5 @@ def voter_claims_only_what_it_has(sandbox: Sandbox) -> None:
         _truncation_takes_back_the_version,
         _unreadable_files_stop_the_start,
         _empty_node_is_no_static_voter,
-        _replaced_disk_serves_no_second_cluster,
+        _two_histories_keep_serving,
     )

@@ -1,21 +1,18 @@
-"""A node with a new disk serves no second cluster, and a rightful sole voter is never stopped."""
+"""A marked directory founds no second cluster, and two histories refuse each other without stopping."""
 
 import pytest
 
-from odradek.core import effects as ef
 from odradek.core.base.notes import NOT_ALONE
-from odradek.core.cluster.introduction import Introduction
+from odradek.core.cluster.introduction import Introduction, NodeVerdict, read_introduction
 from odradek.core.cluster.links import versions_request
 from odradek.core.controller.era import Era, Origin, era_record
 from odradek.core.errors import ErrorCode
 from odradek.core.events import Started
 from odradek.core.features.groups.handlers.offset_handlers import CommitByName
-from odradek.core.metadata import snapshots
-from odradek.core.metadata.founding import SEARCH_MS, SECOND_CLUSTER, SECOND_CLUSTER_FILE, WAITS_FOR_QUORUM
+from odradek.core.metadata.admission import REPORTED_MS
+from odradek.core.metadata.founding import SECOND_CLUSTER_FILE, STOPPED_EARLIER, WAITS_FOR_QUORUM
 from odradek.core.offline.fork import Fork
 from odradek.core.offline.quorum import QuorumRecovery
-from odradek.core.raft.ports import SnapshotId
-from odradek.core.raft.voters import Endpoint, ReplicaKey, Voter, voter_set
 from odradek.core.wire.quorum import RemoveRaftVoterRequest
 from odradek.core.wire.structs import encode_struct
 from tests.support import exchanges as x
@@ -26,15 +23,6 @@ from tests.support.logins import USERS
 
 SERVERS = "controller.quorum.bootstrap.servers"
 ALL_SERVERS = ",".join(f"127.0.0.1:{CONTROLLERS + node}" for node in (1, 2, 3))
-SASL = {
-    "listener.security.protocol.map": "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
-    "sasl.enabled.mechanisms": "PLAIN",
-    "sasl.jaas.config": 'PlainLoginModule required username="node" password="secret" user_node="secret";',
-}
-ACLS = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
-LARGER_QUORUM = Introduction(
-    cluster_id="town", node_id=2, has_history=True, era=era_record(Era(0, b"o" * 16, Origin.FOUNDING)), voter_count=3
-)
 
 
 class GrownCluster(CopyingCluster):
@@ -74,8 +62,8 @@ class GrownCluster(CopyingCluster):
 def keeps_serving(cluster, machine):
     """Whether a sole voter still runs after a while, and can create a topic."""
     cluster.run(10_000)
-    is_stopped = cluster.labs[machine].halted is not None or SECOND_CLUSTER_FILE in cluster.files[machine]
-    return not is_stopped and cluster.request(machine, x.creation("still-served")).topics[0].error_code == 0
+    is_running = cluster.labs[machine].halted is None
+    return is_running and cluster.request(machine, x.creation("still-served")).topics[0].error_code == 0
 
 
 def sole_voter(**own):
@@ -149,22 +137,35 @@ def test_a_recovery_or_a_fork_makes_a_marked_directory_the_sole_voter(tmp_path, 
 # A sole voter that has founded a second cluster -----------------------------------------------------------------------
 
 
-def test_a_second_cluster_stops_for_good_and_the_larger_quorum_goes_on():
+def test_a_second_cluster_and_the_first_both_serve_and_each_reports_the_other():
     cluster = GrownCluster()
     cluster.replace_first_disk(is_marked=False)
-    founder = cluster.up(1)
-    assert cluster.run(3_000, lambda: founder.halted)
-    assert "belongs to a quorum of 3 voters" in founder.halted
-    assert SECOND_CLUSTER.advice in founder.halted
+    cluster.up(1)
 
-    cluster.kill(1)
-    cluster.run(70_000)
-    assert (1, "second-cluster") in cluster.observed(2, 3)
+    assert keeps_serving(cluster, 1)
     cluster.write_at(2)
+    cluster.run(2 * REPORTED_MS)
+    assert (1, "other-history") in cluster.observed(2, 3)
+    assert cluster.observed(1) & {(2, "other-history"), (3, "other-history")}
+    assert "still-served" not in cluster.image(2).topics
 
-    restarted = cluster.up(1)
-    assert SECOND_CLUSTER.advice in restarted.halted
-    assert not restarted.noted("ready")
+
+def test_an_empty_quorum_does_not_stop_the_single_node_that_has_the_data():
+    cluster = LabCluster(1)
+    assert cluster.run(5_000, lambda: cluster.ready)
+    cluster.request(1, x.creation("orders"))
+    cluster.kill(1)
+    cluster.node_settings[1] = cluster.config(1)
+    cluster.roles |= dict.fromkeys((2, 3), "broker,controller")
+    for node in (2, 3):
+        cluster.files[node] = {}
+        cluster.up(node)
+    assert cluster.run(30_000, lambda: cluster.ready)
+
+    single = cluster.up(1)
+
+    assert keeps_serving(cluster, 1)
+    assert "orders" in single.node.broker.topics
 
 
 def test_the_followers_of_a_lost_leader_do_not_follow_its_successor_on_an_empty_disk():
@@ -179,100 +180,39 @@ def test_the_followers_of_a_lost_leader_do_not_follow_its_successor_on_an_empty_
     metadata = founder.node.broker.metadata
     assert (metadata.raft.leader, metadata.raft.epoch, metadata.image.era.has_id) == (1, 1, False)
     assert cluster.run(20_000, lambda: cluster.raft(2).leader in (2, 3))
+    founder.hold = lambda effect: False
     founder.release()
-    assert "has founded a second cluster" in founder.halted
-    assert not founder.noted("ready")
+    assert keeps_serving(cluster, 1)
+    cluster.write_at(2)
 
 
-def test_the_report_of_a_second_cluster_ends_when_its_node_has_joined():
+def test_a_directory_that_release_0_9_has_halted_is_refused_until_it_is_forked(tmp_path):
     cluster = GrownCluster()
     cluster.replace_first_disk(is_marked=False)
     founder = cluster.up(1)
-    assert cluster.run(3_000, lambda: founder.halted)
-    cluster.replace_first_disk(is_marked=True)
-    cluster.node_settings[1] = {SERVERS: ALL_SERVERS}
-    cluster.up(1)
-    assert cluster.run(30_000, lambda: cluster.is_in_sync(1, 2, 3))
-    assert (1, "second-cluster") not in cluster.observed(2, 3)
+    assert cluster.run(3_000, lambda: founder.noted("ready"))
+    cluster.files[1][SECOND_CLUSTER_FILE] = bytearray(b"node 2 belongs to a quorum of 3 voters\n")
+    assert cluster.restart(1).halted == STOPPED_EARLIER
 
-
-def test_a_second_cluster_that_is_forked_serves_as_a_cluster_of_its_own(tmp_path):
-    cluster = GrownCluster()
-    cluster.replace_first_disk(is_marked=False)
-    founder = cluster.up(1)
-    assert cluster.run(3_000, lambda: founder.halted)
     cluster.kill(1)
     cluster.offline(1, tmp_path, lambda survey, config: Fork(survey, b"c" * 16, config))
     del cluster.files[1]["meta.properties"]
-    forked = cluster.up(1)
-    cluster.run(15_000)
-    assert (forked.halted, forked.node.broker.ready) == (None, True)
+    cluster.up(1)
+    assert keeps_serving(cluster, 1)
 
 
-def test_a_standalone_controller_finds_the_larger_quorum_at_its_bootstrap_servers():
-    cluster = GrownCluster()
-    cluster.roles[4] = "broker,controller"
-    cluster.node_settings[4] = {SERVERS: ALL_SERVERS}
-    voter = Voter(ReplicaKey(4, cluster.directory_id(4)), (Endpoint("CONTROLLER", "127.0.0.1", CONTROLLERS + 4),))
-    first = SnapshotId(0, 0)
-    cluster.files[4] = {snapshots.file_of(first): bytearray(snapshots.encode(first, voter_set(voter), 1, ()))}
-    founder = cluster.up(4)
-    assert cluster.run(5_000, lambda: founder.halted)
-    assert "has founded a second cluster" in founder.halted
-    assert (4, "second-cluster") in cluster.observed(1, 2, 3)
-
-
-@pytest.mark.parametrize(
-    ("settings_of_founder", "stops"),
-    [
-        ({}, True),
-        (ACLS | {"super.users": "User:node"}, True),
-        (ACLS | {"super.users": "User:another"}, False),
-        ({"sasl.jaas.config": SASL["sasl.jaas.config"].replace("secret", "another")}, False),
-    ],
-)
-def test_with_sasl_only_a_quorum_that_logs_in_with_the_rights_of_a_node_stops_a_sole_voter(settings_of_founder, stops):
-    cluster = LabCluster(**SASL)
-    assert cluster.run(20_000, lambda: cluster.ready)
-    cluster.kill(1)
-    assert cluster.run(20_000, lambda: cluster.controller)
-    cluster.files[1] = {}
-    cluster.node_settings[1] = {"controller.quorum.voters": f"1@127.0.0.1:{CONTROLLERS + 1}"} | settings_of_founder
-    founder = cluster.up(1)
-    cluster.run(6_000, lambda: founder.halted)
-    assert any((1, "second-cluster") in cluster.labs[node].node.broker.observations.current for node in (2, 3))
-    assert (founder.halted is not None) == stops
-
-
-def test_no_request_is_served_while_the_reason_is_written():
-    cluster = sole_voter()
-    lab, client = cluster.labs[1], cluster.client(1)
-    x.create(client, "t")
-    lab.hold = lambda effect: type(effect) is ef.Replace and effect.file == SECOND_CLUSTER_FILE
-    cluster.request(1, versions_request(encode_struct(LARGER_QUORUM, 0)), 4, among_nodes=True)
-    client.send(x.production("t", x.batch(b"record")), 9)
-    assert not cluster.run(2_000, client.responses_waiting)
-    lab.release()
-    assert "has founded a second cluster" in lab.halted
-
-
-def test_a_second_cluster_also_stops_on_a_full_disk():
-    cluster = sole_voter()
-    cluster.labs[1].fail = lambda effect: "ENOSPC" if type(effect) is ef.Replace else None
-    cluster.request(1, versions_request(encode_struct(LARGER_QUORUM, 0)), 4, among_nodes=True)
-    assert "second-cluster cannot be written (ENOSPC)" in cluster.labs[1].halted
-
-
-# Rightful sole voters -------------------------------------------------------------------------------------------------
-
-
-@pytest.mark.parametrize("settings", [SASL, ACLS | {"super.users": "User:node"}])
 @pytest.mark.parametrize("among_nodes", [False, True])
-def test_the_introduction_of_a_stranger_stops_no_sole_voter(settings, among_nodes):
-    cluster = sole_voter(**settings)
-    cluster.request(1, versions_request(encode_struct(LARGER_QUORUM, 0)), 4, among_nodes=among_nodes)
-    cluster.run(1_000)
-    assert (cluster.labs[1].halted, cluster.labs[1].node.broker.outdated) == (None, False)
+def test_the_introduction_of_a_larger_quorum_of_release_0_9_stops_no_sole_voter(among_nodes):
+    cluster = sole_voter()
+    era = era_record(Era(0, b"o" * 16, Origin.FOUNDING))
+    untagged = encode_struct(Introduction(cluster_id="town", node_id=2, has_history=True, era=era), 0)
+    three_voters = bytes((1, 1, 4, 0, 0, 0, 3))  # One tagged field, with the tag 1 and four bytes.
+    request = versions_request(untagged[:-1] + three_voters)
+
+    response = cluster.request(1, request, 4, among_nodes=among_nodes)
+
+    assert read_introduction(response.introduction).verdict == NodeVerdict.OTHER_HISTORY
+    assert keeps_serving(cluster, 1)
 
 
 def test_a_quorum_that_has_shrunk_to_one_voter_outlives_the_return_of_a_removed_one():
@@ -289,22 +229,6 @@ def test_a_quorum_that_has_shrunk_to_one_voter_outlives_the_return_of_a_removed_
     assert keeps_serving(cluster, 1)
 
 
-def test_the_original_of_a_fork_that_has_grown_keeps_serving():
-    cluster = sole_voter()
-    era = cluster.labs[1].node.broker.metadata.image.era.child(b"c" * 16, Origin.COPY, (1, 1))
-    fork = Introduction(cluster_id="town", node_id=2, has_history=True, era=era_record(era), voter_count=3)
-    cluster.request(1, versions_request(encode_struct(fork, 0)), 4, among_nodes=True)
-    assert keeps_serving(cluster, 1)
-
-
-@pytest.mark.parametrize("voter_count", [0, 1])
-def test_a_sole_voter_does_not_give_way_to_another_one_or_to_an_earlier_release(voter_count):
-    cluster = sole_voter()
-    other = Introduction(cluster_id="town", has_history=True, era=LARGER_QUORUM.era, voter_count=voter_count)
-    cluster.request(1, versions_request(encode_struct(other, 0)), 4, among_nodes=True)
-    assert keeps_serving(cluster, 1)
-
-
 def test_a_sole_voter_keeps_serving_while_empty_nodes_with_three_fixed_voters_join_it():
     cluster = LabCluster(1)
     assert cluster.run(5_000, lambda: cluster.ready)
@@ -313,17 +237,6 @@ def test_a_sole_voter_keeps_serving_while_empty_nodes_with_three_fixed_voters_jo
         cluster.files[node] = {}
         cluster.up(node)
     assert keeps_serving(cluster, 1)
-
-
-def test_a_sole_voter_probes_its_bootstrap_servers_only_after_its_start():
-    cluster = sole_voter()
-    cluster.node_settings[1] = {SERVERS: ALL_SERVERS}
-    cluster.kill(1)
-    lab = cluster.up(1)
-    assert {dial.port for dial in lab.dials} == {CONTROLLERS + 2, CONTROLLERS + 3}
-    cluster.run(SEARCH_MS + 5_000)
-    lab.sleep(10_000)
-    assert not lab.dials
 
 
 # Whether a node is alone ----------------------------------------------------------------------------------------------

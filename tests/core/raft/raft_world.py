@@ -17,7 +17,7 @@ from crc32c import crc32c
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import Replace
-from odradek.core.errors import Broken, ErrorCode, Refused
+from odradek.core.errors import ErrorCode, Refused
 from odradek.core.limits import Limits
 from odradek.core.log.segments.epochs import Epochs
 from odradek.core.raft.ballot import VoteState, decode_election
@@ -338,10 +338,9 @@ class Node:
         was = type(raft.role)
         epoch = raft.epoch
         out = Out()
-        try:
-            step(*args, world.now, out)
-        except Broken:
-            world.halts += 1
+        step(*args, world.now, out)
+        if raft.has_conflict:  # The operator restarts such a node.
+            world.conflicts += 1
             self.crash(power=False)
             world.later(50, self, world.restart, self, life=False)
             return
@@ -462,7 +461,7 @@ class World(Timed):
         super().__init__(seed)
         self.plan = plan
         self.tickets = 0
-        self.halts = 0
+        self.conflicts = 0
         self.drawn_ids = 0
         self.values = 0
         self.calm = False

@@ -3,7 +3,6 @@
 import pytest
 
 from odradek.core.base.machine import Out
-from odradek.core.errors import Broken
 from odradek.core.raft import following
 from odradek.core.raft.ports import Committed, SendRequest
 from odradek.core.raft.roles import RaftFollower
@@ -19,10 +18,10 @@ def follower():
     return next(node for node in world.all() if isinstance(node.raft.role, RaftFollower))
 
 
-def test_a_cut_below_the_high_watermark_halts_the_node(follower):
+def test_a_cut_below_the_high_watermark_is_refused(follower):
     raft = follower.raft
-    with pytest.raises(Broken):
-        following.truncate(raft, 0, 0, follower.world.now, Out())
+    assert not following.truncate(raft, 0, 0, follower.world.now, Out())
+    assert raft.has_conflict
     assert raft.log.end >= raft.high_watermark > 0
 
 

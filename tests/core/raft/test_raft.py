@@ -32,13 +32,13 @@ def test_every_invariant_holds_under_the_faults_of_a_seed(seed):
 @pytest.mark.parametrize("seed", range(100, 105))
 def test_every_invariant_holds_while_disks_are_lost_and_voters_change(seed):
     world = World(seed, drawn(seed, seconds=4, wipes=0.5, admin=4, crashes=0.5)).run()
-    assert world.halts == 0
+    assert world.conflicts == 0
 
 
 @pytest.mark.parametrize("seed", range(100, 106))
 def test_every_invariant_holds_where_one_or_two_vote_and_others_come_and_go(seed):
     plan = drawn(seed, seconds=4, nodes=1 + seed % 2, observers=2, wipes=0, admin=6, crashes=1.5, refuse=0)
-    assert World(seed, plan).run().halts == 0
+    assert World(seed, plan).run().conflicts == 0
 
 
 @pytest.mark.parametrize("seed", range(3))

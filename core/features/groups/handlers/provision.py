@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.coordinator.out import ShardOut
-from odradek.core.errors import ErrorCode, Refused
+from odradek.core.errors import ErrorCode, Refused, received_code
 from odradek.core.features.groups.context.shard_context import ShardContext
 from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.groups.ledger.consumer_schema import by_topic
@@ -183,7 +183,7 @@ class Provision:
         end the change.
         """
         if body.error_code or self.requests_sent:
-            self._end(Refused(ErrorCode(body.error_code)) if body.error_code else None, now, out)
+            self._end(Refused(received_code(body.error_code)) if body.error_code else None, now, out)
             return
         assert self.group is not None
         self.requests_sent, epoch = True, self.group.epoch
@@ -207,7 +207,7 @@ class Provision:
     def _changed(self, results: dict[TopicPartition, Any], now: Now, out: Out) -> None:
         self.failures = {partition: result for partition, result in results.items() if result.error_code}
         for result in list(self.failures.values())[:1]:
-            why = result.error_message or ErrorCode(result.error_code).name
+            why = result.error_message or received_code(result.error_code).name
             out.note(NOT_DONE, level="warning", group=self.group_id[:255], why=why, partitions=len(self.failures))
         for partition in self.to_check:
             summary = results[partition]

@@ -24,7 +24,7 @@ from odradek.core.controller.mirror_records import (
 )
 from odradek.core.controller.names import INTERNAL_TOPICS
 from odradek.core.controller.view import Decision, View
-from odradek.core.errors import ErrorCode, Refused
+from odradek.core.errors import ErrorCode, Refused, received_code
 from odradek.core.types import TopicPartition
 from odradek.core.wire import mirrors as w
 from odradek.core.wire.topics import CreatableTopic, CreatableTopicConfig
@@ -139,7 +139,7 @@ class MirrorDecision:
         errors = {}
         for change, result in zip(self.missing, creation.reply, strict=True):
             if result.error_code:
-                errors[change.name] = Refused(ErrorCode(result.error_code), result.error_message)
+                errors[change.name] = Refused(received_code(result.error_code), result.error_message)
                 continue
             self._hand_over(result.topic_id, change)
             self.records += [

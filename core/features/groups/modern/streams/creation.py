@@ -6,7 +6,7 @@ Invariant: a group has at most one CreateTopics request in flight.
 from typing import Final
 
 from odradek.core.base.machine import Out
-from odradek.core.errors import ErrorCode
+from odradek.core.errors import ErrorCode, received_code
 from odradek.core.features.groups.modern.streams.topology import TopicLayout
 from odradek.core.types import MS, Now
 from odradek.core.wire.topics import CreatableTopic, CreatableTopicConfig, CreateTopicsResponse
@@ -59,7 +59,7 @@ class TopicCreation:
         """Handle the controller's response. A topic that exists already is no error."""
         for result in body.topics:
             if result.error_code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
-                why = result.error_message or ErrorCode(result.error_code).name
+                why = result.error_message or received_code(result.error_code).name
                 self.failed(f"Creation failed: {result.name} ({why}).", now, out)
                 return
         self.failure, self.not_before = "", 0
