@@ -60,6 +60,14 @@ REUSE_REFUSED: Final = (ErrorCode.TRANSACTION_ABORTABLE, ErrorCode.UNKNOWN_PRODU
 Succeeds = Generator[ClientOperation, Any, bool]
 
 
+def _is_expected(code: int, request: Any) -> bool:
+    """Return whether a correct producer may get this error for this request. INVALID_TXN_STATE for a commit ends a
+    Kafka Streams application, so a commit that comes too late must fail as fenced."""
+    if code == ErrorCode.INVALID_TXN_STATE and isinstance(request, EndTxnRequest):
+        return not request.committed
+    return code in RETRIABLE_IN_TXN or code in ENDS_TXN
+
+
 class TransactionalProducer(Producer):
     """A producer with a transactional id, which by default is the name of its client. `Atomicity` judges its
     transactions, and `Model` also its records in the standard topics."""
@@ -250,7 +258,7 @@ class TransactionalProducer(Producer):
             client.world.count(f"{what} in a transaction: {ErrorCode(code).name}")
             if to in self.reused and code in REUSE_REFUSED:
                 client.world.count("reused sequence numbers refused")
-            elif code not in RETRIABLE_IN_TXN and code not in ENDS_TXN and not self.behaviour.get("careless"):
+            elif not _is_expected(code, body) and not self.behaviour.get("careless"):
                 self.atomicity.refused("TxnAnswers", f"{client.name}: {client.activity}")
             if code not in RETRIABLE_IN_TXN or (response is None and gives_up and self._happens("gives_up")):
                 return None

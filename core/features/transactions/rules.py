@@ -146,7 +146,9 @@ def end(entry: TxnEntry, request: TxnEndRequest, wall: WallMs, epoch_max: int) -
     same_outcome = state is not TxnState.EMPTY and request.commit == (state in COMMITTING)
     if request.bumps and is_retry(entry, request):
         if not same_outcome:
-            raise Refused(ErrorCode.PRODUCER_FENCED if state is TxnState.EMPTY else ErrorCode.INVALID_TXN_STATE)
+            # A correct producer's commit can meet the coordinator's abort after a timeout. INVALID_TXN_STATE would end
+            # its application, whereas a fenced one begins again (KAFKA-20785).
+            raise Refused(ErrorCode.INVALID_TXN_STATE if state in COMMITTING else ErrorCode.PRODUCER_FENCED)
         if entry.epoch <= epoch_max or entry.next_id != NO_PRODUCER:
             return TxnDecision(None, _next_epoch(entry))
         # It timed out in its last epoch.

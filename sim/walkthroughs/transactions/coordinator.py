@@ -164,7 +164,9 @@ class TransactionsModel:
         """Send EndTxn in version 2 of the protocol, in which a producer may abort without an open transaction."""
         commit = self.sandbox.happens()
         if sender == model.retrying:
-            error = {EMPTY: FENCED, COMPLETE[commit]: OK}.get(model.state, ErrorCode.INVALID_TXN_STATE)
+            aborts_a_commit = not commit and model.state == COMPLETE[True]
+            refusal = ErrorCode.INVALID_TXN_STATE if aborts_a_commit else FENCED
+            error = OK if model.state == COMPLETE[commit] else refusal
         else:
             error = model.error_for(sender) or (
                 ErrorCode.INVALID_TXN_STATE if commit and model.state != ONGOING else OK

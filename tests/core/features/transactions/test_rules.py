@@ -21,9 +21,9 @@ ENDS = {  # Commit and abort: in version 1, in version 2, and as retries of vers
     TxnState.EMPTY: (48, 48, 48, 0, 90, 90),
     TxnState.ONGOING: (0, 0, 0, 0, 90, 90),
     TxnState.PREPARE_COMMIT: (0, 48, WAITS, WAITS, 0, 48),
-    TxnState.PREPARE_ABORT: (48, 0, WAITS, WAITS, 48, 0),
+    TxnState.PREPARE_ABORT: (48, 0, WAITS, WAITS, 90, 0),
     TxnState.COMPLETE_COMMIT: (0, 48, 48, 0, 0, 48),
-    TxnState.COMPLETE_ABORT: (48, 0, 48, 0, 48, 0),
+    TxnState.COMPLETE_ABORT: (48, 0, 48, 0, 90, 0),
 }
 
 

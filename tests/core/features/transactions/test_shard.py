@@ -79,11 +79,36 @@ def test_a_transaction_times_out_from_its_start_and_its_producer_may_begin_again
     p.write(b"a", 1)
     lab.sleep(1)
     assert lab.noted("transaction timed out")
-    assert (p.produce(b"b"), p.end()) == (E.INVALID_PRODUCER_EPOCH, E.INVALID_TXN_STATE if v2 else E.PRODUCER_FENCED)
+    assert (p.produce(b"b"), p.end()) == (E.INVALID_PRODUCER_EPOCH, E.PRODUCER_FENCED)
     assert (p.end(False) if v2 else p.init()) == 0
     p.write(b"c")
     p.end()
     assert visible(p.client) == [b"c"]
+
+
+@pytest.mark.parametrize("recovery", ["abort", "init"])
+@pytest.mark.parametrize("has_moved", [False, True], ids=["same coordinator", "next coordinator"])
+def test_a_commit_after_the_timeout_fails_as_fenced_and_its_producer_recovers(has_moved: bool, recovery: str) -> None:
+    lab, p = with_producer(v2=True)
+    p.write(b"a")
+    lab.sleep(TIMEOUT_MS)
+    if has_moved:
+        lab = restarted(lab, p)
+
+    assert [p.end(), p.end()] == [E.PRODUCER_FENCED] * 2
+    assert (p.end(False) if recovery == "abort" else p.init()) == 0
+    p.write(b"b")
+    assert (p.end(), visible(p.client)) == (0, [b"b"])
+
+
+def test_an_abort_with_the_epoch_of_a_committed_transaction_stays_invalid() -> None:
+    _, p = with_producer(v2=True)
+    p.write(b"a")
+    abort = p.ending(False)
+    assert p.end() == 0
+
+    p.client.send(*abort)
+    assert p.client.take().error_code == E.INVALID_TXN_STATE
 
 
 def test_an_idle_id_expires_and_returns_with_another_producer_id() -> None:

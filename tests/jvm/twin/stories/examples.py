@@ -90,6 +90,7 @@ def examples_of_transactions(t):
     t.request("OffsetCommit", version=9, **group)
     t.request("OffsetFetch", "all overwritten", 7, group_id=producer.group, topics=None, require_stable=True)
     producer.follow(t.request("EndTxn", "tv2", 5, committed=False, **me))
+    t.request("EndTxn", "tv2 old_epoch", 5, committed=True, **me)
     t.request("OffsetDelete", **group)
     attempt(t, "OffsetDelete", "void", **group)
 
