@@ -443,6 +443,8 @@ class Committer:
     def _run_deferred(self, now: Now, out: Out) -> None:
         """Perform the due removals and truncations of files that the journal has durably recorded. On a full disk their
         delays are skipped, because the operator may have deleted these records to free space."""
+        if self._is_frozen:
+            return
         for removal in self.recorder.deferred.take(now.mono, early=self.fullness.scarce):
             removed = sum(isinstance(effect, Remove) and type(effect.then) is Removed for effect in removal.effects)
             out.effects += removal.effects
@@ -458,9 +460,15 @@ class Committer:
     # Time ----------------------------------------------------------------------------------------------------------
 
     @property
+    def _is_frozen(self) -> bool:
+        """Whether no removal or other timed work may begin: the directory is not recovered yet or has failed, or its
+        shutdown has reached the marker. A removal that began then could stay half done."""
+        return bool(self.refusal) and self.closing in ("", "marking")
+
+    @property
     def deadline(self) -> Instant | None:
         """When `wake` must be called next, None for never.  O(1)."""
-        if self.refusal and not self.closing:
+        if self._is_frozen:
             return None
         due = self.recorder.lazy_due
         if (other := self.postponed) is not None and (due is None or other < due):
@@ -483,7 +491,7 @@ class Committer:
 
     def wake(self, now: Now, out: Out) -> None:
         """Do the work that is due."""
-        if self.refusal and not self.closing:
+        if self._is_frozen:
             return
         if self.postponed is not None:
             self.has_large_append, self.postponed = False, None
@@ -604,6 +612,8 @@ class Committer:
             set_aside = any(log.quarantined for log in self.logs.values())
             if self.recorder.settled < self.closing_frame or (set_aside and not self.recorder.all_durable):
                 return
+            if self.removing:
+                return  # With the marker, the next start skips the journal, from which it would finish these removals.
             self.closing = "marking"
             # A marker must not name compacted files that the journal lacks, because the disk was full.
             if set_aside or not self.writes_marker or self.recorder.swapping:

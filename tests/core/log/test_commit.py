@@ -4,7 +4,7 @@ import attrs
 import pytest
 
 from odradek.core.base.machine import Out
-from odradek.core.effects import Effect, Sync, Truncate
+from odradek.core.effects import Effect, Remove, Replace, Sync, Truncate
 from odradek.core.errors import Refused
 from odradek.core.limits import Limits
 from odradek.core.log.config import Durability
@@ -12,7 +12,7 @@ from odradek.core.log.facts import DirectoryClosed
 from odradek.core.log.files.marker import MARKER
 from odradek.core.log.journal.rounds import FrameWritten
 from odradek.core.types import MS, Now
-from tests.core.log.log_world import TINY, World, batch, filled
+from tests.core.log.log_world import TINY, World, batch, filled, run_but
 
 
 def written(names: str, seed: int = 3, limits: Limits = TINY, **changes: object) -> World:
@@ -254,6 +254,50 @@ def test_the_journal_knows_the_log_start_at_a_clean_stop() -> None:
     world.close()
     world.disk.files[MARKER].cache = None
     assert world.reborn().log("t").start == 3
+
+
+def test_a_stop_waits_for_the_removal_of_a_deleted_log() -> None:
+    world = filled(16)
+    slow_file = world.log("t").segments[0].file
+    out = Out()
+    world.store.delete("t", world.now, out)
+    world.store.close(world.now, out)
+    world.take(out)
+    removals = run_but(world, slow_file, Remove)
+    assert removals
+    assert not any(type(fact) is DirectoryClosed for fact in world.facts)
+
+    world.disk.submit(removals)
+    world.run()
+    assert any(type(fact) is DirectoryClosed for fact in world.facts)
+    assert world.reborn().log("t").end == 0
+
+
+def test_no_removal_begins_once_the_marker_is_being_written() -> None:
+    world = filled(16)
+    out = Out()
+    world.store.close(world.now, out)
+    world.take(out)
+    assert run_but(world, MARKER, Replace)
+    files = world.disk.names()
+    world.store.delete("t", world.now, Out())
+    world.store.committer.recorder.urgent = True
+    world.rest()
+
+    assert world.disk.names() == files
+
+
+def test_a_stop_does_not_wait_for_the_delay_of_removals_and_the_next_start_makes_them() -> None:
+    world = filled(16, file_delete_delay_ms=60_000)
+    first, second = world.log("t").segments[:2]
+    world.log("t").advance_start(second.base, world.log("t").end, world.now, Out())
+    world.rest()
+    world.close()
+    assert any(type(fact) is DirectoryClosed for fact in world.facts)
+    assert first.file in world.disk.names()
+
+    assert world.reborn().log("t").start == second.base
+    assert first.file not in world.disk.names()
 
 
 def test_nothing_is_deleted_once_the_directory_is_being_closed() -> None:
