@@ -11,6 +11,7 @@ import attrs
 
 from odradek.core.config.tiering import ENABLE
 from odradek.sim.checkers.described import Described
+from odradek.sim.checkers.false_losses import FalseLosses
 from odradek.sim.checkers.refinement.tiering import Tiers
 from odradek.sim.clients.client import Client, Program
 from odradek.sim.clients.compacted_topics import set_topic
@@ -97,6 +98,7 @@ def attach(run: Simulation) -> None:
     for host in run.hosts.values():
         host.bucket = bucket
     Described(bucket)
+    run.watch.others.append(FalseLosses(bucket, run.hosts.values()))
     run.programs[SWITCH] = switch
     if run.plan.tied:
         tie = Tiers(run.world, len(run.plan.nodes), bucket, run.watch.marks, run.model.deletions, run.ties.damage)

@@ -110,7 +110,8 @@ class SimulatedBucket:
         self.misplaced: set[str] = set()
         """The objects that only the other bucket has."""
         self._in_other_bucket: set[str] = set()
-        self._deleted: set[str] = set()
+        self.deleted: set[str] = set()
+        """The objects that nodes have deleted."""
         self._gets: dict[tuple[str, int], GetHistory] = {}
 
     @property
@@ -212,10 +213,10 @@ class SimulatedBucket:
                     self.world.disturbances.record(machine, Part.DISK_CONTENTS, DAMAGE_SENT, UNTIL_ENDED)
                 self.served.add((machine, sent.name, sent.at))
                 gets.first_served_at.setdefault((sent.name, sent.at), self.world.now)
-            elif isinstance(sent, GetObject) and sent.name in self._deleted:
+            elif isinstance(sent, GetObject) and sent.name in self.deleted:
                 gets.missed_at[sent.name.rpartition("/")[0] + "/"] = self.world.now
             elif isinstance(sent, DeleteObject):
-                self._deleted.add(sent.name)
+                self.deleted.add(sent.name)
             if isinstance(sent, PutObject | DeleteObject):
                 if why or disk.life != life:
                     self.world.count("changes of the bucket that nobody was told of")

@@ -181,6 +181,8 @@ class Tiering:
             return
         log = replica.log
         before, tier = log.tier, self._give_tier(partition, log)
+        if tier != before:
+            self.checks.manifest_changed(partition, out)
         self.reconciler.changed(partition)
         if log.config.tiered:
             self.tiered[partition] = None

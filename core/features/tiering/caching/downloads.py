@@ -25,13 +25,12 @@ if TYPE_CHECKING:
     from odradek.core.features.tiering.ports import TieringServices
 
 RETRY_MS: Final = 500
-WARN_MS: Final = 60_000
 
 Range = tuple[str, int, int]
 """A byte range of an object: the object's name, the position of the first byte, and the size."""
 
-OnLoss = Callable[[Range], None]
-"""A callback that gets a range whose object is missing or damaged."""
+OnLoss = Callable[["ChunkDownload", str, Now, Out], None]
+"""A callback that gets a download whose object is missing or damaged, and the reason in words."""
 
 
 class ChunkDownload:
@@ -165,17 +164,16 @@ class DownloadQueue:
 class Downloads:
     """The downloads of one cache or of one check of the bucket. Several of these can share a `DownloadQueue`.
 
-    A missing or damaged object is logged, and `on_loss` queues a check of the bucket for it. That is not done without
-    `on_loss`, which means that the downloads belong to such a check, and it reports its results itself.
+    `on_loss` logs a missing or damaged object, and queues a check of the bucket for it. Without `on_loss`, the
+    downloads belong to such a check, which reports its results itself.
     """
 
-    __slots__ = ("_broker", "_on_loss", "_quiet_until", "_rejected", "known", "queue")
+    __slots__ = ("_broker", "_on_loss", "_rejected", "known", "queue")
 
     def __init__(self, queue: DownloadQueue, on_loss: OnLoss | None) -> None:
         self._on_loss = on_loss
         self._broker = queue.broker
         self.queue = queue
-        self._quiet_until = 0
         self._rejected = RejectedWaiters(queue.broker)
         self.known: dict[Range, ChunkDownload] = {}
         """The downloads that are queued, running, or pausing after a failure."""
@@ -214,14 +212,8 @@ class Downloads:
             else:
                 return
         if download.broken and self._on_loss is not None:
-            self._on_loss(download.key)
-            self._report_loss(download, why, now, out)
+            self._on_loss(download, why, now, out)
         download.finish(now, out, why)
-
-    def _report_loss(self, download: ChunkDownload, why: str, now: Now, out: Out) -> None:
-        if now.mono >= self._quiet_until:
-            self._quiet_until = now.mono + WARN_MS * MS
-            out.note("an object of the bucket is missing or damaged", level="warning", name=download.key[0], why=why)
 
     def finished(self, download: ChunkDownload, now: Now) -> None:
         """Free the slot of a download. A failed download stays in `known` for `RETRY_MS`."""

@@ -23,15 +23,18 @@ Nothing here is stored.  After a restart the audit finds missing objects again, 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from functools import partial
 from itertools import pairwise
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.core.base.machine import Out
+from odradek.core.events import MISSING
 from odradek.core.features.tiering.bucket.bucket_health import BEHIND_MS
 from odradek.core.features.tiering.bucket.store_requests import StoreCalls
-from odradek.core.features.tiering.caching.downloads import DownloadQueue, Range
+from odradek.core.features.tiering.caching.downloads import ChunkDownload, DownloadQueue
 from odradek.core.features.tiering.evidence.inspections import Audit, Inspection, Investigation, Recheck
 from odradek.core.features.tiering.evidence.losses import Losses, LostRange
+from odradek.core.features.tiering.evidence.postponed_reports import PostponedReports
 from odradek.core.features.tiering.evidence.read_backs import Purpose, ReadBack, ReadBackQueue
 from odradek.core.features.tiering.layout import names
 from odradek.core.features.tiering.layout.names import ObjectName
@@ -60,6 +63,10 @@ EVIDENCE_MS: Final = 600_000
 """A replica reads uploaded records back from the bucket before it deletes its local copy. If that reading has not
 advanced for this long, its result is too old to rely on, and it begins again. Its time in the queue does not count."""
 
+WARN_MS: Final = 60_000
+"""The shortest time between two warnings about objects that readers have found missing or damaged."""
+
+BAD_OBJECT: Final = "an object of the bucket is missing or damaged"
 LOST: Final = "records of a tiered partition cannot be read from the bucket"
 FOUND: Final = "no records of a tiered partition are missing from the bucket any more"
 WAITS_LONG: Final = "records stay on a disk until they are read back from the bucket, which takes long"
@@ -121,6 +128,8 @@ class ReplicaEvidence:
         """An object and a byte position at which a reader has failed, until that is investigated."""
         self.running: set[type[Inspection]] = set()
         self._has_logged_loss = False
+        """Whether the present losses were logged. Until then, they may be an effect of outdated metadata
+        (`postponed_reports.py`), and health does not show them."""
         self._has_logged_wait = False
 
     @property
@@ -281,9 +290,17 @@ class ReplicaEvidence:
             self._review_read_backs(now, out)
 
     def forget_deleted(self, out: Out) -> None:
-        """Forget the lost ranges before the start of the tier, which are deleted anyway, and log when none remains."""
+        """Forget the losses of objects that the metadata no longer names, and log when none remains. Those are the
+        objects before the start of the tier, and the manifests that were replaced."""
         self.losses.remove(0, self.tier.start)
-        if self._has_logged_loss and not self.losses.ranges:
+        for lost in self.losses.ranges:
+            if lost.name.endswith(names.MANIFEST) and lost.name != self.tier.manifest:
+                self.losses.remove(lost.first, lost.end)
+                self.audit_soon()
+        if self.losses.ranges:
+            return
+        self.checks.reports.withdraw(self.partition)
+        if self._has_logged_loss:
             self._has_logged_loss = False
             out.note(FOUND, level="warning", **self.log_fields)
 
@@ -307,7 +324,7 @@ class ReplicaEvidence:
         suspect, self.suspect = self.suspect, None
         return None if suspect is None else Investigation(self, tier, *suspect)
 
-    def record_loss(self, lost: LostRange, out: Out) -> None:
+    def record_loss(self, lost: LostRange, now: Now, out: Out) -> None:
         """Record and log a range of offsets that cannot be read from the bucket. The first loss queues a search for
         others (`Audit`). A new loss whose records are still on the local disk queues their repair (`Recheck`)."""
         known = self.losses.covering(lost.first)
@@ -319,7 +336,18 @@ class ReplicaEvidence:
         self.losses.add(lost, local_range(self.log)[0])
         if known is None and lost.first >= self.log.start:
             self.checks.enqueue(Recheck, self)
-        if not self._has_logged_loss:
+        if lost.why != MISSING:
+            self._log_loss(now, out)
+        elif not self._has_logged_loss:
+            self.checks.reports.add(self.partition, self._log_loss, now, out)
+
+    def _log_loss(self, now: Now, out: Out) -> None:
+        """Log the first loss of an object that the metadata still names, unless the losses are logged already."""
+        if self._has_logged_loss or not self.is_current:
+            return
+        self.forget_deleted(out)
+        if self.losses.ranges:
+            lost = self.losses.ranges[0]
             self._has_logged_loss = True
             offsets = {"first_offset": lost.first, "last_offset": lost.end - 1, "local_start": self.log.start}
             out.note(LOST, level="warning", **self.log_fields, **offsets, why=lost.why, name=lost.name)
@@ -350,7 +378,8 @@ class ReplicaEvidence:
         deleted locally because the requests to read it back have failed for `FAILING_MS`."""
         topic_partition = (self.topic, self.partition.partition)
         local_start, local_end = local_range(self.log)
-        for lost in self.losses.ranges:
+        logged_losses = self.losses.ranges if self._has_logged_loss else []
+        for lost in logged_losses:
             first = max(lost.first, self.tier.start)
             cuts = sorted({first, lost.end, *(at for at in (local_start, local_end) if first < at < lost.end)})
             for begin, end in pairwise(cuts) if first < lost.end else []:
@@ -389,6 +418,10 @@ class BucketChecks:
         """When the last periodic check began."""
         self.repairs = 0
         """Counts the objects that were uploaded again."""
+        self.reports = PostponedReports(broker)
+        """The reports of missing objects that wait until the metadata is known to be current."""
+        self._quiet_until: Instant = 0
+        """No further warning about an object that a reader has failed on is logged before this time."""
         self._audits_left = 0
         self._queues: dict[type[Inspection], dict[TopicPartition, None]] = {kind: {} for kind in RUNNING_MAX}
         self._running = dict.fromkeys(RUNNING_MAX, 0)
@@ -421,23 +454,48 @@ class BucketChecks:
         """Have the queued inspections begun at the node's next wake-up, which is due at once."""
         self.broker.timers.set(self, 0)
 
-    def read_failed(self, key: Range) -> None:
-        """Queue an investigation of a download that found its object missing or damaged. `key` begins with the name of
-        the object and the position of the first byte."""
-        name = names.parse_name(key[0])
+    def read_failed(self, download: ChunkDownload, why: str, now: Now, out: Out) -> None:
+        """Warn of a download that has found its object missing or damaged, and queue an investigation."""
+        text, position, _ = download.key
+        name = names.parse_name(text)
+        if name is not None and download.broken == MISSING:
+            self.reports.add(BAD_OBJECT, partial(self._warn_if_still_named, name), now, out)
+        else:
+            self._warn(text, why, now, out)
         replica = None if name is None else self.broker.replicas.by_partition.get(name.partition)
         if name is None or replica is None:
             return
         if replica.log.tier is not None and replica.log.tier.generation == name.generation:
             evidence = self.of(replica.log)
-            evidence.suspect = (name, key[1])
+            evidence.suspect = (name, position)
             self.enqueue(Investigation, evidence)
+
+    def _warn_if_still_named(self, name: ObjectName, now: Now, out: Out) -> None:
+        """Warn of a missing object, unless the janitor may have deleted it according to the present metadata."""
+        tier = self.broker.metadata.image.tiers.get(name.partition)
+        if tier is None or tier.generation != name.generation:
+            return
+        is_named = name.text == tier.manifest if name.kind == names.MANIFEST else name.offset >= tier.start
+        if is_named:
+            self._warn(name.text, MISSING, now, out)
+
+    def _warn(self, name: str, why: str, now: Now, out: Out) -> None:
+        if now.mono >= self._quiet_until:
+            self._quiet_until = now.mono + WARN_MS * MS
+            out.note(BAD_OBJECT, level="warning", name=name, why=why)
 
     def forget(self, partition: TopicPartition) -> None:
         """Drop what is known about the uploaded records of a partition."""
+        self.reports.withdraw(partition)
         if (evidence := self.replicas.pop(partition, None)) is not None:
             for read_back in evidence.read_backs.values():
                 read_back.withdraw()
+
+    def manifest_changed(self, partition: TopicPartition, out: Out) -> None:
+        """Forget the losses of a partition's objects that its new metadata no longer names."""
+        evidence = self.replicas.get(partition)
+        if evidence is not None and evidence.is_current:
+            evidence.forget_deleted(out)
 
     def assignment_changed(self, partition: TopicPartition) -> None:
         """Handle a possible change of the brokers to which a partition is assigned."""

@@ -116,7 +116,7 @@ class Inspection(ABC):
             return False
         is_listing = name == self.tier.manifest or name.endswith(names.PAGE)
         lost = LostRange(first, end, download.broken, name, is_listing)
-        self.evidence.record_loss(lost, out)
+        self.evidence.record_loss(lost, now, out)
         return self._after_loss(lost, now, out)
 
     def _segment(self) -> ManifestEntry:
