@@ -9,7 +9,7 @@ elections that were requested (KIP-460).
 
 from collections.abc import Container, Mapping, Sequence
 
-from odradek.core.controller.gate import has_more_records
+from odradek.core.controller.gate import has_more_records, holds_reassignment
 from odradek.core.controller.gate_records import NO_EVIDENCE
 from odradek.core.controller.image import NO_LEADER, Image, PartitionImage, TopicImage
 from odradek.core.controller.moves import LeaderMove, pending
@@ -126,9 +126,11 @@ def balance(view: View, preferred: bool, first: PartitionName | None) -> Decisio
         is_wanted = old.leader == NO_LEADER or (old.leader != best and best in welcome and best in old.isr)
         if not is_wanted or (first is not None and (topic.name, number) < first):
             continue
-        evidence = view.image.copy_evidence.get(TopicPartition(topic.topic_id, number), NO_EVIDENCE)
-        if has_more_records(evidence, old.leader, best):
+        partition = TopicPartition(topic.topic_id, number)
+        if has_more_records(view.image.copy_evidence.get(partition, NO_EVIDENCE), old.leader, best):
             continue  # The preferred replica has a gap from a repair, and would hand over again.
+        if old.leader != NO_LEADER and best in old.adding and holds_reassignment(view.image, partition, old):
+            continue  # The preferred replica is new, and may be unable to read the old records.
         if tried == view.limits.elections_per_balance:
             return Decision(tuple(changes.records()), (topic.name, number))
         tried += 1

@@ -133,6 +133,8 @@ class PartitionChanges:
         waits = bool(awaited_successors(wanted)) and wanted.leader in live and hands_over(image, wanted.leader)
         if wanted.removing and not waits:
             waits = holds_reassignment(image, TopicPartition(topic.topic_id, number), wanted)
+            if waits:
+                live = _without_new_replicas(wanted, live, self._view.stalled_leaders)
         new = settled(old, wanted, settings.min_insync, live, election, lost, longest_log, uncompared, waits)
         if new != old:
             first = topic.partitions[number]
@@ -233,6 +235,17 @@ def _without_stalled(
     """Return the brokers that may be elected. A stalled one takes over only if no other member of the ISR can."""
     able = [node for node in wanted.replicas if node in live and (node == leader or node not in stalled)]
     return able if any(node in wanted.isr and node not in wanted.removing for node in able) else live
+
+
+def _without_new_replicas(
+    wanted: PartitionImage, live: Container[NodeId], stalled: Container[NodeId]
+) -> Container[NodeId]:
+    """Return the brokers that may be elected while the gate holds a reassignment. A new replica may be unable to read
+    the old records, so it takes over only if no earlier member of the ISR can."""
+    earlier = [node for node in wanted.isr if node not in wanted.adding and node in live and node not in stalled]
+    if not earlier:
+        return live
+    return [*earlier, wanted.leader] if wanted.leader in live else earlier
 
 
 def terms_of(overrides: Mapping[str, str], config: BrokerConfig) -> ElectionSettings:

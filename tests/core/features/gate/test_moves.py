@@ -47,6 +47,35 @@ def test_a_move_waits_while_no_new_replica_can_read_the_uploads(strays):
     assert "`odradek partition reassign --cancel t:0`" in finding.advice
 
 
+def test_a_replica_with_the_old_records_follows_a_failed_leader_while_the_move_waits():
+    cluster = filled(strays=(3, 4))
+    cluster.reassign((3, 4))
+    assert not cluster.has_moved_within(10_000)
+
+    cluster.halt(1)
+
+    assert (cluster.leader, cluster.unreadable()) == (2, [])
+
+
+def test_the_balancing_of_leaders_spares_a_move_that_waits():
+    cluster = filled(strays=(3, 4))
+    cluster.reassign((3, 4))
+    interval_s = cluster.labs[cluster.controller_id].node.broker.config.leader_imbalance_check_interval_seconds
+
+    assert not cluster.has_moved_within((interval_s + 20) * 1000)
+    assert (cluster.leader, cluster.unreadable()) == (1, [])
+
+
+def test_a_new_replica_leads_while_the_move_waits_if_no_other_can():
+    cluster = filled(strays=(3, 4))
+    cluster.reassign((3, 4))
+    assert not cluster.has_moved_within(10_000)
+
+    cluster.halt(1, 2)
+
+    assert cluster.leader == 3
+
+
 def test_a_move_waits_for_the_copies_of_a_follower_after_the_leader_has_deleted_its_own():
     cluster = GatedCluster(4, (1, 2), strays=(1,), **TIERED)
     cluster.fill(22)
