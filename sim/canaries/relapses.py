@@ -93,6 +93,21 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "undone-batch-returns-on-one-node": _without(
         "sim.checkers.refinement.producers", 'self._appended_between(log, walk["end"], end)', "[]", "StepAllowed"
     ),
+    "commit-after-its-timeout": _without(
+        "core.features.transactions.rules",
+        "if state in COMMITTING else",
+        "if state is not TxnState.EMPTY else",
+        "TxnAnswers",
+    ),
+    "manifest-missed-after-a-hang": _without(
+        "core.features.tiering.evidence.postponed_reports",
+        "if self._is_confirmed(now.mono, now):",
+        "if True:",
+        "NoFalseLoss",
+    ),
+    "removed-log-returns-after-a-stop": _without(
+        "core.log.commit.commit", "if self.removing:", "if False:", "StepAllowed"
+    ),
     "new-disk-is-no-witness": _without(
         "core.watchdog.watchdog", "and report.needs_witness", "and False", "HealthyNodesServe"
     ),

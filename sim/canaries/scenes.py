@@ -14,7 +14,7 @@ from typing import Final
 
 import attrs
 
-from odradek.core.base.notes import REPLICA_COPIED_AGAIN
+from odradek.core.base.notes import REPLICA_COPIED_AGAIN, REPLICA_REMOVED
 from odradek.core.config.tiering import ENABLE
 from odradek.core.controller.names import OFFSETS_TOPIC
 from odradek.core.metadata.metadata_log import METADATA_LOG
@@ -22,10 +22,11 @@ from odradek.sim.canaries.scene_builder import CLIENT_OPTIONS, CRASH, TOPIC, Sce
 from odradek.sim.clients.compacted_topics import TABLE
 from odradek.sim.plans.draw import with_changing_voters
 from odradek.sim.plans.plan import QUORUM_PORT, FaultPlan, Options, Plan, TopicPlan
-from odradek.sim.workloads import backlog, bad_machine, namesakes, operator, tiering
+from odradek.sim.workloads import backlog, bad_machine, namesakes, operator, tiering, transactions
 from odradek.sim.workloads.controllers import dedicated
 from odradek.sim.workloads.rot import JOURNALS
 from odradek.sim.workloads.table import extended
+from odradek.sim.world.held_files import HOLD_FILES
 from odradek.sim.world.randomness import between, chosen, stream
 
 DATA: Final = "*[2-9a-f]*-0/*.log"
@@ -488,6 +489,34 @@ def _uploading(seed: str) -> Scene:
     return scene
 
 
+def _hung_while_its_manifest_is_replaced(plan: Plan) -> Plan:
+    """Return a plan in which the brokers hang in turn, each until the janitor has deleted the manifest that it knows.
+    Their local retention becomes due meanwhile, so they look for that manifest as soon as they resume."""
+    config = {ENABLE: "true", "durability": "sync", "segment.bytes": "1024", "local.retention.ms": "3000"}
+    config |= {"local.retention.bytes": "-2", "retention.ms": "-1", "retention.bytes": "-1"}
+    scene = _controlled_by_n4(plan.seed, 30_000)
+    scene.plan = tiering.extend(scene.plan, scene.rng)
+    scene.change(topics=(TopicPlan(name=TOPIC, partitions=1, config=config),))
+    scene.change(workloads=("tiering",), clients=(), faults=())
+    scene.configure({"log.retention.check.interval.ms": "300", "remote.log.manager.task.interval.ms": "300"})
+    scene.configure({"remote.storage.description.interval.ms": "0"})
+    scene.client("plain", 150)
+    for name, at_ms in zip(scene.names, scene.times(4000, 8000), strict=False):
+        scene.fault(at_ms, "pause", name, ms=6000)
+        scene.fault(at_ms + 5900, "hang", name, ms=1000)  # The new metadata must not win the race.
+    return scene.plan
+
+
+def _stalled_before_its_commits(plan: Plan) -> Plan:
+    """Return a plan in which a producer of version 2 of transactions often waits for longer than its timeout."""
+    scene = Scene(plan.seed, 1, 8000)
+    scene.plan = transactions.extend(scene.plan, scene.rng)
+    habits: Options = {"dialect": "v2", "timeout_ms": 1000, "stalls": 0.2, "aborts": 0.0, "dies": 0.0, "delays": 0.0}
+    clients = [attrs.evolve(client, options=client.options | habits) for client in scene.plan.clients]
+    scene.change(workloads=("transactions",), clients=tuple(client for client in clients if client.kind == "source"))
+    return scene.plan
+
+
 def _more_partitions_than_cached_chunks(plan: Plan) -> Plan:
     """Return a plan whose final reader visits twelve tiered partitions in turn, while the cache holds one chunk."""
     scene = _uploading(plan.seed)
@@ -527,6 +556,21 @@ def _moved_while_both_replicas_are_away(plan: Plan) -> Plan:
         scene.client("mover", 100, ops=8)
     scene.fault(5000, "wipe", "n2", down_ms=4000)
     scene.fault(5001, "kill", "n3", down_ms=6000)
+    return scene.plan
+
+
+def _stopped_while_a_moved_log_is_removed(plan: Plan) -> Plan:
+    """Return a plan in which replicas move away and back. A broker stops whenever it removes one, while another program
+    holds the later segments of that log."""
+    scene = _controlled_by_n4(plan.seed, 20_000)
+    scene.change(topics=(TopicPlan(name=TOPIC, partitions=1, config={"durability": "sync", "segment.bytes": "1024"}),))
+    scene.change(tied=True)
+    scene.configure({"min.insync.replicas": "1"})
+    scene.client("plain", 30, ops=60)
+    scene.client("mover", 500, start_ms=3000)
+    for at_ms in scene.times(3000, 4000):
+        scene.aimed(at_ms, REPLICA_REMOVED, 1, HOLD_FILES, files="*[2-9a-f]*-0/*[1-9].log", ms=1500)
+        scene.aimed(at_ms, REPLICA_REMOVED, 2, "stop")
     return scene.plan
 
 
@@ -921,6 +965,9 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "added-again-after-a-recovery": _grown_before_and_after_a_recovery,
     "replaced-disk-founds-a-second-cluster": _first_controller_replaced,
     "second-quorum-with-a-new-machine": _lost_voter_meets_a_new_machine,
+    "commit-after-its-timeout": _stalled_before_its_commits,
+    "manifest-missed-after-a-hang": _hung_while_its_manifest_is_replaced,
+    "removed-log-returns-after-a-stop": _stopped_while_a_moved_log_is_removed,
     "ahead-of-a-deposed-leader": _leaders_cut_off,
     "alone-with-a-damaged-journal": _damaged_new_journal_and_log,
     "beheaded-journal": _damaged_new_journal_and_log,
