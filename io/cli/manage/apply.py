@@ -26,6 +26,7 @@ from odradek.io.tools.apply.declared import read_declared
 from odradek.io.tools.apply.deleting_settings import can_delete_records
 from odradek.io.tools.apply.export import document_of, inherited_from_files, yaml_text
 from odradek.io.tools.apply.last_applied import LastApplied
+from odradek.io.tools.apply.outside_scope import outside_scope
 from odradek.io.tools.apply.plan import Consent, Options, Plan
 from odradek.io.tools.apply.planning import plan_cluster
 from odradek.io.tools.apply.reading import SCHEMAS, read_cluster
@@ -135,6 +136,7 @@ def _apply(args: argparse.Namespace) -> int:
         if args.strict and (mistake := next(scope_mistakes(declared, plan.state), None)):
             raise Failed(f"{shown(mistake)}, so --strict would find no drift there: correct the scope")
         warn(map(shown, scope_warnings(declared, plan.state)))
+        warn(shown(outside.warning) for outside in outside_scope(declared))
         announce(connected, plan.destructive_step(preview=not args.execute), preview=not args.execute)
         report = Report(plan, args.output, is_strict=args.strict, executes=args.execute)
         with plan.state.coverage:

@@ -33,7 +33,7 @@ def plan_acls(plan: Plan, principals: Principals) -> None:
     missing = [acl for acl in plan.declared.acls if acl not in plan.state.declared.acls]
     missing.sort(key=lambda acl: acl.resource_type == ResourceType.CLUSTER)
     for batch in batched(missing, ACLS_PER_CREATION):
-        differences = [_difference(acl)._replace(declared=Permission(acl.permission).name) for acl in batch]
+        differences = [difference_of(acl)._replace(declared=Permission(acl.permission).name) for acl in batch]
         locks_out = principals.ends_alter_right(batch)
         origin = plan.declared.acls[batch[0]]
         execute = partial(create_acls, plan.client, batch)
@@ -106,7 +106,7 @@ def _has_user_within(scope: Scope, acl: Acl) -> bool:
     return scope.contains("users", name if kind == "User" else "")
 
 
-def _difference(acl: Acl) -> Difference:
+def difference_of(acl: Acl) -> Difference:
     """Name an ACL for the output. The caller adds its permission, as the current or as the declared value."""
     prefix = "prefix " if acl.pattern_type == PatternType.PREFIXED else ""
     source = "" if acl.host == WILDCARD else f" from {acl.host}"
@@ -115,4 +115,4 @@ def _difference(acl: Acl) -> Difference:
 
 
 def _removal(acl: Acl) -> Difference:
-    return _difference(acl)._replace(current=Permission(acl.permission).name)
+    return difference_of(acl)._replace(current=Permission(acl.permission).name)

@@ -146,8 +146,8 @@ class Declared:
     empty_files: list[str] = attrs.Factory(list)
     blank_paths: list[str] = attrs.Factory(list)
     """The files and folders that the user has named, and that have neither an entry nor an explicitly empty list."""
-    scope_files: dict[tuple[str, str], str] = attrs.Factory(dict)
-    """The name of the file that has each prefix of the scope, by the kind and the prefix."""
+    file_scopes: dict[str, Scope] = attrs.Factory(dict)
+    """The prefixes of each file that has a scope, by the file's name. `scope` is their union."""
     warnings: list[str] = attrs.Factory(list)
     """Sentences about declarations that are valid, but probably not what their author meant."""
 
@@ -155,6 +155,10 @@ class Declared:
     def has_resources(self) -> bool:
         """Whether anything is declared that brokers keep."""
         return bool(self.topics or self.settings or self.users or self.quotas or self.acls)
+
+    def scope_of(self, origin: str) -> Scope:
+        """The prefixes of the file that has a declaration. There are none if that file has no scope."""
+        return self.file_scopes.get(origin.rpartition(", line ")[0], Scope({}))
 
     def is_compared(self, kind: str, name: str) -> bool:
         """Whether a resource of one of the `SCOPE_KINDS` is listed if it is not declared."""

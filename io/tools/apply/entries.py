@@ -207,14 +207,16 @@ class EntryParser:
         exclusions.check_names('"exclude"', *SCOPE_KINDS)
         excluded = [Exclusion(kind, pattern) for kind in exclusions for pattern in exclusions.texts(kind)]
         prefixes = dict(earlier.prefixes)
+        of_this_file = dict(self._declared.file_scopes.get(self._file_name, Scope({})).prefixes)
         for kind in [kind for kind in scope if kind != "exclude"]:
             added = [prefix.removesuffix(WILDCARD) for prefix in scope.texts(kind)]
             if any(WILDCARD in prefix for prefix in added):
                 raise scope.error(kind, 'a scope has prefixes, not patterns: write the beginning of the names, or "*"')
             if kind == "users" and any(prefix.startswith("User:") for prefix in added):
                 raise scope.error(kind, '"users" has the beginnings of names without User:')
-            self._declared.scope_files |= {(kind, prefix): self._file_name for prefix in added}
+            of_this_file[kind] = (*of_this_file.get(kind, ()), *added)
             prefixes[kind] = (*prefixes.get(kind, ()), *added)
+        self._declared.file_scopes[self._file_name] = Scope(of_this_file)
         self._declared.scope = Scope(prefixes, (*earlier.excluded, *excluded))
 
     def _topic(self, entry: Fields, name_field: str, config_field: str) -> None:

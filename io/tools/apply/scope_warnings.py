@@ -37,7 +37,13 @@ def scope_mistakes(declared: Declared, state: ClusterState) -> Iterator[str]:
         return
     names = _names_within(scope, declared, state)
     resources = list(_resources(declared))
-    for (kind, prefix), file in declared.scope_files.items():
+    file_of_prefix = {
+        (kind, prefix): file
+        for file, own in declared.file_scopes.items()
+        for kind, prefixes in own.prefixes.items()
+        for prefix in prefixes
+    }
+    for (kind, prefix), file in file_of_prefix.items():
         origins = [origin for of_kind, _, origin in resources if of_kind == kind]
         if names[kind]:  # The declarations of other files may belong to the other prefixes.
             origins = [origin for origin in origins if origin.startswith(f"{file}, ")]
