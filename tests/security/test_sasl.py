@@ -261,7 +261,8 @@ def test_a_signed_assertion_replaces_the_secret_or_is_the_grant(provider, tmp_pa
 
     form = sent()
     signed = form.pop("client_assertion")
-    claims = jwt.decode(signed, key.public_key(), ["ES256"], audience="idp", issuer="alice")
+    public_key = jwt.PyJWK(jwt.get_algorithm_by_name("ES256").to_jwk(key.public_key(), as_dict=True))
+    claims = jwt.decode(signed, public_key, ["ES256"], audience="idp", issuer="alice")
     assert form == {"grant_type": "client_credentials", "client_assertion_type": JWT_CLIENT, "client_id": "alice"}
     assert (claims["tenant"], claims["exp"] - claims["nbf"], len(claims["jti"])) == ("t", 360, 36)
     assert jwt.get_unverified_header(signed)["kid"] == "k"

@@ -70,10 +70,12 @@ class Issuer:
         is_rsa = algorithm != "ES256"
         self.key = rsa.generate_private_key(65537, 2048) if is_rsa else ec.generate_private_key(ec.SECP256R1())
         public = jwt.get_algorithm_by_name(algorithm).to_jwk(self.key.public_key(), as_dict=True)
+        private = jwt.get_algorithm_by_name(algorithm).to_jwk(self.key, as_dict=True)
+        self._bound_key = jwt.PyJWK(private, algorithm)
         self.key_set = json.dumps({"keys": [public | {"kid": kid}]})
 
     def token(self, **claims):
         """Return a signed token with these claims. A claim that is None is left out."""
         claims = {"sub": "alice", "exp": int(time.time()) + 3600} | claims
         given = {name: value for name, value in claims.items() if value is not None}
-        return jwt.encode(given, self.key, self.algorithm, {"kid": self.kid})
+        return jwt.encode(given, self._bound_key, self.algorithm, {"kid": self.kid})

@@ -38,8 +38,8 @@ _REASONS: Final[dict[type, str]] = {
 }
 _INVALID: Final = (jwt.PyJWTError, ValueError, TypeError, LookupError, AttributeError, RecursionError)
 
-SigningKeys = dict[str | None, tuple[Any, list[str]]]
-"""Maps a key id to the public key and the signature algorithms that it may be used with."""
+SigningKeys = dict[str | None, dict[str, jwt.PyJWK]]
+"""Maps a key id, and each signature algorithm that may be used with it, to the public key."""
 
 
 def signing_keys(text: str) -> SigningKeys:
@@ -48,11 +48,20 @@ def signing_keys(text: str) -> SigningKeys:
     with suppress(*_INVALID):
         for jwk in json.loads(text)["keys"][:KEYS_MAX]:
             with suppress(*_INVALID):
-                algorithms = [name for name in _ALGORITHMS[jwk["kty"]] if jwk.get("alg", name) == name]
-                if algorithms and jwk.get("use", "sig") == "sig" and "d" not in jwk:
-                    keys[jwk.get("kid")] = jwt.PyJWK(jwk).key, algorithms
+                if jwk.get("use", "sig") == "sig" and "d" not in jwk and (by_algorithm := _by_algorithm(jwk)):
+                    keys[jwk.get("kid")] = by_algorithm
     if not keys:
         raise ValueError('it is not a JSON Web Key Set {"keys": [...]} with a public RSA, EC or OKP key for signatures')
+    return keys
+
+
+def _by_algorithm(jwk: dict[str, Any]) -> dict[str, jwt.PyJWK]:
+    """Bind a key to each algorithm that it allows. PyJWT 3 will accept no key that is not bound to one."""
+    keys = {}
+    for name in _ALGORITHMS[jwk["kty"]]:
+        if jwk.get("alg", name) == name:
+            with suppress(*_INVALID):  # The curve of an EC key fits only one algorithm.
+                keys[name] = jwt.PyJWK(jwk, name)
     return keys
 
 
@@ -93,14 +102,22 @@ class WebTokens:
         return AuthenticatedIdentity(f"User:{user}", end if wall < end else end + self._skew_ms)
 
     def _claims(self, token: str) -> dict[str, Any]:
-        key, algorithms = ("", []) if self._unsigned else self._key(jwt.get_unverified_header(token))
+        key = None if self._unsigned else self._key(jwt.get_unverified_header(token))
+        algorithms = [] if key is None else [key.algorithm_name]
         checks: Any = dict.fromkeys(("verify_exp", "verify_nbf", "verify_iat"), False)
         checks |= {"verify_signature": not self._unsigned, "verify_aud": self._checks_audience, "verify_iss": True}
-        return jwt.decode(token, key, algorithms, checks, audience=self._audience, issuer=self._issuer)
+        return jwt.decode(token, key or "", algorithms, checks, audience=self._audience, issuer=self._issuer)
 
-    def _key(self, header: dict[str, Any]) -> tuple[Any, list[str]]:
-        if str(header.get("alg")).lower() == "none":
+    def _key(self, header: dict[str, Any]) -> jwt.PyJWK:
+        algorithm = str(header.get("alg"))
+        if algorithm.lower() == "none":
             raise _refused("it is not signed")
+        by_algorithm = self._keys_with_id_of(header)
+        if algorithm not in by_algorithm:
+            raise jwt.InvalidAlgorithmError
+        return by_algorithm[algorithm]
+
+    def _keys_with_id_of(self, header: dict[str, Any]) -> dict[str, jwt.PyJWK]:
         if not self.keys:
             raise KeysNotLoaded("the issuer's keys could not be loaded yet")
         if "kid" not in header and len(self.keys) == 1:

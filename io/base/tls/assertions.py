@@ -39,7 +39,9 @@ def assertion(settings: ListenerSettings) -> str:
     claims |= {"iat": now, "exp": now + settings[f"{CLAIM}exp.seconds"], "nbf": now - settings[f"{CLAIM}nbf.seconds"]}
     claims |= {"jti": str(uuid4())} if settings[f"{CLAIM}jti.include"] else {}
     try:
-        return jwt.encode(claims, key, algorithm, header | {"alg": algorithm, "typ": "JWT"})
+        signer: Any = jwt.get_algorithm_by_name(algorithm)
+        bound_key = jwt.PyJWK(signer.to_jwk(signer.prepare_key(key), as_dict=True), algorithm)  # As PyJWT 3 requires.
+        return jwt.encode(claims, bound_key, algorithm, header | {"alg": algorithm, "typ": "JWT"})
     except (jwt.PyJWTError, TypeError, ValueError):
         raise settings.error(KEY, f"it is no key for {ASSERTION}algorithm={algorithm}, or a claim is invalid") from None
 

@@ -29,7 +29,7 @@ def with_header(text):
     return urlsafe_b64encode(text.encode()).decode().rstrip("=") + ".e30.AAAA"
 
 
-@pytest.mark.parametrize("algorithm", ["ES256", "RS256"])
+@pytest.mark.parametrize("algorithm", ["ES256", "RS256", "PS512"])
 def test_a_signed_token_names_its_user_and_its_end(algorithm):
     issuer = Issuer(algorithm=algorithm)
     assert check(issuer.token(**GOOD), issuer) == AuthenticatedIdentity("User:alice", 2_000_000)
@@ -44,7 +44,7 @@ def test_a_token_that_the_issuer_has_not_signed_is_refused():
         "not signed": unsigned_token("alice", 1_000_000),
         "signature is wrong": Issuer().token(**GOOD),
         "issuer's keys": Issuer("two").token(**GOOD),
-        "algorithm": jwt.encode(GOOD, "k" * 32, "HS256", {"kid": "one"}),
+        "algorithm": jwt.encode(GOOD, jwt.PyJWK({"kty": "oct", "k": "a" * 44}), "HS256", {"kid": "one"}),
         "not a JSON": with_header("[" * 40_000),
     }
     for why, token in forged.items():
@@ -100,3 +100,12 @@ def test_without_an_expected_audience_a_token_that_names_one_counts_only_if_that
     for tokens in (strict, expecting):
         with pytest.raises(LoginFailed, match="audience"):
             tokens.check(ISSUER.token(**GOOD), 1_000_000)
+
+
+def test_a_key_is_bound_to_each_algorithm_that_it_allows_as_pyjwt_3_requires():
+    (jwk,) = json.loads(Issuer(algorithm="RS256").key_set)["keys"]
+
+    keys = signing_keys(json.dumps({"keys": [jwk, jwk | {"kid": "two", "alg": "PS256"}]}))
+
+    assert {key.algorithm_name for key in keys["one"].values()} >= {"RS256", "RS512", "PS256"}
+    assert [key.algorithm_name for key in keys["two"].values()] == ["PS256"]
