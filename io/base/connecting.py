@@ -6,7 +6,6 @@ address is tried after a short delay, while the earlier attempts go on, and the 
 Invariant: every address is tried within the timeout, and only the returned socket stays open.
 """
 
-import os
 import selectors
 import socket
 from collections import deque
@@ -74,7 +73,9 @@ class _Attempts:
                 if not code:
                     return sock
                 sock.close()
-                self._last_error = OSError(code, os.strerror(code))
+                from odradek.io.base.system import system  # noqa: PLC0415 - start-up time
+
+                self._last_error = system.socket_error(code)
         raise self._last_error
 
     def _begin(self, family: int, address: Any) -> bool:

@@ -15,13 +15,15 @@ TAKEN = (errno.EADDRINUSE, errno.EACCES)
 def held_by_udp() -> socket.socket:
     """Reserve a free TCP port against other callers of this function, and return the socket that holds it. That is a
     UDP socket with the same port number. The TCP port is tested without SO_REUSEADDR: with that option, macOS would
-    accept a port on which another program listens for all addresses."""
+    accept a port on which another program listens for all addresses. Windows accepts that even without the option, so
+    the port is also tested for all addresses. The testing sockets never listen."""
     for port in random.Random().sample(PORTS, len(PORTS)):  # The global generator belongs to the test.
         sock = socket.socket(type=socket.SOCK_DGRAM)
         try:
             sock.bind(("127.0.0.1", port))
-            with socket.socket() as server:
-                server.bind(("127.0.0.1", port))
+            for host in ("127.0.0.1", "0.0.0.0"):
+                with socket.socket() as server:
+                    server.bind((host, port))
             return sock
         except OSError as error:
             sock.close()

@@ -10,7 +10,7 @@ from enum import Enum
 from ipaddress import ip_address, ip_network
 from urllib.parse import SplitResult, urlsplit
 
-from odradek.io.base.http.urls import address_of
+from odradek.io.base.http.urls import address_of, origin_of
 
 THIS_MACHINE = ("localhost", "127.0.0.1", "::1")
 
@@ -33,7 +33,7 @@ def proxy_for(url: SplitResult, use: ProxyUse) -> SplitResult | None:
     variables = urllib.request.getproxies()
     # `all_proxy` often names a SOCKS proxy for other programs, so it counts only where a direct connection may follow.
     proxy = variables.get(url.scheme) or (variables.get("all") if use is ProxyUse.FIRST else None)
-    if not proxy or urllib.request.proxy_bypass(address_of(url)) or _is_in_network(url, variables.get("no", "")):
+    if not proxy or urllib.request.proxy_bypass(address_of(url)) or _is_exempt(url, variables.get("no", "")):
         return None
     with suppress(ValueError):
         parts = urlsplit(proxy if "://" in proxy else f"http://{proxy}")
@@ -44,10 +44,15 @@ def proxy_for(url: SplitResult, use: ProxyUse) -> SplitResult | None:
     raise ValueError(f"{url.scheme}_proxy must be http://HOST:PORT, because Odradek speaks only plain HTTP to a proxy")
 
 
-def _is_in_network(url: SplitResult, no_proxy: str) -> bool:
-    """Whether `no_proxy` has a network, such as 10.0.0.0/8, that contains the URL's IP address."""
-    for entry in no_proxy.split(","):
+def _is_exempt(url: SplitResult, no_proxy: str) -> bool:
+    """Whether `no_proxy` matches the URL in a way that Go knows and Python does not: by a network such as 10.0.0.0/8,
+    by a domain such as `*.example.com`, with or without a port, or by a `*` among other entries."""
+    host = url.hostname or ""
+    spellings = (host, f"{host}:{origin_of(url)[2]}")
+    for entry in map(str.strip, no_proxy.lower().split(",")):
+        if entry == "*" or (entry.startswith("*.") and any(name.endswith(entry[1:]) for name in spellings)):
+            return True
         with suppress(ValueError):
-            if ip_address(url.hostname or "") in ip_network(entry.strip(), strict=False):
+            if ip_address(host) in ip_network(entry, strict=False):
                 return True
     return False

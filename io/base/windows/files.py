@@ -33,6 +33,7 @@ O_NOFOLLOW = 1 << 29
 
 READ_AND_WRITE = _winapi.GENERIC_READ | _winapi.GENERIC_WRITE
 READ_ATTRIBUTES = 0x80
+DELETE = 0x1_0000
 SHARE_ALL = 7
 CREATE_NEW, CREATE_ALWAYS, OPEN_EXISTING, OPEN_ALWAYS = 1, 2, 3, 4
 BACKUP_SEMANTICS = 0x0200_0000
@@ -118,9 +119,15 @@ def ftruncate(fd: int, size: int, /) -> None:
 def rename(name: str, to: str, *, src_dir_fd: int | None = None, dst_dir_fd: int | None = None) -> None:
     """Rename a file, and replace the file `to`. Windows replaces no open file, so this fails while any process has `to`
     open, even this one."""
-    target = _path(to, dst_dir_fd)
-    with _noticing_holders(target, SHARING_VIOLATION, ACCESS_DENIED):
-        os.replace(_path(name, src_dir_fd), target)
+    source, target = _path(name, src_dir_fd), _path(to, dst_dir_fd)
+    try:
+        with _noticing_holders(target, SHARING_VIOLATION, ACCESS_DENIED):
+            os.replace(source, target)
+    except FileHeld:
+        if os.access(target, os.F_OK) and not os.access(target, os.W_OK):
+            raise PermissionError(errno.EACCES, "the file is read-only", target.removeprefix(EXTENDED)) from None
+        _require_right_to_delete(source, target)
+        raise
 
 
 def unlink(name: str, *, dir_fd: int | None = None) -> None:
@@ -249,13 +256,29 @@ def _remove(path: str, root: str) -> None:
     """Move a file or an empty folder into `root`, and delete it there. If that second step fails, the next start of a
     node repeats it, because the name is a temporary one (`broker/files.py`)."""
     moved = os.path.join(root, f".removed-{os.urandom(8).hex()}.odradek.tmp")
-    with _noticing_holders(path, SHARING_VIOLATION, ACCESS_DENIED):
-        os.rename(path, moved)
+    try:
+        with _noticing_holders(path, SHARING_VIOLATION, ACCESS_DENIED):
+            os.rename(path, moved)
+    except FileHeld:
+        _require_right_to_delete(path)
+        raise
     with suppress(OSError):
         if os.path.isdir(moved):
             os.rmdir(moved)
         else:
             os.unlink(moved)
+
+
+def _require_right_to_delete(*paths: str) -> None:
+    """Raise PermissionError if this user may not delete one of these files, which a rename needs too. A rename reports
+    that with the same code as another program's handle, but waiting would not help."""
+    for path in paths:
+        try:
+            _winapi.CloseHandle(api.CreateFile(path, DELETE, SHARE_ALL, None, OPEN_EXISTING, BACKUP_SEMANTICS, None))
+        except OSError as error:
+            # A file that is deleted but still open denies access too. `os.access` no longer finds such a file.
+            if error.winerror == ACCESS_DENIED and os.access(path, os.F_OK):
+                raise PermissionError(errno.EACCES, error.strerror, path.removeprefix(EXTENDED)) from None
 
 
 def _flush_and_close(handle: int) -> None:

@@ -107,7 +107,8 @@ def close_polled(poller: "AnyPoller", sock: socket.socket, /) -> None:
 
 
 def reuse_address(sock: socket.socket, /) -> None:
-    """Do nothing: that is the default. SO_REUSEADDR would let a second broker take the port of a running one."""
+    """Do nothing: that is the default. SO_REUSEADDR would let a second broker take the port of a running one.
+    With any option, 127.0.0.1 can be bound while a program of the same user listens on all addresses."""
 
 
 def socket_error(code: int, /) -> OSError:

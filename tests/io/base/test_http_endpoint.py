@@ -275,6 +275,11 @@ def test_https_is_tunnelled_and_neither_side_sees_the_others_login(caller, serve
         (FAR, "other.test, 127.0.0.0/8", True),
         (FAR, "127.1.0.0/16", False),
         ("registry.corp.test", ".corp.test", True),
+        ("registry.corp.test", "other.test, *.Corp.test", True),
+        ("registry.corp.test", "*.corp.test:8081", True),
+        ("registry.corp.test", "*.corp.test:8082", False),
+        ("registry.notcorp.test", "*.corp.test", False),
+        (FAR, "other.test,*", True),
     ],
 )
 def test_this_machine_and_the_hosts_of_no_proxy_have_no_proxy(proxy, monkeypatch, host, no_proxy, is_direct):

@@ -9,6 +9,9 @@ from pathlib import Path
 import pytest
 from confluent_kafka import Producer
 
+from odradek.io.base import connecting
+from odradek.io.base.errors import FileHeld
+from odradek.io.base.file_calls import file_calls
 from odradek.io.base.system import system
 from odradek.io.broker.held_files import FILE_IS_HELD
 from odradek.io.testing import SERVE, Broker, BrokerFailed, held_port
@@ -233,3 +236,28 @@ def test_tiered_storage_is_refused_in_one_line():
 
 def test_the_boot_has_an_id_that_stays():
     assert system.boot_id() == system.boot_id() != ""
+
+
+def test_a_read_only_file_is_not_taken_for_one_that_another_program_holds(tmp_path):
+    source, target = tmp_path / "new", tmp_path / "old"
+    source.touch()
+    target.touch()
+    with target.open(), pytest.raises(FileHeld):
+        file_calls.rename(str(source), str(target))
+
+    target.chmod(0o444)
+    # Wine lets root replace a read-only file, so the file is open here too.
+    with target.open(), pytest.raises(PermissionError, match="read-only"):
+        file_calls.rename(str(source), str(target))
+
+
+def test_a_refusal_by_every_address_of_a_name_is_explained(monkeypatch):
+    with held_port() as held:
+        address = ("127.0.0.1", held.getsockname()[1])
+        entries = socket.getaddrinfo(*address, type=socket.SOCK_STREAM)
+        monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: entries * 2)
+
+        with pytest.raises(ConnectionRefusedError) as refusal:
+            connecting.connect(address, 60)
+
+    assert "unknown error" not in str(refusal.value).lower()
