@@ -23,12 +23,12 @@ from odradek.core.raft.voters import NO_DIRECTORY, Endpoint, Endpoints, ReplicaK
 from odradek.core.raft.voting import is_other_cluster
 from odradek.core.types import MS, NO_OFFSET, Instant, NodeId, Now, Offset
 from odradek.core.wire import quorum as q
-from odradek.core.wire.versions import ApiVersionsRequest, ApiVersionsResponse
+from odradek.core.wire.versions import QUORUM_FEATURE, ApiVersionsRequest, ApiVersionsResponse
 
 if TYPE_CHECKING:
     from odradek.core.raft.raft import Raft
 
-FEATURE: Final = "kraft.version"
+FEATURE: Final = QUORUM_FEATURE
 FIXED_VOTERS: Final = (
     "the voters are fixed: 'odradek cluster upgrade kraft.version=1' converts them to a dynamic quorum, "
     "which ends the way back to fixed voters"

@@ -6,6 +6,9 @@ from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.registry import body_of
 from odradek.core.wire.schema import array, boolean, bytes_, int16, int32, int64, string, struct
 
+QUORUM_FEATURE = "kraft.version"
+"""The feature whose level 1 means that the voters can change (KIP-853)."""
+
 
 @body_of(ApiKey.API_VERSIONS)
 class ApiVersionsRequest:

@@ -7,7 +7,7 @@ Its messages are those of `kafka-features upgrade`.
 from collections.abc import Mapping, Sequence
 from itertools import chain
 
-from odradek.core.raft.reconfig import FEATURE as QUORUM_FEATURE
+from odradek.core.wire.versions import QUORUM_FEATURE
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_result
@@ -43,7 +43,9 @@ def upgrade(argv: list[str]) -> int:
         nodes = features_by_node(connected, cluster)
         reached = {node: features for node, features in nodes.items() if features is not None}
         levels = {name: int(level) for name, level in args.features}
-        levels = levels or _higher_levels([*cluster.features, *chain.from_iterable(reached.values())])
+        higher = _higher_levels([*cluster.features, *chain.from_iterable(reached.values())])
+        quorum_level = higher.pop(QUORUM_FEATURE, None)  # The voters are converted only on request.
+        levels = levels or higher
         if levels:
             _raise(connected, levels, reached, args.dry_run)
             announce(connected, steps.raising_levels(levels), preview=args.dry_run)
@@ -55,14 +57,15 @@ def upgrade(argv: list[str]) -> int:
         text = f"{name} {'can be' if args.dry_run else 'was'} upgraded to {level}."
         show_result(args.output, text, feature=name, level=level, result="valid" if args.dry_run else "upgraded")
     if not levels and args.output == "text":
-        print("Every feature has its highest level.")
+        exception = f", except {QUORUM_FEATURE}, which is raised only if you name it: {QUORUM_FEATURE}={quorum_level}"
+        print(f"Every feature has its highest level{exception if quorum_level else ''}.")
     return 0
 
 
 def _higher_levels(reported: Sequence[Feature]) -> dict[str, int]:
     """Return the highest level that any node supports, for each feature that the cluster has at a lower level."""
     levels = {}
-    for name in sorted({feature.name for feature in reported} - {QUORUM_FEATURE}):
+    for name in sorted({feature.name for feature in reported}):
         if _highest(reported, name) > max(feature.level for feature in reported if feature.name == name):
             levels[name] = _highest(reported, name)
     return levels

@@ -5,8 +5,8 @@ from contextlib import AbstractContextManager, suppress
 from itertools import islice
 from typing import NamedTuple
 
-from odradek.core.raft.reconfig import FEATURE as QUORUM_FEATURE
 from odradek.core.wire.trash import DescribeTrashRequest
+from odradek.core.wire.versions import QUORUM_FEATURE
 from odradek.io.base.text import lasting, shown
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.configs import BROKER, describe_configs

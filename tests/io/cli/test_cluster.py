@@ -134,9 +134,13 @@ def test_brokers_and_controllers_are_not_both_asked(odradek, at_cluster):
 
 def test_a_cluster_uses_what_its_nodes_can_do_and_no_more(odradek, at_cluster):
     port = quorum_port(at_cluster.nodes[0])
-    assert odradek.ok("cluster", "upgrade").out == "Every feature has its highest level.\n"
+    assert odradek.ok("cluster", "upgrade").out.startswith("Every feature has its highest level, except kraft.version")
     dry = odradek.ok("cluster", "upgrade", "metadata.version=25", "--dry-run", "--bootstrap-controller", port)
     assert dry.out == "metadata.version can be upgraded to 25.\n"
     refused = odradek("cluster", "upgrade", "metadata.version=99")
     assert (refused.code, "supports levels 25 to 25" in refused.err) == (1, True)
     assert odradek("cluster", "upgrade", "metadata.version=new").code == 2
+
+
+def test_an_upgrade_names_no_exception_where_no_voters_are_to_be_converted(odradek, at_broker):
+    assert odradek.ok("cluster", "upgrade").out == "Every feature has its highest level.\n"

@@ -213,3 +213,9 @@ def test_the_help_groups_all_commands_and_names_the_simulator(odradek):
     assert [line.split()[0] for group in groups for line in group.splitlines()[1:]] == list(COMMANDS)
     assert "sim --help" in ending
     assert "sim --help" in odradek("sim").err
+
+
+def test_the_commands_for_topics_import_nothing_of_a_node():
+    code = "import sys, odradek.io.cli.manage.topic; print([name for name in sys.modules if 'core.raft' in name])"
+
+    assert subprocess.check_output([sys.executable, "-P", "-c", code], text=True) == "[]\n"
