@@ -16,7 +16,7 @@ from odradek.io.web.registry.rules.artifacts import API_PATH, CONFLUENT_PATH, ch
 from odradek.io.web.registry.rules.call import Around, Call, Change
 from odradek.io.web.registry.rules.library import Library
 from odradek.io.web.registry.rules.names import context_named
-from odradek.io.web.registry.source import KINDS
+from odradek.io.web.registry.source import AVRO, JSON, PROTOBUF
 
 Handler = Callable[[Call], object]
 
@@ -25,7 +25,7 @@ MODE: dict[str, Handler] = {"GET": settings.mode, "PUT": settings.set_mode, "DEL
 ROUTES: dict[str, dict[str, Handler]] = {
     "": {"GET": lambda call: {}, "POST": lambda call: {}},
     "schemas": {"GET": reading.schemas},
-    "schemas/types": {"GET": lambda call: list(KINDS)},
+    "schemas/types": {"GET": lambda call: [JSON, PROTOBUF, AVRO]},  # In the order of Confluent's registry.
     "schemas/ids/:id": {"GET": reading.by_id},
     "schemas/ids/:id/schema": {"GET": lambda call: reading.by_id(call)["schema"]},
     "schemas/ids/:id/subjects": {"GET": reading.subjects_of_id},

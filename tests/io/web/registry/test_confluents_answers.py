@@ -129,3 +129,7 @@ def test_an_error_begins_with_confluents_words(api, asked, body, start):
     with pytest.raises(RegistryError) as raised:
         api(asked, **body)
     assert str(raised.value).startswith(start)
+
+
+def test_the_types_of_schemas_have_confluents_order(api):
+    assert api("GET /schemas/types") == ["JSON", "PROTOBUF", "AVRO"]
