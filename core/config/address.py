@@ -45,7 +45,16 @@ def why_invalid_host(host: str) -> str:
     found = _NOT_IN_A_HOST.search(host)
     if found is None:
         return ""
-    return f"{host[:80]!a} cannot be a host, because it has {found[0]!a}: write a host name or an IP address"
+    quoted = ascii(without_login(host)[:80])
+    return f"{quoted} cannot be a host, because it has {found[0]!a}: write a host name or an IP address"
+
+
+def without_login(text: str) -> str:
+    """Return an address for a message, with stars in place of a `USER:PASSWORD@`. The `ID@` of a voter stays."""
+    login, _, address = text.rpartition("@")
+    if ":" not in login:
+        return text
+    return f"{login.removesuffix(without_protocol(login))}***@{address}"
 
 
 def without_protocol(text: str) -> str:

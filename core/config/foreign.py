@@ -109,6 +109,8 @@ def verdict(name: str, properties: Mapping[str, str]) -> SettingVerdict:
         return SettingVerdict()
     if name in REMOVED:
         return SettingVerdict(REMOVED[name])
+    if name == "-----END":
+        return SettingVerdict("it ends a PEM block: each earlier line of that block needs a backslash at its end")
     unknown = _unknown(name, text, properties)
     return unknown._replace(why=_lost_underscore(name, properties) or unknown.why)
 

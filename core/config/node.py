@@ -9,7 +9,7 @@ has a quorum.
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
-from odradek.core.config.address import Address, parse_address, why_invalid_host, without_protocol
+from odradek.core.config.address import Address, parse_address, why_invalid_host, without_login, without_protocol
 from odradek.core.config.setting import INT_MAX, ConfigError, Value, shown
 
 BROKER_ROLE: Final = "broker"
@@ -170,7 +170,7 @@ def _address(setting: str, text: str, whole: str, form: str) -> Address:
     contains it, for the error message."""
     address = parse_address(without_protocol(text))
     if address is None or not address.port or (address.host and address.host in WILDCARD_HOSTS):
-        raise ConfigError(setting, f"'{shown(whole)}' is not {form} of a node that can be connected to")
+        raise ConfigError(setting, f"'{shown(without_login(whole))}' is not {form} of a node that can be connected to")
     if why := why_invalid_host(address.host):
         raise ConfigError(setting, why)
     return Address(address.host or "localhost", address.port)
@@ -200,7 +200,7 @@ def _listeners(setting: str, values: Mapping[str, Value]) -> list[Listener]:
         name, slashes, address = text.partition("://")
         parsed = parse_address(address)
         if not (slashes and name and parsed):
-            raise ConfigError(setting, f"'{shown(text)}' is not NAME://host:port")
+            raise ConfigError(setting, f"'{shown(without_login(text))}' is not NAME://host:port")
         if why := why_invalid_host(parsed.host):
             raise ConfigError(setting, why)
         listener = Listener(name.upper(), *parsed)

@@ -5,7 +5,7 @@ Invariant: the HTTP listener is off unless it is set, and on the loopback addres
 
 from typing import Final
 
-from odradek.core.config.address import Address, parse_address, why_invalid_host
+from odradek.core.config.address import Address, parse_address, why_invalid_host, without_login
 from odradek.core.config.setting import ConfigError, ConfigType, Setting, shown
 
 LEVELS: Final = ("debug", "info", "warning", "error")
@@ -79,8 +79,9 @@ def http_address(text: str) -> Address:
     """The host and the port in a value of `http.listener`.  Raises `ConfigError`."""
     found = parse_address(text if ":" in text else f":{text}")
     if found is None:
+        quoted = ascii(shown(without_login(text)))
         raise ConfigError(
-            "http.listener", f"{shown(text)!a} is not PORT or HOST:PORT, such as 9404, 0.0.0.0:9404 or [::1]:9404"
+            "http.listener", f"{quoted} is not PORT or HOST:PORT, such as 9404, 0.0.0.0:9404 or [::1]:9404"
         )
     if why := why_invalid_host(found.host):
         raise ConfigError("http.listener", why)

@@ -57,6 +57,12 @@ CREDENTIALS = (
     r"""\\?["']?\s{0,3}[=:] {0,3}("(?:\\.|[^"\\]){1,5000}"|'[^']{1,5000}'|\{[^}]{1,5000}\}|[^\s&;]+)""",
 )
 """These also match the fields of many records, so they are not used on a text that is meant to show records."""
+SECRETS_IN_ARGUMENT = (
+    *URL_CREDENTIALS,
+    r"""\bpassword=("[^"]+"|[^\s;\]]+)""",  # JAAS, and the credentials of SCRAM.
+    r"PRIVATE KEY-----([^-]+)",
+)
+"""What is secret in any argument of Odradek's commands."""
 WORD = r"""[^\s"'\\/,;=:&@{}\[\]]{4,}"""
 """A piece of a secret that is also searched for on its own, such as the password in a JAAS line."""
 NO_SECRETS = r"(?i)true|false|null|none|required|username|password|org\.apache\.kafka\.[\w.]+"
@@ -93,6 +99,18 @@ def secrets_in_command(words: Sequence[str]) -> Iterator[str]:
         elif previous in ("-u", "--user") and ":" in word:  # curl takes USER:PASSWORD.
             yield word.partition(":")[2]
         yield from (word[start:end] for start, end in _credentials_in(word))
+
+
+def without_secrets_of(words: Sequence[str], message: str) -> str:
+    """Return the error message of one of Odradek's commands, with a mask for each secret of its command line. Unlike
+    `secrets_in_command`, this leaves the value of an option such as `--password-file`, which the message must name."""
+    secrets = []
+    for word in words:
+        secrets += [word[start:end] for start, end in _credentials_in(word, SECRETS_IN_ARGUMENT)]
+        setting = re.match(r"(?s)(?:--[\w-]+=)?(\w[\w-]*\.[\w.-]+)[=: ](.+)", word)
+        if setting and is_secret_setting(setting[1]) and not setting[1].endswith(".file"):
+            secrets += [] if re.fullmatch(PROVIDER_REFERENCE, setting[2]) else [setting[2]]
+    return Secrets({}, known=secrets).known_hidden_in(message)
 
 
 class Secrets:

@@ -1,7 +1,10 @@
 """This module parses Java's .properties syntax, the format of Kafka's server.properties.
 
 Invariant: it reads everything that java.util.Properties reads from a file, and also recognizes UTF-8 and UTF-16.
+Only the stray lines of a PEM block do not become properties.
 """
+
+import re
 
 from odradek.io.base.encodings import text_of
 from odradek.io.base.named_files import read_file
@@ -10,6 +13,8 @@ ESCAPES = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
 BLANKS = " \t\f"
 BYTES_MAX = 1 << 20
 LINES = ("\r\n", "\r")
+PEM_END = "-----END "
+BASE64 = r"[A-Za-z0-9+/]*={0,2}"
 
 
 class BadProperties(Exception):
@@ -32,10 +37,30 @@ def read_properties(path: str) -> dict[str, str]:
 def parse(text: str) -> dict[str, str]:
     """The properties in a text.  Raises `BadProperties` for a \\u without its four digits."""
     properties: dict[str, str] = {}
-    for line in logical_lines(text):
+    for line in _without_pem_bodies(logical_lines(text)):
         key, value = split(line)
-        properties[unescape(key)] = unescape(value)
+        name = unescape(key)
+        try:
+            properties[name] = unescape(value)
+        except BadProperties as error:
+            raise BadProperties(f"in the value of {name[:80]!a}, {error}") from None
     return properties
+
+
+def _without_pem_bodies(lines: list[str]) -> list[str]:
+    """Remove the base64 before a stray `-----END`. If the lines of a PEM block lack their backslashes, each would
+    become the name of a property, and a message about an unknown name would show a part of a private key."""
+    kept = []
+    is_in_block = False
+    for line in reversed(lines):
+        body, end, label = line.partition(PEM_END)
+        if end and re.fullmatch(BASE64, "".join(body.split())):
+            is_in_block = True
+            kept.append(end + label)
+        elif not (is_in_block and re.fullmatch(BASE64, line.strip())):
+            is_in_block = False
+            kept.append(line)
+    return kept[::-1]
 
 
 def logical_lines(text: str) -> list[str]:
@@ -90,7 +115,7 @@ def unescape(text: str) -> str:
         if char == "u":
             digits = text[at : at + 4]
             if len(digits) < 4 or any(digit not in "0123456789abcdefABCDEF" for digit in digits):
-                raise BadProperties(f"\\u{digits} needs four hexadecimal digits")
+                raise BadProperties("\\u needs four hexadecimal digits: write \\\\ for a backslash")
             char = chr(int(digits, 16))
             at += 4
         out.append(ESCAPES.get(char, char))

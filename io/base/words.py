@@ -1,7 +1,8 @@
 """This module helps to parse a command line: it suggests a word for a misspelt one, and moves connection options that
 come before their command."""
 
-from collections.abc import Iterable
+import re
+from collections.abc import Collection, Iterable, Sequence
 
 LEADING = ("-b", "--brokers", "--bootstrap-server", "--profile", "--command-config", "-X")
 SYNONYMS = {
@@ -12,6 +13,8 @@ SYNONYMS = {
 }
 MOVED_VERBS = {"odradek topic consume": "odradek consume", "odradek topic produce": "odradek produce"}
 """What users of rpk type, and the command that does it here."""
+LOGIN_OPTIONS = ("-u", "--user", "--login", "--add-scram", "--hmac")
+"""Options of this or another program, near which a password or a key may stand."""
 
 
 def is_leading(word: str) -> bool:
@@ -40,10 +43,24 @@ def suggestion(word: str, known: Iterable[str]) -> str:
     return f"; did you mean {names[close[0]]}?" if close else ""
 
 
-def unrecognized(words: list[str], options: Iterable[str]) -> str:
-    """The error for the words that a parser has left over. A misspelled option may have a password."""
-    from odradek.io.base.masking import Secrets, secrets_in_command  # noqa: PLC0415 - start-up time
+def unrecognized(words: list[str], argv: Sequence[str], options: Collection[str]) -> str:
+    """The error for the `words` of the command line `argv` that a parser has left over.
 
+    A misspelled option may have a password. So may a word that belongs to no option, if the command takes a password or
+    if its command line is about a secret.
+    """
+    from odradek.io.base.masking import MASK, Secrets, looks_secret, secrets_in_command  # noqa: PLC0415 - start-up time
+
+    names = [word.partition("=")[0] for word in argv if word.startswith("-") or "=" in word]
+    is_about_secrets = "--password" in options or any(name in LOGIN_OPTIONS or looks_secret(name) for name in names)
+    shown = [_masked(word, MASK) if is_about_secrets or "@" in word else word for word in words]
+    text = Secrets({}, known=secrets_in_command(words)).known_hidden_in(" ".join(shown))
     first = next((word.partition("=")[0] for word in words if word.startswith("-")), "")
-    text = Secrets({}, known=secrets_in_command(words)).known_hidden_in(" ".join(words))
     return f"unrecognized arguments: {text}{suggestion(first, options)}"
+
+
+def _masked(word: str, mask: str) -> str:
+    """Replace a word by the mask, except for the name of an option."""
+    option = re.match(r"--\w[\w-]*(?:=|$)|-\w$", word)
+    name = option[0] if option else ""
+    return word if word == name else name + mask

@@ -9,7 +9,7 @@ node advertises its own address. A user who chose the port keeps the address, wh
 
 from collections.abc import Mapping
 
-from odradek.core.config.address import Address, parse_address, why_invalid_host
+from odradek.core.config.address import Address, parse_address, why_invalid_host, without_login
 from odradek.core.config.node import first_beside_secured, listener_name
 
 CLIENTS = "PLAINTEXT"
@@ -106,7 +106,7 @@ def apply_address_options(properties: dict[str, str], listen: str | None, advert
     warnings = []
     if listen is not None:
         unopened = unopened_listeners(properties)
-        warnings += [f"{entry} is not opened: --listen or --port replaces it" for entry in unopened]
+        warnings += [f"{without_login(entry)} is not opened: --listen or --port replaces it" for entry in unopened]
         listen_on(properties, listen)
     if advertised is not None:
         advertise(properties, advertised)

@@ -22,7 +22,7 @@ import attrs
 import trio
 
 from odradek.core.config.access import MAX_CONNECTIONS, limited_listener, limits_by_listener
-from odradek.core.config.address import parse_address
+from odradek.core.config.address import parse_address, without_login
 from odradek.core.config.node import Listener
 from odradek.core.config.operating import http_address
 from odradek.core.config.schemas import has_registry
@@ -124,12 +124,11 @@ def main(argv: list[str], declarations: Declarations | None = None) -> int:
         try:
             args = options(argv)
             return serve(args, declarations(args) if declarations else None)
-        except Failed as error:
-            print(f"odradek: {error}", file=sys.stderr)
-            return 1
-        except CannotStart as error:
-            print(f"odradek: {error}", file=sys.stderr)
-            return error.code
+        except (Failed, CannotStart) as error:
+            from odradek.io.base.masking import without_secrets_of  # noqa: PLC0415 - start-up time
+
+            print(f"odradek: {without_secrets_of(argv, str(error))}", file=sys.stderr)
+            return error.code if isinstance(error, CannotStart) else 1
         except Exception:
             traceback.print_exc()
             print("odradek: stopped by an internal error, shown above: please report it", file=sys.stderr)
@@ -170,7 +169,7 @@ def options(argv: list[str]) -> argparse.Namespace:
     parser.add_argument("--first-client-file", metavar="FILE", help=argparse.SUPPRESS)
     args, rest = parser.parse_known_args(argv)
     if rest:
-        parser.error(unrecognized(rest, parser._option_string_actions))
+        parser.error(unrecognized(rest, argv, parser._option_string_actions))
     if args.port is not None:
         host = LOCALHOST if args.listen is None else _address(args.listen, "--listen").rpartition(":")[0]
         args.listen = f"{host}:{args.port}"
@@ -681,7 +680,8 @@ def _with_ipv6(
 def _address(text: str, flag: str) -> str:
     """Return the text if it is HOST:PORT. Raises `CannotStart`."""
     if parse_address(text) is None:
-        raise CannotStart(f"{flag} {ascii(text)[:80]} is not HOST:PORT, such as 127.0.0.1:9092 or [::1]:9092", code=2)
+        quoted = ascii(without_login(text))[:80]
+        raise CannotStart(f"{flag} {quoted} is not HOST:PORT, such as 127.0.0.1:9092 or [::1]:9092", code=2)
     return text
 
 

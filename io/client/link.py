@@ -77,6 +77,8 @@ QUOTAS = {
 
 def addresses(text: str) -> tuple[Address, ...]:
     """The addresses of `host[:port],[v6]:port,…`.  Raises ValueError with a message for the user."""
+    if "@" in text:  # A password may have a comma, so no part of the text is repeated.
+        raise ValueError("the address of a broker has no user or password: use HOST:PORT, and the properties sasl.*")
     parsed = [_address(part.strip()) for part in text.split(",") if part.strip()]
     if not parsed:
         raise ValueError("no broker is named: use HOST:PORT")

@@ -8,7 +8,7 @@ import ssl
 from ipaddress import ip_address
 from typing import NamedTuple
 
-from odradek.core.config.address import Address, parse_address
+from odradek.core.config.address import Address, parse_address, without_login
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.reloading import Reloading
 from odradek.io.web.users import Users
@@ -46,7 +46,7 @@ def bound(address: str, flag: str = "--listen") -> socket.socket:
     """A socket that listens on HOST:PORT; `:PORT` is every address.  `flag` is the option that messages name."""
     parsed_address = parse_address(address)
     if parsed_address is None:
-        raise Usage(f"{flag}: {address!r} is not of the form HOST:PORT")
+        raise Usage(f"{flag}: {without_login(address)!r} is not of the form HOST:PORT")
     family = socket.AF_INET6 if ":" in parsed_address.host else socket.AF_INET
     try:
         return socket.create_server(parsed_address, family=family)

@@ -20,7 +20,7 @@ from typing import NoReturn
 
 from odradek.io.base import notices
 from odradek.io.base.errors import Failed, Usage
-from odradek.io.base.masking import is_secret_setting, without_url_credentials
+from odradek.io.base.masking import is_secret_setting, without_secrets_of, without_url_credentials
 from odradek.io.base.named_files import inherited_descriptor
 from odradek.io.base.properties import BadProperties, read_properties
 from odradek.io.base.repeated_options import warn_of_repeats
@@ -82,7 +82,7 @@ class Parser(argparse.ArgumentParser):
         if parsed is None or rest:
             parsed, rest = self.parse_known_intermixed_args(args, namespace)
         if rest:
-            self.error(unrecognized(rest, self._option_string_actions))
+            self.error(unrecognized(rest, args, self._option_string_actions))
         if "profile_properties" in parsed:
             _apply_profile(parsed)
         return parsed
@@ -372,9 +372,9 @@ def _run(command: Callable[[list[str]], int], argv: Sequence[str]) -> int:
     try:
         return _explained(command, argv)
     except Usage as error:
-        return _print_error(error, 2)
+        return _print_error(without_secrets_of(argv, str(error)), 2)
     except (ClientError, Failed) as error:
-        return _print_error(error, 1)
+        return _print_error(without_secrets_of(argv, str(error)), 1)
     except KeyboardInterrupt:
         _flush_quietly()
         return 128 + signal.SIGINT
@@ -384,7 +384,7 @@ def _run(command: Callable[[list[str]], int], argv: Sequence[str]) -> int:
         if _is_closed_pipe(error):
             discard_output()
             return 0
-        where = f"{error.filename}: " if error.filename else ""
+        where = without_secrets_of(argv, f"{error.filename}: ") if error.filename else ""
         return _print_error(f"{where}{(error.strerror or str(error)).lower()}", 1)
     except SystemExit as error:  # argparse after --help, or SIGTERM
         _flush_quietly()

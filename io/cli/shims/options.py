@@ -18,6 +18,7 @@ from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.quantities import FALSE_WORDS, BadValue, boolean
 from odradek.io.base.repeated_options import warn_of_repeats
 from odradek.io.base.text import shown
+from odradek.io.base.words import unrecognized
 from odradek.io.broker.environment import client_login
 from odradek.io.cli.shared import terminal
 from odradek.io.cli.shared.listings import show_vanished
@@ -79,7 +80,7 @@ class Options(argparse.ArgumentParser):
     def parse_args(self, args: Sequence[str], namespace: None = None) -> argparse.Namespace:  # type: ignore[override]
         parsed, rest = self.parse_known_args(list(self._spelled_out(args)))
         if rest and not self.ignores_strays:
-            self.error(f"unrecognized arguments: {shown(' '.join(rest))[:200]}")
+            self.error(shown(unrecognized(rest, args, ()))[:200])
         if rest:
             print(f"WARN {len(rest)} word(s) belong to no option, and are ignored", file=sys.stderr)
         return parsed

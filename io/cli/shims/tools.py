@@ -10,6 +10,7 @@ from importlib import import_module
 from typing import NamedTuple
 
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.masking import without_secrets_of
 from odradek.io.base.program import hide_python_warnings
 from odradek.io.base.system_support import UNIX, not_ported
 from odradek.io.cli.shared.terminal import run
@@ -100,9 +101,10 @@ def _tool(argv: list[str]) -> int:
     try:
         return getattr(import_module(f"odradek.io.cli.shims.{module}"), name)(argv[1:]) or 0
     except Usage as error:
-        print(error, file=sys.stderr)
+        print(without_secrets_of(argv, str(error)), file=sys.stderr)
     except (ClientError, Failed) as error:
-        print(f"{tool.failure or 'Error: '}{cause(error)}", file=sys.stdout if tool.failure else sys.stderr)
+        message = without_secrets_of(argv, str(cause(error)))
+        print(f"{tool.failure or 'Error: '}{message}", file=sys.stdout if tool.failure else sys.stderr)
     return 1
 
 

@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 import yaml
 
+from odradek.io.base.masking import looks_secret
 from odradek.io.tools.apply.fields import Fields, Unquoted, quoted
 from odradek.io.tools.formats.jsonlines import BadLine
 
@@ -98,9 +99,8 @@ class _Builder:
         assert isinstance(event, yaml.NodeEvent), event
         if isinstance(event, yaml.AliasEvent):
             if event.anchor not in self._anchors:
-                raise BadLine(
-                    f"*{event.anchor} is an alias without an anchor: put text with a * in quotes", _line(event)
-                )
+                # The message does not repeat the text, which may be a password.
+                raise BadLine("this is an alias without an anchor: put text with a * in quotes", _line(event))
             anchored = self._anchors[event.anchor]
             self._count(event, anchored.chars, depth + anchored.depth)
             return anchored.value
@@ -150,7 +150,10 @@ class _Builder:
             is_empty = isinstance(start, yaml.ScalarEvent) and not start.value and not start.style
             if is_empty and depth > 0 and key.value not in MAY_BE_EMPTY:
                 advice = "give it one, put a blank after each colon, and put a value with a comma in quotes"
-                raise BadLine(f"{quoted(key.value)} has no value: {advice}", _line(key))
+                # In `{password:ab}` and in `{password: a,b}`, the key without a value has a part of the password.
+                before = key.value.partition(":")[0] if ":" in key.value else next(reversed(fields), "")
+                name = "a field" if looks_secret(before) else quoted(key.value)
+                raise BadLine(f"{name} has no value: {advice}", _line(key))
             fields.add(key.value, self._value(start, depth + 1), _line(key))
         if MERGE_KEY in fields:
             _merge(fields)

@@ -62,3 +62,32 @@ def test_a_file_that_is_too_large_is_refused(tmp_path):
 
     with pytest.raises(BadProperties, match="larger than"):
         read_properties(str(path))
+
+
+@pytest.mark.parametrize(
+    "block",
+    [
+        "key=-----BEGIN PRIVATE KEY-----\nMADE+UP/\nMADEUP==\n-----END PRIVATE KEY-----",
+        "key=-----BEGIN PRIVATE KEY-----\nMADE+UP/ \\\nMADEUP== \\\n-----END PRIVATE KEY-----",
+        "key=\n-----BEGIN PRIVATE KEY-----\n  MADEUP=\n  -----END PRIVATE KEY-----",
+        "#key=-----BEGIN PRIVATE KEY-----\nMADEUP==\n-----END PRIVATE KEY-----",
+    ],
+)
+def test_no_line_of_a_pem_block_without_backslashes_becomes_a_name(block):
+    properties = parse(f"before=a\n{block}\nafter=b\n")
+
+    assert not [name for name in properties if "MADE" in name]
+    assert (properties["before"], properties["-----END"], properties["after"]) == ("a", "PRIVATE KEY-----", "b")
+
+
+def test_a_pem_block_with_backslashes_is_one_value():
+    text = "key=-----BEGIN A----- \\\n  B== \\\n  -----END A-----"
+
+    assert parse(text) == {"key": "-----BEGIN A----- B== -----END A-----"}
+
+
+def test_a_bad_escape_is_reported_by_the_name_and_not_by_the_value():
+    with pytest.raises(BadProperties, match=r"'ssl\.key\.password'") as refusal:
+        parse("ssl.key.password=a\\uMADEUP")
+
+    assert "MADE" not in str(refusal.value)

@@ -4,24 +4,12 @@ import json
 
 import pytest
 
-from odradek.io.testing import Broker
 from odradek.io.tools.apply.declared import read_declared
 from odradek.io.tools.apply.outside_scope import outside_scope
 
 SCOPE = {"topics": ["shop."], "groups": ["shop-"], "users": ["shop"], "clients": ["shop"]}
 ONLY_TOPICS = {"topics": ["shop."]}
 RATE = {"producer_byte_rate": 1}
-
-
-@pytest.fixture(scope="module")
-def broker():
-    with Broker() as running:
-        yield running
-
-
-@pytest.fixture
-def at_broker(broker, monkeypatch):
-    monkeypatch.setenv("ODRADEK_BROKERS", broker.bootstrap_servers)
 
 
 def written(path, **sections):
