@@ -6,6 +6,7 @@ again.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import suppress
 from functools import partial
 from math import inf
 from operator import attrgetter
@@ -19,6 +20,7 @@ from odradek.core.wire.metadata import MetadataRequest, MetadataRequestTopic, Me
 from odradek.io.client import tasks
 from odradek.io.client.coverage import UNKNOWN_TOPIC, Coverage, coverage_of, vanished_among
 from odradek.io.client.errors import ClientError, NoBroker, ServerError, TimedOut, Unreachable, check, error_of
+from odradek.io.client.known_brokers import KnownBrokers
 from odradek.io.client.link import Address, Link, addresses
 from odradek.io.client.methods import AdminMethods
 from odradek.io.client.retries import Backoff, Deadline, Results
@@ -127,6 +129,8 @@ class Client(AdminMethods):
         self.patience_s = patience_s
         self.retries_quota_violations = True
         """Whether a change that `controller_mutation_rate` has refused is sent again after the throttle time."""
+        self.known_brokers = KnownBrokers()
+        """The brokers that serve as further bootstrap servers. All clients of one program for a cluster share them."""
         self._bootstrap_servers = addresses(brokers)
         self._links: dict[Address, Link] = {}
         self._coordinator_links: dict[Address, Link] = {}
@@ -154,12 +158,14 @@ class Client(AdminMethods):
             links.clear()
 
     def twin(self, deadline_s: float, patience_s: float, address: Address | None = None) -> "Client":
-        """Make a client with the same credentials and its own connections, for use in another thread. With `address`,
-        that broker is its only bootstrap server."""
+        """Make a client with the same credentials and known brokers, and with its own connections, for use in another
+        thread. With `address`, that broker is its only bootstrap server, and it does not share the known brokers."""
         # The servers are set afterwards, because the constructor may refuse an address that a broker advertises.
         twin = Client("localhost", client_id=self.client_id, patience_s=patience_s, deadline_s=deadline_s)
         twin.security, twin._security = self.security, self._security
         twin._bootstrap_servers = self._bootstrap_servers if address is None else (address,)
+        if address is None:
+            twin.known_brokers = self.known_brokers
         twin.origin = self.origin
         return twin
 
@@ -172,7 +178,7 @@ class Client(AdminMethods):
     @property
     def addresses(self) -> tuple[Address, ...]:
         """The known broker addresses: first the bootstrap servers, then those from the last metadata."""
-        return tuple(dict.fromkeys((*self._bootstrap_servers, *self._nodes.values())))
+        return tuple(dict.fromkeys((*self._bootstrap_servers, *self.known_brokers.addresses)))
 
     @property
     def has_connected(self) -> bool:
@@ -192,7 +198,7 @@ class Client(AdminMethods):
         if usable := [link for link in self._links.values() if link.usable]:
             return min(usable, key=lambda link: link.throttled_s)
         reasons = []
-        candidates = self.addresses
+        candidates = self.known_brokers.in_connection_order(self.addresses)
         for address in candidates:
             try:  # A broker that hangs must leave time for the next one.
                 with self.deadline.within(inf if address == candidates[-1] else self.deadline.left_s / 2):
@@ -202,13 +208,13 @@ class Client(AdminMethods):
                 if self.deadline.left_s <= 0:
                     raise TimedOut("; ".join(dict.fromkeys(reasons))) from None
         text = "; ".join(dict.fromkeys(reasons))
-        if self._has_connected:
+        if self._has_connected or self.known_brokers.addresses:
             raise Unreachable(text)
         raise NoBroker(text)
 
     def node(self, number: int) -> Link:
         """A connection to the broker with this id."""
-        if number not in self._nodes:
+        if self._nodes.get(number) not in self.known_brokers.addresses:  # Another client may have seen it move.
             self.cluster(())
         address = self._nodes.get(number)
         if address is None:
@@ -253,6 +259,7 @@ class Client(AdminMethods):
         from odradek.core.wire.membership import FindCoordinatorRequest  # noqa: PLC0415 - start-up time
 
         kind, what = (1, f"transactional id {group}") if transactional else (0, f"group {group}")
+        self.renew_known_brokers()
         address = self._coordinators.get((kind, group))
         if address is None:
             link = self.any()
@@ -449,6 +456,7 @@ class Client(AdminMethods):
         described = [_topic(topic) for topic in response.topics]
         if nodes:
             self._nodes = nodes
+        self.known_brokers.update(nodes.values(), link.address)
         self._controller = response.controller_id
         if topics is None:
             self._topics.clear()
@@ -468,8 +476,18 @@ class Client(AdminMethods):
         self._nodes = {
             controller.broker_id: Address(controller.host, controller.port) for controller in response.brokers
         }
+        self.known_brokers.update(self._nodes.values(), link.address)
         self._controller = response.controller_id
         return Cluster(response.cluster_id, response.controller_id, self._nodes, {})
+
+    def renew_known_brokers(self) -> None:
+        """Request the list of brokers again if it is old, and ignore a failure. Otherwise a client whose leaders and
+        coordinators stay the same would not notice that all other brokers are replaced."""
+        if self.known_brokers.claim_renewal():
+            with suppress(ClientError):
+                link = self.any()
+                if not link.throttled_s:
+                    self.cluster((), through=link)
 
     def find_topics(self, names: Iterable[str]) -> Results[str, Topic]:
         """Look up the metadata of the named topics. A topic that does not exist gets its error at once, without
@@ -503,6 +521,7 @@ class Client(AdminMethods):
     def leaders(self, partitions: Iterable[TopicPartition]) -> Results[TopicPartition, int]:
         """The id of each partition's leader, or the `ServerError` that `leader` would raise. One request looks up all
         topics that are not cached. Nothing is retried."""
+        self.renew_known_brokers()
         partitions = list(partitions)
         cached = {name: self._topics.get(name) for name, _ in partitions}
         topics = {name: topic for name, topic in cached.items() if topic is not None}

@@ -42,6 +42,7 @@ DELIVERY_FORMAT = "Produced to partition %p at offset %o with timestamp %d.\\n"
 """The default format of the line that reports a delivered record."""
 READ_BYTES = 256 * 1024
 LINGER_S = 0.005
+RENEWAL_CHECK_S = 1.0
 STRIP_CR = {None: None, "strip": True, "keep": False}
 """The argument of `Utf8` for each value of `--crlf`."""
 KEPT_CR = (
@@ -114,7 +115,7 @@ def produce(argv: list[str]) -> int:
         decoders = [decoder() for _ in files]
         try:
             for file, decode in zip(files, decoders, strict=True):
-                source = source_of(file, producer, decode)
+                source = source_of(file, connected, producer, decode)
                 if plain:
                     _write_lines(source, producer, chosen)
                 else:
@@ -333,14 +334,16 @@ def _opened(stack: ExitStack, name: str) -> BinaryIO:
     return stack.enter_context(open(name, "rb", buffering=0))
 
 
-def source_of(file: BinaryIO, producer: Producer, decode: Decode) -> Source:
+def source_of(file: BinaryIO, connected: Client, producer: Producer, decode: Decode) -> Source:
     """Wrap an input file as a `Source`. Whenever no input is available for a moment, the producer is flushed, because a
-    pipe may be slow."""
+    pipe may be slow. It may even be silent while all brokers are replaced, so the client keeps learning of new ones."""
     number = file.fileno()
 
     def idle() -> None:
         if _may_block(number):
             producer.flush()
+            while UNIX and not select.select([number], [], [], RENEWAL_CHECK_S)[0]:
+                connected.renew_known_brokers()
 
     if not UNIX and file.isatty():  # Only Python's file reads a console of Windows as UTF-8.  Enter is CR LF there.
         return Source(lambda: file.readline(READ_BYTES).replace(b"\r\n", b"\n"), idle, decode)

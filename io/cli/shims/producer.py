@@ -55,7 +55,7 @@ def main(argv: list[str]) -> None:
     with connect(args, "console-producer") as client:
         producer = Producer(client, acks=ACKS[acks], compression=CODECS[codec], idempotent=idempotent, told=_ignore)
         try:
-            _send(source_of(sys.stdin.buffer, producer, Utf8()), reader, producer, topic, args.sync)
+            _send(source_of(sys.stdin.buffer, client, producer, Utf8()), reader, producer, topic, args.sync)
         except ClientError as error:
             raise Failed(f"Error when sending message to topic {topic}: {cause(error)}") from None
 

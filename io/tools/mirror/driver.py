@@ -16,9 +16,10 @@ from time import monotonic_ns, time_ns
 
 from odradek.core.features.mirroring.client.interface import ScriptMachine, ScriptRequest, Side
 from odradek.core.types import MS, Now
+from odradek.core.wire.metadata import MetadataResponse
 from odradek.io.client import Client
 from odradek.io.client.errors import ClientError, Unreachable, Unsupported
-from odradek.io.client.link import Link, Ticket
+from odradek.io.client.link import Address, Link, Ticket
 
 PIPELINED_MAX = 32
 TICK_S = 0.25
@@ -150,6 +151,10 @@ class _Lane:
         try:
             if not link.usable:
                 raise Unreachable(f"the connection to {link.address} closed")
-            self._ended.put((request, link.receive(ticket)))
+            response = link.receive(ticket)
+            if isinstance(response, MetadataResponse):  # The clients that copy ACLs and quotas request no metadata.
+                brokers = [Address(broker.host, broker.port) for broker in response.brokers]
+                self._client.known_brokers.update(brokers, link.address)
+            self._ended.put((request, response))
         except Exception as error:  # A bug is raised in the caller's thread.
             self._ended.put((request, error))

@@ -19,6 +19,7 @@ from starlette.responses import RedirectResponse, Response
 from starlette.routing import BaseRoute, Mount, Route, Router
 
 from odradek.io.client import Client
+from odradek.io.client.known_brokers import sharing_known_brokers
 from odradek.io.tools.health.watch import HealthWatch
 from odradek.io.web.console.connect_client import ConnectClient
 from odradek.io.web.console.errors import Rejected
@@ -187,6 +188,7 @@ def _backend(
     kafka_connect: ConnectClient | None,
     links: dict[str, str],
 ) -> Iterator[Backend]:
+    connect = sharing_known_brokers(connect)
     health_client = connect()
     address = ",".join(map(str, health_client.addresses))
     connection_options = [("-b", address)]

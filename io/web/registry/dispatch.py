@@ -59,7 +59,8 @@ class Dispatcher:
     """The dispatcher of one registry instance. It runs blocking work in `Lane`s, which are queues with threads of their
     own.
 
-    `trust` verifies the certificates of other instances. `secure` is True if requests arrive over TLS.
+    `trust` verifies the certificates of other instances. `secure` is True if requests arrive over TLS. `log` logs a
+    line.
     """
 
     def __init__(
@@ -70,6 +71,7 @@ class Dispatcher:
         connect: Callable[[], Client],
         trust: HttpSecurity,
         secure: bool,
+        log: Callable[[str], None],
     ) -> None:
         self._library = library
         self._tail = tail
@@ -78,7 +80,7 @@ class Dispatcher:
         self._secure = secure
         self._prober, producer = connect(), connect()
         self._prober.patience_s = CATCH_UP_S
-        self._writer = Writer(producer, tail)
+        self._writer = Writer(producer, tail, log)
         self._deciding, self._forwarding = Lane("decisions"), Lane("forwarding")
         self._deciding_slowly = Lane("long decisions", threads=SLOW_THREADS)
         self._writing, self._probing = Lane("writer", producer.close), Lane("catch-up", self._prober.close)

@@ -21,6 +21,7 @@ from odradek.io.base.http.commands import security_of_command
 from odradek.io.base.text import shown
 from odradek.io.client import Client
 from odradek.io.client.errors import ClientError, Unreachable
+from odradek.io.client.known_brokers import sharing_known_brokers
 from odradek.io.web.registry.app import Refusal, RegistryApp
 from odradek.io.web.registry.dispatch import Dispatcher
 from odradek.io.web.registry.election import SESSION_TIMEOUT_MS, Election
@@ -87,7 +88,8 @@ class SchemaRegistry:
         if site.hosts or site.loopback:
             site = site._replace(hosts=(*site.hosts, urlsplit(advertised).hostname or ""))
         library = Library(State(self.compatibility))
-        reader, member = self.connect(), self.connect()
+        connect = sharing_known_brokers(self.connect)
+        reader, member = connect(), connect()
         with reader:  # It connects again when it is used.
             prepare(reader, self.topic)
             library.about = _about(reader.retry(lambda: reader.cluster(())).id, self.group)
@@ -101,7 +103,7 @@ class SchemaRegistry:
             session_ms=self.session_timeout_ms,
             say=self._say,
         )
-        dispatcher = Dispatcher(library, tail, election, self.connect, trust, secure=site.tls is not None)
+        dispatcher = Dispatcher(library, tail, election, connect, trust, secure=site.tls is not None, log=self._say)
         parts.enter_context(closing(dispatcher))
         self._repeat("reader", tail.read, 0, reader.close)
         parts.callback(

@@ -41,11 +41,15 @@ class Deposed(Exception):
 
 
 class Writer:
-    """The producer of the leading instance. Only `is_current` may be called from another thread."""
+    """The producer of the leading instance. Only `is_current` may be called from another thread. `log` logs a
+    line."""
 
-    def __init__(self, client: Client, tail: Tail) -> None:
+    def __init__(self, client: Client, tail: Tail, log: Callable[[str], None]) -> None:
         self._client = client
         self._tail = tail
+        self._log = log
+        self._logged_failure = ""
+        """Why the last change could not be stored; empty if it was stored. The same cause is logged only once."""
         self._producer: Producer | None = None
         self._producer_id = -1
         self._generation = -1
@@ -69,14 +73,26 @@ class Writer:
                 change = decide()
             if change.entries:
                 self._append(self._producer, change.entries)
+                self._log_recovery()
         except ClientError as error:
             code = error.code if isinstance(error, ServerError) else None
             if code in FENCED:
                 raise Deposed from None
-            raise RegistryError(
-                Code.TOO_LARGE if code in SPLITTABLE else Code.STORE, f"Cannot store: {error}"
-            ) from None
+            if code in SPLITTABLE:
+                raise RegistryError(Code.TOO_LARGE, f"Cannot store: {error}") from None
+            self._log_failure(error)
+            raise RegistryError(Code.STORE, f"Cannot store: {error}") from None
         return change.answer
+
+    def _log_failure(self, error: Exception) -> None:
+        if str(error) != self._logged_failure:
+            self._logged_failure = str(error)
+            self._log(f"cannot store changes in topic {self._tail.place.topic}: {error}")
+
+    def _log_recovery(self) -> None:
+        if self._logged_failure:
+            self._logged_failure = ""
+            self._log(f"changes are stored in topic {self._tail.place.topic} again")
 
     def _take_over(self, generation: int) -> None:
         self._producer = None
@@ -106,8 +122,10 @@ class Writer:
             producer.flush()
             self._tail.check_intact(self._client)
             self._tail.wait_for(self._end or self._tail.end(self._client), READ_BACK_S)
-        except BaseException:
+        except BaseException as error:
             self._producer = None
+            if isinstance(error, RegistryError):  # The records were not read back in time.
+                self._log_failure(error)
             raise
 
     def _producing_as(self, producer_id: int, epoch: int) -> Producer:

@@ -57,16 +57,21 @@ def convert_fixed_voters(deployment: Deployment, _: Random) -> None:
 
 
 def add_node(deployment: Deployment, _: Random) -> None:
+    commission(deployment, node_id=4)
+
+
+def commission(deployment: Deployment, node_id: int) -> None:
     cluster, page = deployment.cluster, "add-remove-nodes.md"
     cluster.assign(page, "CLUSTER_ID")
-    node = cluster.add_node(4)
-    cluster.follow(page, "odradek format")
+    node = cluster.add_node(node_id)
+    own_file = {"node4.properties": node.file}
+    cluster.follow(page, "odradek format", own_file)
     with deployment.journal.causing(causes.OBSERVER, node.id):
         with deployment.journal.causing(causes.STOPPED_NODE, node.id):
             cluster.start(node)
         with deployment.journal.causing(causes.MOVED_LEADERS):
-            cluster.follow(page, "odradek cluster rebalance --add-broker")
-        cluster.follow(page, "odradek cluster add-controller")
+            cluster.follow(page, "odradek cluster rebalance --add-broker", {"4": node.id})
+        cluster.follow(page, "odradek cluster add-controller", own_file)
         cluster.follow(page, "odradek cluster health --wait")
     cluster.write_files()
     _check_voters(cluster)
@@ -74,8 +79,11 @@ def add_node(deployment: Deployment, _: Random) -> None:
 
 
 def remove_node(deployment: Deployment, random: Random) -> None:
+    decommission(deployment, random.choice(deployment.cluster.nodes))
+
+
+def decommission(deployment: Deployment, node: Node) -> None:
     cluster, page = deployment.cluster, "add-remove-nodes.md"
-    node = random.choice(cluster.nodes)
     own_id = {"3": node.id}
     with deployment.journal.causing(causes.OBSERVER, node.id):
         with deployment.resigning(node):

@@ -1,4 +1,4 @@
-"""The mirror between two real brokers, over a link on which one batch takes longer than the timeout of a request."""
+"""The driver of the mirror between two real brokers."""
 
 import os
 import socket
@@ -12,8 +12,11 @@ from odradek.core.features.mirroring.client import flow
 from odradek.core.features.mirroring.client.machine import Mirror
 from odradek.core.features.mirroring.client.state import MirrorPlan, NameChoice
 from odradek.io.client import Client
+from odradek.io.client.link import addresses
+from odradek.io.testing import Broker
 from odradek.io.tools.mirror.driver import drive
 from tests.support.proxied import broker_behind
+from tests.support.waiting import BOUND_S
 
 TIMEOUT_MS = 500
 RECORD_BYTES = 600_000
@@ -75,3 +78,23 @@ def test_a_batch_is_fetched_and_appended_over_slow_links(odradek, monkeypatch):
 
         assert odradek.ok("consume", "large", "-e", "-b", target.address).out == line
     assert any(queue.extra_timeout_ms for queue in mirror.queues.values()), "the first append must have timed out"
+
+
+def test_the_clients_that_copy_acls_and_quotas_learn_the_brokers_from_the_mirror():
+    mirror = Mirror(MirrorPlan(os.urandom(16), interval_ms=200))
+    deadline = monotonic() + BOUND_S
+    with (
+        Broker() as old,
+        Broker() as new,
+        Client(old.bootstrap_servers) as source,
+        Client(new.bootstrap_servers) as target,
+    ):
+
+        def tick():
+            assert monotonic() < deadline
+            mirror.ended = bool(source.known_brokers.addresses and target.known_brokers.addresses)
+
+        drive(mirror, source, target, tick)
+
+        assert source.known_brokers.addresses == addresses(old.bootstrap_servers)
+        assert target.known_brokers.addresses == addresses(new.bootstrap_servers)

@@ -194,11 +194,25 @@ def test_reads_go_on_while_the_broker_is_away_and_writes_resume(instance, broker
         assert [registry.register("s", numbered(n)) for n in (2, 3)] == [2, 3]
 
 
-def test_a_record_above_the_topics_limit_is_refused_and_takes_no_id(instance, topic, admin):
+def test_a_leader_logs_once_that_it_cannot_store_and_then_that_it_can(capsys):
+    with Broker(faults=True) as broker, SchemaRegistry(lambda: Client(broker.bootstrap_servers)) as running:
+        registry = RegistryClient(running.url)
+        with broker.faults.error("TOPIC_AUTHORIZATION_FAILED", api="Produce"):
+            assert [code_of(registry.register, "s", numbered(1)) for _ in range(2)] == [50001, 50001]
+        assert [registry.register("s", numbered(n)) for n in (1, 2)] == [1, 2]
+
+    failure, recovery = [line for line in capsys.readouterr().err.splitlines() if "topic _schemas" in line]
+    assert failure.startswith("registry: cannot store changes in topic _schemas: ")
+    assert "TOPIC_AUTHORIZATION_FAILED" in failure
+    assert recovery == "registry: changes are stored in topic _schemas again"
+
+
+def test_a_record_above_the_topics_limit_is_refused_and_takes_no_id(instance, topic, admin, capsys):
     create_topics(admin, [topic], partitions=1, configs={"cleanup.policy": "compact", "max.message.bytes": "1000"})
     with instance() as registry:
         assert code_of(registry.register, "s", numbered("x" * 2000)) == 42209
         assert registry.register("s", numbered(1)) == 1
+    assert f"topic {topic}" not in capsys.readouterr().err, "a client's mistake is no failure of the registry"
 
 
 def test_an_instance_stops_answering_when_its_topic_was_replaced(instance, topic, admin):
