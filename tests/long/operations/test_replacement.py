@@ -22,7 +22,6 @@ from tests.long.operations.procedures import commission, decommission
 from tests.support.peers import need
 from tests.support.waiting import BOUND_S, wait_until
 
-
 HEALTHY = 'odradek_health_status{status="healthy"} 1'
 
 

@@ -57,6 +57,9 @@ class AvroSchema:
     def former_text(self, normalize: bool) -> str:
         return write_json(AvroWriter(set(self._foreign), normalize, verbatim=True).json(self.root, ""))
 
+    def normalized_in_release_0_9(self) -> str | None:
+        return None
+
     def broad_identity(self) -> str:
         return ""
 

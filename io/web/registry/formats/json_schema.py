@@ -43,6 +43,9 @@ class JsonSchema:
     def former_text(self, normalize: bool) -> str:
         return self.identity(normalize)
 
+    def normalized_in_release_0_9(self) -> str | None:
+        return None
+
     def broad_identity(self) -> str:
         return ""
 

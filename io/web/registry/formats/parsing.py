@@ -58,6 +58,10 @@ class Parsed(Protocol):
         """Return the canonical text that Odradek 0.3.0 stored for this schema. The registry looks it up so that the
         schema keeps the id that it got then."""
 
+    def normalized_in_release_0_9(self) -> str | None:
+        """For Protobuf only: the text that releases up to 0.9.0 stored with `normalize`, or None if that is certainly
+        today's text. It may have lost a part of an option, so it finds a stored version, and is never stored again."""
+
     def tags(self) -> set[tuple[str, str]]:
         """Return the tags that are written in the schema, each as (location, tag). The rules of Confluent's data
         contracts select fields by these tags."""

@@ -5,20 +5,22 @@ A message with the option `map_entry` disappears into the `map<>` fields that us
 enums and services keep their order, because records name their type by position.
 
 Invariant: the normal form reads the same bytes as the schema. So where Confluent's text would lose something (a weak
-import, a group's position, an entry message that no `map<>` can stand for), this text keeps it.
+import, a group's position, an entry message that no `map<>` can stand for, a part of an option), this text keeps it.
 """
 
 import re
 from collections.abc import Iterable
 from copy import deepcopy
+from functools import partial, reduce
 from typing import Any
 
 from google.protobuf.descriptor_pb2 import DescriptorProto, FileDescriptorProto
 from google.protobuf.descriptor_pb2 import FieldDescriptorProto as Field
 
 from odradek.io.web.registry.budget import spend
-from odradek.io.web.registry.formats.proto_option_values import OptionValue, enclosed, merged, printed, read_value
-from odradek.io.web.registry.formats.proto_options import add_written, elements, meanings, written
+from odradek.io.web.registry.formats.proto_option_merging import OptionDeclarations, merged_in_release_0_9
+from odradek.io.web.registry.formats.proto_option_values import OptionValue, enclosed, printed, read_value
+from odradek.io.web.registry.formats.proto_options import add_written, elements, written
 from odradek.io.web.registry.formats.proto_parser import MAP_KEYS, camel
 from odradek.io.web.registry.formats.proto_positions import declare_entries
 from odradek.io.web.registry.formats.proto_printer import (
@@ -37,25 +39,25 @@ CUSTOM_OPTION = re.compile(r"\(([^()]*)\)((?:\.[\w]+|\.\([^()]*\))*)")
 
 
 def normal_form(
-    file: FileDescriptorProto, imported: Iterable[FileDescriptorProto], *, keep_entries: bool = False
+    file: FileDescriptorProto,
+    imported: Iterable[FileDescriptorProto],
+    *,
+    keep_entries: bool = False,
+    as_release_0_9: bool = False,
 ) -> str:
     """Return the normalized text of a file. Its type names must be resolved, and its options in their written form.
 
     With `keep_entries`, the entry messages of maps are declared as messages, so that all positions stay as they are.
+    With `as_release_0_9`, options get the form that releases up to 0.9.0 stored, which may have lost a part of them.
     """
     file = deepcopy(file)
     if keep_entries:
         declare_entries(file)
     else:
         _fold_maps(file)
-    extensions = {
-        f"{scope}.{element.name}": element
-        for source in (*imported, file)
-        for scope, element in elements(source)
-        if isinstance(element, Field) and element.extendee
-    }
+    declarations = OptionDeclarations((*imported, file))
     for scope, element in elements(file):
-        _normalize_options(element, scope, extensions)
+        _normalize_options(element, scope, declarations, as_release_0_9)
     return NormalPrinter(file, sort=True).text()
 
 
@@ -158,7 +160,7 @@ def _remove(messages: Any, scope: str, full_names: dict[str, str]) -> None:
             del messages[position]
 
 
-def _normalize_options(element: Any, scope: str, extensions: dict[str, Field]) -> None:
+def _normalize_options(element: Any, scope: str, declarations: OptionDeclarations, as_release_0_9: bool) -> None:
     """Replace the written options of an element by their sorted normal form. The `default` and the `json_name` of a
     field become written options too, because they are sorted with the others."""
     options = written(element)
@@ -171,28 +173,30 @@ def _normalize_options(element: Any, scope: str, extensions: dict[str, Field]) -
         element.ClearField("json_name")
     if not options:
         return
-    if isinstance(element, DescriptorProto):
+    enclosing_scope = scope
+    if isinstance(element, DescriptorProto):  # Confluent's registry also looks inside the message, and protoc does not.
         scope = f"{scope}.{element.name}"
 
-    def resolved(name: str) -> str | None:
-        return next((full_name for full_name in meanings(name, scope) if full_name in extensions), None)
-
-    def full_key(key: str) -> str:
-        full_name = resolved(key[1:-1]) if key.startswith("[") else None
-        return f"[{full_name[1:]}]" if full_name else key
-
     values: dict[str, list[OptionValue]] = {}
+    extensions: dict[str, Field] = {}
     for name, text in options:
         value = read_value(text)
         custom = CUSTOM_OPTION.fullmatch(name)
-        if custom and (full_name := resolved(custom[1])):
+        if value == "-0" and text != "-0" and not (custom and custom[2]) and not as_release_0_9:
+            value = "-0.0"  # Outside of braces, -0 is an integer, which has no sign.
+        if custom and (full_name := declarations.resolved(custom[1], scope)):
             for extension, plain in reversed(re.findall(r"\((.*?)\)|(\w+)", custom[2])):
                 value = {plain or f"[{extension}]": value}
-            name = f"({full_name[1:]})"
-            if name in values and extensions[full_name].label != Field.LABEL_REPEATED:
-                value = merged(values.pop(name)[0], value)
+            keeps_dot = not as_release_0_9 and declarations.is_shadowed(full_name, enclosing_scope)
+            name = f"({full_name if keeps_dot else full_name[1:]})"
+            extensions[name] = declarations.extensions[full_name]
         values.setdefault(name, []).append(value)
+    for name, field in extensions.items():
+        if not as_release_0_9:
+            values[name] = declarations.merged(values[name], field, scope)
+        elif field.label != Field.LABEL_REPEATED:
+            values[name] = [reduce(merged_in_release_0_9, values[name])]
     element.options.ClearField("uninterpreted_option")
     for name in sorted(values, key=lambda name: name.lstrip("(").replace(")", "")):
         for value in values[name]:
-            add_written(element, name, printed(value, full_key))
+            add_written(element, name, printed(value, partial(declarations.full_key, scope=scope)))

@@ -25,11 +25,15 @@ PLAIN_EXPONENT_MAX = 30
 CONTROL_ESCAPES = {r"\007": r"\a", r"\010": r"\b", r"\013": r"\v", r"\014": r"\f"}
 
 
-def read_value(text: str) -> OptionValue:
-    """Parse the value of an option. A value that is not in the text format is returned as one constant."""
+def read_value(text: str, *, rare_forms: bool = False) -> OptionValue:
+    """Parse the value of an option. A value that is not in the text format is returned as one constant.
+
+    So is one with the type URL of an `Any`, or with a space after a minus, unless `rare_forms` is set. The normal form
+    keeps the spelling of such a value, except where it must be merged with another.
+    """
     try:
         tokens = Tokens(text)
-        value = _value(tokens)
+        value = _value(tokens, rare_forms)
     except InvalidSchema:
         return text
     return text if tokens.next else value
@@ -37,19 +41,6 @@ def read_value(text: str) -> OptionValue:
 
 def as_list(value: OptionValue) -> list[OptionValue]:
     return value if isinstance(value, list) else [value]
-
-
-def merged(first: OptionValue, second: OptionValue) -> OptionValue:
-    """Combine two statements that set the same option. Messages are joined; otherwise the second value counts."""
-    if not isinstance(first, dict) or not isinstance(second, dict):
-        return second
-    spend(len(first) + len(second))
-    fields = first | second
-    for key in second.keys() & first.keys():
-        items = [*as_list(first[key]), *as_list(second[key])]
-        spend(len(items))
-        fields[key] = list({repr(item): item for item in items}.values())
-    return fields
 
 
 def printed(value: OptionValue, full_key: Callable[[str], str]) -> str:
@@ -71,32 +62,37 @@ def enclosed(opening: str, items: list[str], closing: str) -> str:
     return "\n".join([opening, *(f"  {line}" for line in body.split("\n") if line), closing])
 
 
-def _value(tokens: Tokens) -> OptionValue:
+def _value(tokens: Tokens, rare_forms: bool) -> OptionValue:
     if tokens.at_string():
         return _string(tokens.data())
     if tokens.next in ("{", "<"):
-        return _message(tokens, "}" if tokens.take() == "{" else ">")
+        return _message(tokens, "}" if tokens.take() == "{" else ">", rare_forms)
     if tokens.skip("["):
         items = []
         while not tokens.skip("]"):
-            items.append(_value(tokens))
+            items.append(_value(tokens, rare_forms))
             tokens.skip(",")
         return items
+    if rare_forms and tokens.skip("-"):
+        return _constant(f"-{tokens.take()}")
     if not re.match(r"[-+]?[\w.]", tokens.next):
         tokens.lacks("a value")
     return _constant(tokens.take())
 
 
-def _message(tokens: Tokens, closing: str) -> OptionValue:
+def _message(tokens: Tokens, closing: str, rare_forms: bool) -> OptionValue:
     fields: dict[str, list[OptionValue]] = {}
     while not tokens.skip(closing):
         if tokens.skip("["):
-            key = f"[{tokens.dotted()}]"
+            name = tokens.dotted()
+            if rare_forms and tokens.skip("/"):
+                name += f"/{tokens.dotted()}"
+            key = f"[{name}]"
             tokens.expect("]")
         else:
             key = tokens.name()
         tokens.skip(":")
-        fields.setdefault(key, []).extend(as_list(_value(tokens)))
+        fields.setdefault(key, []).extend(as_list(_value(tokens, rare_forms)))
         if tokens.next in (",", ";"):
             tokens.take()
     return dict(fields)

@@ -88,10 +88,19 @@ class ProtoSchema:
         self.displaced = displaced(file)
 
     def normalized(self) -> str:
+        return self._normal_form(as_release_0_9=False)
+
+    def normalized_in_release_0_9(self) -> str | None:
+        if "(" not in self.text and "-0" not in self.text:
+            return None  # This saves the work for most schemas: only custom options and negative zeros have changed.
+        return self._normal_form(as_release_0_9=True)
+
+    def _normal_form(self, as_release_0_9: bool) -> str:
         file = deepcopy(self._file)
         del file.dependency[self._import_count :]
         write_options(file, DescriptorPool())  # Custom options stay as the text has them.
-        return normal_form(file, self._imported, keep_entries=self.compiled and bool(self.displaced))
+        keep_entries = self.compiled and bool(self.displaced)
+        return normal_form(file, self._imported, keep_entries=keep_entries, as_release_0_9=as_release_0_9)
 
     def broad_identity(self) -> str:
         file = deepcopy(self._uniform)

@@ -68,7 +68,8 @@ class Candidate:
 
     def among(self, versions: list[Stored]) -> Stored | None:
         """Return the newest of these versions that is this schema, or None. A live version is preferred, and then a
-        version with the same text. A version that only Confluent's normalization makes equal comes last."""
+        version with the same text. A version that only Confluent's normalization makes equal comes after these, and one
+        whose options an earlier release has damaged comes last."""
         alike = [stored for stored in reversed(versions) if self._same_but_for_text(stored.content)]
         wanted = [content.source for content in self.spellings()] if alike else []
         alike.sort(key=lambda version: (version.deleted, *(version.content.source != source for source in wanted)))
@@ -76,9 +77,12 @@ class Candidate:
             same = stored.content.source in wanted and not self._call.state.in_protoc_order(stored)
             if same or self._respells(stored):
                 return stored
-        if self._normalize and self.content.source.kind == PROTOBUF:
-            return next((stored for stored in alike if self._respells(stored, broadly=True)), None)
-        return None
+        if not (alike and self._normalize and self.content.source.kind == PROTOBUF):
+            return None
+        if equal := next((stored for stored in alike if self._respells(stored, broadly=True)), None):
+            return equal
+        former_text = self._computed("release 0.9", self._parsed.normalized_in_release_0_9)
+        return next((stored for stored in alike if stored.content.source.text == former_text), None)
 
     def may_share_id(self, stored: Stored) -> bool:
         """Return whether this schema may reuse the id of `stored`, a version with one of the texts from `spellings`. It
