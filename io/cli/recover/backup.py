@@ -7,6 +7,7 @@ from odradek.io.base.text import shown, sized
 from odradek.io.cli.shared.listings import output_option, show_errors, show_result
 from odradek.io.cli.shared.progress import Progress, StatusLine
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, run, warn
+from odradek.io.tools.backup.applications import inconsistency_warnings
 from odradek.io.tools.backup.archive import read_manifest, require_unused
 from odradek.io.tools.backup.increments import EarlierBackup
 from odradek.io.tools.backup.save import save
@@ -45,8 +46,11 @@ def backup(argv: list[str]) -> int:
         logs = [log for topic in manifest.topics.values() for log in topic.logs]
         counts["linked_bytes"] = sum(part.bytes for log in logs for part in log.parts)
         text += f" Another {sized(counts['linked_bytes'])} came from {args.since}."
-    show_result(args.output, text, **counts, omitted=manifest.omitted, result="saved")
+    show_result(
+        args.output, text, **counts, omitted=manifest.omitted, inconsistent=list(manifest.inconsistent), result="saved"
+    )
     warn(shown(omission) for omission in manifest.omitted if omission not in errors)
+    warn(map(shown, inconsistency_warnings(manifest.inconsistent, "stop it, and make a backup with all its topics")))
     return show_errors(errors)
 
 

@@ -87,6 +87,8 @@ def status(argv: list[str]) -> int:
     if args.wait and (late or not rows):
         what = f"{len(late):,} partitions have not caught up" if late else "no topic is mirrored"
         raise Failed(f"{what} after {args.wait:g} s")
+    if not rows and not refused:
+        warn(["no topic is mirrored: a mirror skips each topic that exists here and is no copy, as after a restore"])
     return int(bool(refused) or any(row.state in FAILING for row in rows))
 
 

@@ -13,6 +13,7 @@ from odradek.io.cli.shared.listings import output_option, show_errors, show_resu
 from odradek.io.cli.shared.progress import Progress, StatusLine
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, run, warn
 from odradek.io.cli.shared.value_types import setting_pair
+from odradek.io.tools.backup.applications import inconsistency_warnings
 from odradek.io.tools.backup.archive import Manifest, read_manifest
 from odradek.io.tools.backup.keeping import keepable
 from odradek.io.tools.backup.restore import (
@@ -47,6 +48,7 @@ def restore(argv: list[str]) -> int:
     with StatusLine(results=sys.stderr if args.output == "json" else None) as status:
         checked = check_files(args.home, manifest, damage, status)
     warn(f"the backup is not complete: {shown(omission)}" for omission in manifest.omitted)
+    warn(map(shown, inconsistency_warnings(manifest.inconsistent, "reset it, so that it processes its input again")))
     if args.verify:
         warn(damage_lines(damage))
         text = f"The backup is {'damaged' if damage else 'intact'}: {_content(manifest)}."

@@ -98,6 +98,10 @@ class Manifest(NamedTuple):
     """The names of the share groups among `groups`, each with its settings. The manifest file stores share groups under
     a separate key, so that earlier releases do not mistake them for consumer groups."""
     rules: SavedRules = SavedRules()
+    group_configs: Mapping[str, dict[str, str]] = MappingProxyType({})
+    """The settings of each group that has any, and is no share group."""
+    inconsistent: Mapping[str, str] = MappingProxyType({})
+    """The groups of the Kafka Streams applications whose state may not match their offsets, each with the reason."""
 
 
 def folder_for(number: int, topic: str) -> str:
@@ -160,13 +164,14 @@ def write_manifest(home: Path, manifest: Manifest) -> None:
         },
         "groups": groups,
         "shares": shares,
+        "group_configs": dict(manifest.group_configs),
+        "inconsistent": dict(manifest.inconsistent),
         **as_rows(manifest.rules),
     }
     del content["rules"]
-    if not manifest.omitted:
-        del content["omitted"]
-    if not shares:
-        del content["shares"]
+    for optional in ("omitted", "shares", "group_configs", "inconsistent"):
+        if not content[optional]:
+            del content[optional]
     draft = home / DRAFT
     with draft.open("w", encoding="ascii") as file:
         json.dump(content, file, indent=1)
@@ -205,10 +210,12 @@ def read_manifest(home: Path) -> Manifest:
         shares = {}
         for name, entry in content.get("shares", {}).items():
             groups[name] = dict(map(_offset, entry["offsets"]))
-            shares[name] = {key: _text(value) for key, value in entry["configs"].items()}
+            shares[name] = _texts(entry["configs"])
         omitted = tuple(map(_text, content.get("omitted", ())))
         identity = (_text(content["cluster_id"]), _number(content["at_ms"]))
-        return Manifest(*identity, topics, groups, omitted, shares, of_rows(content))
+        group_configs = {name: _texts(configs) for name, configs in content.get("group_configs", {}).items()}
+        inconsistent = _texts(content.get("inconsistent", {}))
+        return Manifest(*identity, topics, groups, omitted, shares, of_rows(content), group_configs, inconsistent)
     except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
         why = f"{error} is missing" if isinstance(error, KeyError) else str(error)
         raise Failed(f"{path} is damaged: {why[:100]}") from None
@@ -223,7 +230,7 @@ def _topic(entry: Any) -> SavedTopic:
         logs.append(SavedLog(start, end, size, largest, codec, _text(log["sha256"]), *last, parts))
     if not re.fullmatch(r"[A-Za-z0-9_-]+", entry["folder"]) or any(log.codec >= len(CODEC_NAMES) for log in logs):
         raise ValueError(f"the entry with the folder {entry['folder']!r} is invalid")
-    configs = {name: _text(value) for name, value in entry["configs"].items()}
+    configs = _texts(entry["configs"])
     return SavedTopic(entry["folder"], _number(entry["replicas"]), configs, logs, _text(entry.get("id", "")))
 
 
@@ -246,6 +253,10 @@ def _text(value: object) -> str:
     if not isinstance(value, str):
         raise ValueError(f"{value!r} is not a string")
     return value
+
+
+def _texts(entry: Any) -> dict[str, str]:
+    return {name: _text(value) for name, value in entry.items()}
 
 
 def has_checksum(file: Path, part: SavedPart) -> bool:

@@ -44,6 +44,8 @@ class LogCopy:
         self.error: ClientError | None = None
         """Why the offsets `missing` were not saved."""
         self.missing = range(0)
+        self.is_transactional: bool | None = None
+        """Whether the last saved batch is part of a transaction; None if there is no batch."""
         self._path = path
         self._is_compacted = is_compacted
         self._digest = hashlib.sha256()
@@ -58,6 +60,7 @@ class LogCopy:
             if header.base_offset >= log.end and not self._is_compacted:
                 break
             accepted.append(batch)
+            self.is_transactional = header.is_transactional
             progress.add(header.count, header.size)
             if header.size > log.largest:
                 log = log._replace(largest=header.size, codec=header.compression)

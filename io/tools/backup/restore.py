@@ -77,12 +77,20 @@ def wanted(manifest: Manifest, chosen: Choice) -> Manifest:
         kept = {partition: committed for partition, committed in renamed.items() if partition in partitions}
         if kept or (name in manifest.shares and not chosen.topics):
             groups[chosen.prefix + name] = kept
-    shares = {  # A copy beside the original must not write into the original's dead-letter topic.
-        chosen.prefix + name: {key: value for key, value in configs.items() if not chosen.prefix or key != DEAD_LETTERS}
-        for name, configs in manifest.shares.items()
-        if chosen.prefix + name in groups
-    }
-    return manifest._replace(topics=topics, groups=groups, shares=shares)
+
+    def restored_settings(saved: Mapping[str, dict[str, str]]) -> dict[str, dict[str, str]]:
+        """A copy beside the original must not write into the original's dead-letter topic."""
+        return {
+            chosen.prefix + name: {
+                key: text for key, text in configs.items() if not chosen.prefix or key != DEAD_LETTERS
+            }
+            for name, configs in saved.items()
+            if chosen.prefix + name in groups or (chosen.groups and not chosen.topics)
+        }
+
+    shares = restored_settings(manifest.shares)
+    group_configs = restored_settings(manifest.group_configs)
+    return manifest._replace(topics=topics, groups=groups, shares=shares, group_configs=group_configs)
 
 
 def dropped_dead_letters(saved: Manifest, restored: Manifest, chosen: Choice) -> list[str]:

@@ -3,11 +3,12 @@ cluster.
 
 Invariant: offsets of groups are read before the ends of logs, so a restored group may read a record again, but skips
 none. Only committed records are saved. What cannot be read, for want of a right or of a replica that serves it, is left
-out, and named. So is a topic that is deleted meanwhile, which is an error only if the user has named it.
+out, and named. So is a topic that is deleted meanwhile, which is an error only if the user has named it. A
+Kafka Streams application whose state may not match its offsets is named too (`applications.py`).
 """
 
 import shutil
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from fnmatch import fnmatchcase
 from pathlib import Path
 from time import time
@@ -21,7 +22,7 @@ from odradek.io.base.errors import Failed
 from odradek.io.base.reporting import Reporter, Tally
 from odradek.io.client import Client, Topic, TopicPartition
 from odradek.io.client.admin.configs import GROUP, TOPIC, ConfigEntry, read_configs
-from odradek.io.client.admin.group_kinds import SHARE
+from odradek.io.client.admin.group_kinds import CLASSIC, SHARE
 from odradek.io.client.admin.groups import Committed, committed_at
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, list_offsets, offsets_on
 from odradek.io.client.admin.share_groups import share_offsets_at
@@ -30,6 +31,7 @@ from odradek.io.client.coverage import Coverage
 from odradek.io.client.errors import RETRIABLE, ClientError, error_of, is_denied
 from odradek.io.client.retries import Results
 from odradek.io.client.tasks import both, together
+from odradek.io.tools.backup.applications import CopiedTopics, inconsistent_applications
 from odradek.io.tools.backup.archive import Manifest, SavedLog, SavedTopic, claim, folder_for, log_path, write_manifest
 from odradek.io.tools.backup.copying import LogCopy, copy_logs
 from odradek.io.tools.backup.increments import EarlierBackup, take_over
@@ -55,8 +57,8 @@ class _Plan(NamedTuple):
     at_ms: int
     """The time at which the ends of the logs were known."""
     topics: dict[str, SavedTopic]
-    available: Container[TopicPartition]
-    """The partitions whose offsets could be read."""
+    available: Mapping[TopicPartition, SavedLog]
+    """The partitions whose offsets could be read, with their start and end."""
     unread_settings: dict[str, ClientError]
     """The error of each topic whose settings this client may not read."""
 
@@ -86,7 +88,8 @@ def save(
         raise Failed(f"{earlier.home} is a backup of another cluster: leave out --since")
     names = selected((name for name, metadata in cluster.topics.items() if not metadata.internal), patterns)
     coverage.limit_to(names)
-    groups, shares, omitted, errors = _all_offsets(connected)
+    groups, group_types, omitted, errors = _all_offsets(connected)
+    shares = {name for name in groups if group_types[name] == SHARE}
     with coverage:
         plan = _plan(connected, connected.topics(names), errors)
         home.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -96,7 +99,7 @@ def save(
         if earlier is not None:  # A topic whose settings are unknown may be compacted.
             reusable = {name: topic for name, topic in plan.topics.items() if name not in plan.unread_settings}
             plan.topics.update(take_over(connected, earlier, reusable, home, reporter))
-        saved = _copy_topics(connected, home, plan.topics, errors, progress, reporter)
+        saved, not_transactional = _copy_topics(connected, home, plan.topics, errors, progress, reporter)
         for name in saved.keys() - _check_identity(connected, coverage, saved, errors):
             shutil.rmtree(home / saved.pop(name).folder)
     for name, vanished in sorted(coverage.vanished.items()):
@@ -113,9 +116,25 @@ def save(
         for name, offsets in groups.items()
     }
     kept = {name: offsets for name, offsets in kept.items() if offsets or (name in shares and not patterns)}
-    queues = _share_settings(connected, [name for name in kept if name in shares], omitted)
+    inconsistent = inconsistent_applications(
+        connected,
+        {name: offsets for name, offsets in groups.items() if name not in shares},
+        cluster.topics,
+        CopiedTopics(saved, plan.available, not_transactional),
+    )
+    configs = _group_settings(connected, {name: group_types[name] for name in (kept if patterns else groups)}, omitted)
     rules = read_rules(connected, omitted)
-    manifest = Manifest(cluster.id or "", plan.at_ms, saved, kept, (*errors, *omitted), queues, rules)
+    manifest = Manifest(
+        cluster.id or "",
+        plan.at_ms,
+        saved,
+        kept,
+        (*errors, *omitted),
+        shares={name: settings for name, settings in configs.items() if name in shares},
+        rules=rules,
+        group_configs={name: settings for name, settings in configs.items() if settings and name not in shares},
+        inconsistent=inconsistent,
+    )
     write_manifest(home, manifest)
     return Saved(manifest, errors)
 
@@ -142,12 +161,18 @@ def _plan(connected: Client, topics: Mapping[str, Topic], errors: list[str]) -> 
     return _Plan(int(time() * 1000), planned, spans, configs.errors)
 
 
-def _share_settings(connected: Client, names: list[str], omitted: list[str]) -> dict[str, dict[str, str]]:
-    """Return the settings of each share group. They are saved because they determine where the group begins, what it
-    reads, and when it stops delivering a record. A message is added to `omitted` for each group whose settings cannot
-    be read."""
-    configs = read_configs(connected, GROUP, names)
-    omitted += [f"the settings of group {name} were not saved: {error}" for name, error in configs.errors.items()]
+def _group_settings(connected: Client, group_types: Mapping[str, str], omitted: list[str]) -> dict[str, dict[str, str]]:
+    """Return the settings of these groups. A broker that names no types of groups is too old to have such settings.
+
+    A message is added to `omitted` for each group whose settings cannot be read, unless it is a classic group. That
+    uses none, and has some only if it had another type, or has just been restored.
+    """
+    configs = read_configs(connected, GROUP, [name for name, kind in group_types.items() if kind])
+    omitted += [
+        f"the settings of group {name} were not saved: {error}"
+        for name, error in configs.errors.items()
+        if group_types[name] != CLASSIC
+    ]
     return {name: {} if isinstance(entries, ClientError) else _settings(entries) for name, entries in configs.items()}
 
 
@@ -168,9 +193,10 @@ def _copy_topics(
     errors: list[str],
     progress: Tally,
     reporter: Reporter,
-) -> dict[str, SavedTopic]:
-    """Copy the records of the topics, and return the topics that this client may read. A message is added to `errors`
-    for each other topic, and for each partition that became unavailable."""
+) -> tuple[dict[str, SavedTopic], set[TopicPartition]]:
+    """Copy the records of the topics. Returns the topics that this client may read, and the partitions whose last batch
+    is not transactional. A message is added to `errors` for each other topic, and for each partition that became
+    unavailable."""
     copies = {
         TopicPartition(name, number): LogCopy(log_path(home, topic.folder, number), log, topic.is_compacted)
         for name, topic in planned.items()
@@ -190,27 +216,27 @@ def _copy_topics(
         elif copy.error is not None:
             offsets = f"offsets {copy.missing.start} to {copy.missing.stop - 1}"
             errors.append(f"{offsets} of partition {partition} were not saved: {copy.error}")
-    return saved
+    return saved, {partition for partition, copy in copies.items() if copy.is_transactional is False}
 
 
-def _all_offsets(connected: Client) -> tuple[Offsets, set[str], list[str], list[str]]:
+def _all_offsets(connected: Client) -> tuple[Offsets, dict[str, str], list[str], list[str]]:
     """Read the offsets of the groups of all types, with retries.
 
-    Returns the offsets, the names of the share groups among them, a message for each group that is left out, and a
+    Returns the offsets, the type of each group, a message for each group that is left out, and a
     message for each cause of failure that outlasted the retries.
     """
     backoff = connected.backoff()
     while True:
-        offsets, shares, omitted, failures = connected.retry(lambda: _offsets_now(connected))
+        offsets, group_types, omitted, failures = connected.retry(lambda: _offsets_now(connected))
         if not failures or not backoff.pause():
-            return offsets, shares, omitted, failures
+            return offsets, group_types, omitted, failures
         connected.forget()
 
 
-def _offsets_now(connected: Client) -> tuple[Offsets, set[str], list[str], list[str]]:
+def _offsets_now(connected: Client) -> tuple[Offsets, dict[str, str], list[str], list[str]]:
     cluster = connected.cluster([OFFSETS_TOPIC])
     offsets: Results[str, dict[TopicPartition, Committed]] = Results()
-    shares: set[str] = set()
+    group_types: dict[str, str] = {}
     omitted: list[str] = []
     failures = []
     # A broker lists no groups of a partition that has no leader, or whose log is quarantined.
@@ -231,7 +257,7 @@ def _offsets_now(connected: Client) -> tuple[Offsets, set[str], list[str], list[
             failures.append(f"some groups of broker {node} were not saved: {error}")
         listed = {group.group_id: group.group_type.lower() for group in response.groups}
         starts = share_offsets_at(link, [name for name, kind in listed.items() if kind == SHARE])
-        shares.update(starts)
+        group_types.update(listed)
         offsets.update(starts.errors)
         for name, group_starts in starts.succeeded.items():
             offsets[name] = {
@@ -245,7 +271,7 @@ def _offsets_now(connected: Client) -> tuple[Offsets, set[str], list[str], list[
     failures += [
         f"the groups in partition {n} of {OFFSETS_TOPIC} were not saved: no broker serves it" for n in sorted(unserved)
     ]
-    return dict(sorted(offsets.succeeded.items())), shares, omitted, failures
+    return dict(sorted(offsets.succeeded.items())), group_types, omitted, failures
 
 
 def _settings(entries: Iterable[ConfigEntry]) -> dict[str, str]:

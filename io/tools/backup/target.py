@@ -63,7 +63,9 @@ class Target:
         accepted = together(manifest.groups, accepted_offsets).checked()
         groups = {name: offsets for name, offsets in accepted.items() if offsets is not None}
         topics = {name: topic for name, topic in manifest.topics.items() if name not in refused}
-        return manifest._replace(topics=topics, groups=groups)
+        left_out = manifest.groups.keys() - groups.keys()
+        group_configs = {name: configs for name, configs in manifest.group_configs.items() if name not in left_out}
+        return manifest._replace(topics=topics, groups=groups, group_configs=group_configs)
 
     def refused_topics(self, manifest: Manifest) -> dict[str, ClientError]:
         """Find `existing_topics`, and return the error of each other topic that the cluster would not create."""
@@ -130,6 +132,8 @@ class Target:
             self._write_group(manifest, name, offsets)
 
         together(manifest.groups, write).checked()
+        configs = manifest.group_configs
+        together(configs, lambda name: self.write_settings(GROUP, name, configs[name])).checked()
 
     def _write_group(self, manifest: Manifest, name: str, offsets: Mapping[TopicPartition, int]) -> None:
         """Restore a group of the manifest. `offsets` are its offsets in the restored topics."""

@@ -138,3 +138,8 @@ def test_the_first_schema_of_a_subject_passes_but_a_named_version_must_exist(odr
 
         assert "no versions yet" in odradek.ok(*check).out
         assert odradek(*check, "--version", 3).code == 1
+
+
+def test_mirror_status_warns_only_if_no_topic_is_mirrored(odradek, old, new):
+    assert "no topic is mirrored" in odradek.ok("mirror", "status", "-b", old).err
+    assert "no topic is mirrored" not in odradek("mirror", "status", "-b", new).err

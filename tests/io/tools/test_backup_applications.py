@@ -1,0 +1,165 @@
+"""A backup names each Kafka Streams application whose saved state may not match its offsets, and saves the settings of
+groups."""
+
+import json
+
+import pytest
+from confluent_kafka import Producer
+
+from odradek.io.client import TopicPartition
+from odradek.io.client.admin.configs import GROUP, describe_configs
+from odradek.io.client.member import GroupMember
+from odradek.io.tools.backup import copying, save
+from odradek.io.tools.backup.archive import MANIFEST, read_manifest
+from tests.sim.commands.row import create_topic, produce
+from tests.support.waiting import BOUND_S
+
+STREAMS_METADATA = "AgAAAZQ1Fz2A"
+"""What Streams commits with an offset: a version, and the time of the partition."""
+STANDBYS = "streams.num.standby.replicas"
+
+
+class Application:
+    """The topics and the group of an application that has processed its only input record."""
+
+    def __init__(self, client, name):
+        self.client = client
+        self.name = name
+        self.input = f"{name}.clicks"
+        self.changelog = f"{name}-counts-store-changelog"
+        self._processed = 0
+        create_topic(client, self.input, [(0,)])
+        create_topic(client, self.changelog, [(0,)], cleanup_policy="compact")
+        self.receive()
+        self.change_state()
+        self.commit()
+
+    def receive(self):
+        produce(self.client, self.input, [0])
+
+    def change_state(self):
+        produce(self.client, self.changelog, [0])
+
+    def change_state_in_a_transaction(self):
+        producer = Producer({"bootstrap.servers": self.client.cluster_name, "transactional.id": self.name})
+        producer.init_transactions(BOUND_S)
+        producer.begin_transaction()
+        producer.produce(self.changelog, b"1", b"key")
+        producer.commit_transaction(BOUND_S)
+
+    def commit(self):
+        self._processed += 1
+        partition = TopicPartition(self.input, 0)
+        self.client.commit(self.name, {partition: self._processed}, metadata={partition: STREAMS_METADATA})
+
+    def join(self):
+        GroupMember(self.client, self.name, (self.input,)).join()
+
+
+@pytest.fixture
+def application(client, name):
+    return Application(client, name)
+
+
+@pytest.fixture
+def home(tmp_path):
+    return tmp_path / "saved"
+
+
+@pytest.fixture
+def named(odradek, application, home, monkeypatch):
+    """`named(*options, meanwhile=action)` makes a backup, and returns the applications that it has named. The action
+    runs after the offsets were read, and before the records are."""
+
+    def back_up(*options, meanwhile=lambda: None):
+        def disturbed(*arguments):
+            meanwhile()
+            copying.copy_logs(*arguments)
+
+        monkeypatch.setattr(save, "copy_logs", disturbed)
+        done = odradek.ok("backup", home, "--json", *(options or ("--topic", f"{application.name}*")))
+        groups = [group for group in done.objects[0]["inconsistent"] if group.startswith(application.name)]
+        assert (f"application {application.name}" in done.err) == bool(groups)
+        return groups
+
+    return back_up
+
+
+def test_an_application_that_commits_during_the_backup_is_named_by_both_commands(odradek, application, named, home):
+    application.receive()
+    assert named(meanwhile=application.commit) == [application.name]
+
+    for options in (("--verify",), ("--prefix", "copy-")):
+        assert f"application {application.name} may not match its offsets" in odradek.ok("restore", home, *options).err
+
+
+def test_an_application_that_changes_its_state_during_the_backup_is_named(application, named):
+    assert named(meanwhile=application.change_state) == [application.name]
+
+
+def test_a_running_application_without_transactions_is_named_before_it_commits(application, named):
+    application.join()
+    application.receive()
+    application.change_state()
+    assert named() == [application.name]
+
+
+def test_an_application_with_transactions_is_exact_between_two_commits(application, named):
+    application.change_state_in_a_transaction()
+    application.join()
+    application.receive()
+    assert named() == []
+
+
+def test_an_idle_application_is_not_named(odradek, application, named, home):
+    application.join()
+    assert named() == []
+    assert odradek.ok("restore", home, "--verify").err == ""
+
+
+def test_a_stopped_application_is_not_named_although_its_input_grows(application, named):
+    application.receive()
+    assert named(meanwhile=application.receive) == []
+
+
+def test_a_busy_consumer_whose_name_also_fits_the_changelog_is_not_named(client, application, named):
+    def consume(offset):
+        client.commit(f"{application.name}-counts", {TopicPartition(application.input, 0): offset})
+
+    consume(0)
+    assert named(meanwhile=lambda: consume(1)) == []
+
+
+def test_a_busy_application_whose_name_begins_with_that_of_an_idle_one_is_named_alone(client, application, named):
+    busy = Application(client, f"{application.name}-v2")
+    assert named(meanwhile=busy.change_state) == [busy.name]
+
+
+def test_an_application_is_named_if_its_offsets_are_saved_without_its_state(application, named, home):
+    assert named("--topic", application.input) == [application.name]
+    assert f"lacks {application.changelog}" in read_manifest(home).inconsistent[application.name]
+
+
+def test_an_application_of_which_nothing_is_saved_is_not_named(client, application, named):
+    create_topic(client, f"{application.name}.other", [(0,)])
+    produce(client, f"{application.name}.other", [0])
+    assert named("--topic", f"{application.name}.other", meanwhile=application.change_state) == []
+
+
+def own_settings(client, group):
+    return {entry.name: entry.value for entry in describe_configs(client, GROUP, [group])[group] if entry.own}
+
+
+@pytest.mark.parametrize(("options", "restored"), [((), {STANDBYS: "1"}), (("--no-groups",), {})])
+def test_the_settings_of_a_group_are_restored_with_it(odradek, client, application, named, home, options, restored):
+    client.change_configs(GROUP, application.name, {STANDBYS: "1"})
+    named()
+
+    odradek.ok("restore", home, "--prefix", "copy-", *options)
+
+    assert own_settings(client, f"copy-{application.name}") == restored
+
+
+def test_a_backup_that_has_nothing_to_add_has_the_manifest_of_earlier_releases(named, home):
+    named()
+    assert list(json.loads((home / MANIFEST).read_text())) == ["format", "cluster_id", "at_ms", "topics", "groups"]
