@@ -8,6 +8,8 @@
 
    A leader that stops or is impaired may drain instead: it acknowledges only committed records, and waits until all
    replicas that can be elected have the earlier ones.  Then it is released, and the controller may elect any of them.
+   The release holds only for the replicas that the leader has counted.  It lets another one join the ISR, and so become
+   electable, only when that one has the records too.
 
    Every other change of leader that may lose such a record is forced, and is reported.
 
@@ -16,6 +18,7 @@
 
    Not modelled.  Time, and so the rounds in which a successor gets close; they only keep the pause short.  Crashes, after
    which acks=1 promises nothing.  In the code, a leader that the controller has forced reports that when it learns of it.
+   Elections after the leader has stopped, in which a replica may win that had stopped before it.
 
    Sources.  The transfer of leadership in D. Ongaro's thesis, section 3.10; KIP-497 for the partition epoch. *)
 EXTENDS Integers
@@ -95,6 +98,13 @@ Release(candidates) ==
     /\ electable' = candidates
     /\ UNCHANGED <<acked, has, open, sent, pepoch, successor, forced>>
 
+(* It lets f join the ISR after its release. *)
+Admit(f) ==
+    /\ phase = "released"
+    /\ forced \/ has[f] >= acked
+    /\ electable' = electable \union {f}
+    /\ UNCHANGED <<acked, has, phase, open, sent, pepoch, successor, forced>>
+
 (* A time limit is over, and the possible loss is reported. *)
 Force ==
     /\ forced' = TRUE
@@ -128,11 +138,11 @@ Elect(f) ==
 -----------------------------------------------------------------------------
 Next ==
     \/ \E n \in (acked + 1) .. MaxRecords : Acknowledge(n)
-    \/ \E f \in Followers : Copy(f, acked) \/ Elect(f)
+    \/ \E f \in Followers : Copy(f, acked) \/ Admit(f) \/ Elect(f)
     \/ \E next \in {"catching up", "paused", "draining"} : Enter(next)
     \/ \E e \in 0 .. pepoch : Learn(e) \/ \E f \in Followers : Request(f, e) \/ Accept(f, e)
     \/ \E e \in (pepoch + 1) .. MaxEpoch : Renew(e)
-    \/ Release(Followers)
+    \/ \E candidates \in SUBSET Followers : Release(candidates)
     \/ Force
 
 Spec == Init /\ [][Next]_vars

@@ -31,7 +31,6 @@ from odradek.core.controller.partitions import HANDS_OVER
 from odradek.core.controller.placement import machine_feature
 from odradek.core.errors import ErrorCode, received_code
 from odradek.core.raft.leader import RaftLeader
-from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, NO_OFFSET, Instant, NodeId, Now
 from odradek.core.wire.brokers import (
     BrokerHeartbeatRequest,
@@ -206,8 +205,7 @@ class BrokerRegistration:
         self._leave_by = now.mono + within_ms * MS
         self._no_response_since = now.mono
         replicas = self._broker.replicas
-        leaders = [replica for replica in replicas.by_partition.values() if isinstance(replica, Leader)]
-        replicas.context.hand_overs.stop(leaders, now.mono + within_ms * MS * 2 // 3, now, out)
+        replicas.context.hand_overs.stop(replicas.leaders, now.mono + within_ms * MS * 2 // 3, now, out)
         self.poke(now, out)
 
     def _stop(self, now: Now, out: Out) -> None:

@@ -241,11 +241,24 @@ def heartbeat(view: View, request: BrokerHeartbeatRequest, followed: bool) -> De
 
 
 def _may_shut_down(view: View, broker: RegisteredBroker, handover_known: bool) -> bool:
-    """Whether a broker may stop: it leads no partition, and the other brokers know the new leaders."""
+    """Whether a broker may stop: it leads no partition, and the other brokers know the new leaders. A broker that has
+    led none needs no controlled shutdown, unless it stays eligible for an election."""
     if any(partition.leader == broker.node_id for _, _, partition in view.image.partitions()):
         return False
+    if broker.in_controlled_shutdown:
+        return handover_known
     has_led = broker.node_id in view.stopping_brokers or broker.node_id in view.withdrawn_brokers
-    return handover_known if broker.in_controlled_shutdown else not has_led
+    return not has_led and not _stays_eligible(view, broker.node_id)
+
+
+def _stays_eligible(view: View, node_id: NodeId) -> bool:
+    """Whether a broker will be an eligible leader replica after its stop. The metadata must then show that it has
+    stopped in order, because a leader that stops after it would otherwise wait for it (see `replica.hand_over`)."""
+    changes = PartitionChanges(view)
+    return any(
+        node_id in state.elr or (node_id in state.isr and len(state.isr) <= changes.election_settings(topic).min_insync)
+        for topic, _, state in view.image.partitions()
+    )
 
 
 def _begin_shutdown(view: View, broker: RegisteredBroker) -> tuple[r.Metadata, ...]:

@@ -349,7 +349,8 @@ class Life:
         self.stage = Stage.STOPPING
         broker = self._broker
         others = [node for node in broker.metadata.image.live_brokers() if node != broker.config.node_id]
-        if others and self._broker_registration is not None and broker.config.controlled_shutdown_enable:
+        may_hand_over = bool(others) or broker.replicas.awaits_fenced_replicas
+        if may_hand_over and self._broker_registration is not None and broker.config.controlled_shutdown_enable:
             self._broker_registration.leave(broker.limits.stop_ms_max // 2, now, out)
         else:
             self.left(now, out)

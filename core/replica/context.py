@@ -111,6 +111,11 @@ class ReplicaContext:
         registration = self.brokers.get(node)
         return registration is not None and not registration.fenced
 
+    def has_stopped_in_order(self, node: NodeId) -> bool:
+        """Whether this broker has completed a controlled shutdown, and has not registered since."""
+        registration = self.brokers.get(node)
+        return registration is not None and registration.fenced and registration.in_controlled_shutdown
+
     def replaced(self, node: NodeId, epoch: int) -> bool:
         """Whether the broker has registered again with a broker epoch newer than `epoch` (KIP-903)."""
         registration = self.brokers.get(node)

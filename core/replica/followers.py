@@ -25,6 +25,10 @@ class PartitionState(Protocol):
     @property
     def isr(self) -> tuple[NodeId, ...]: ...
     @property
+    def elr(self) -> tuple[NodeId, ...]:
+        """The eligible leader replicas: they may be elected although they are not in the ISR (KIP-966)."""
+
+    @property
     def leader_epoch(self) -> int: ...
     @property
     def partition_epoch(self) -> int: ...

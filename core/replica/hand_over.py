@@ -17,7 +17,12 @@ go on to shut down or to give way, because no clean election can lose those reco
 records with acks=1 or acks=0, it skips steps 1 to 3, and drains at once. At its time limit a leader is released anyway,
 and the hand-over is *forced*. `specs/HandOver.tla` specifies these rules.
 
-Invariant: unless a hand-over is reported as forced, its successor has every record that the leader has acknowledged.
+A release holds only for the replicas that the leader has counted (see `safe_end`). Any other replica joins the ISR of a
+released leader only when it has those records too. A leader does not count a replica whose broker has stopped in order,
+because the whole cluster may be stopping. If that replica is elected later, it may lack the last records with acks=1.
+
+Invariant: unless a hand-over is reported as forced, the successor that the leader learns of has every record that the
+leader has acknowledged.
 """
 
 from __future__ import annotations
@@ -99,6 +104,7 @@ class HandOver:
         "_target",
         "goals",
         "held",
+        "is_forced",
         "leader",
         "phase",
         "request",
@@ -108,6 +114,8 @@ class HandOver:
         self.leader = leader
         self.goals: dict[Cause, HandOverGoal] = {}
         self.phase = HandOverPhase.CATCHING_UP
+        self.is_forced = False
+        """Whether the leader's last release came at its time limit, and has reported records that may be lost."""
         self.request: IsrProposed | None = None
         """The request for an election, as long as the controller may still accept it."""
         self.held: list[Callable[[], None]] = []
@@ -264,10 +272,12 @@ class HandOver:
             self._enter(HandOverPhase.DRAINING, now, out)
         leader = self.leader
         needed_end = max(leader.acked_end, leader.epoch_start_offset)  # Earlier leaders acknowledged records too.
-        if safe_end(leader) < needed_end:
+        lacks_records = safe_end(leader) < needed_end
+        if lacks_records:
             if not self._is_overdue(cause, now):
                 return
             report_forced(leader, safe_end(leader), needed_end, cause.value, out)
+        self.is_forced = lacks_records
         self._enter(HandOverPhase.RELEASED, now, out)
 
     def _label(self, out: Out, action: str, *witnesses: object) -> None:
@@ -281,12 +291,25 @@ def copied_end(leader: Leader, node: NodeId | None) -> Offset:
 
 
 def safe_end(leader: Leader) -> Offset:
-    """Return the offset below which a clean election loses no record. While too few replicas are in sync, nothing is
-    committed, and any follower that runs may be elected (KIP-966)."""
-    if not leader.under_min_isr:
+    """Return the offset below which the election of a counted replica loses no record.
+
+    While too few replicas are in sync, nothing is committed, and a replica outside the ISR may be elected (KIP-966). So
+    the leader then also counts each follower that runs, and the `awaited_fenced_replicas`.
+    """
+    followers = leader.followers
+    if followers is None or not leader.under_min_isr:
         return leader.high_watermark
-    running = [node for node in leader.replicas if node != leader.context.id and leader.context.is_live(node)]
-    return min([copied_end(leader, node) for node in running], default=leader.log.end)
+    counted = [node for node in followers.by_node if followers.in_maximal_isr(node) or leader.context.is_live(node)]
+    counted += awaited_fenced_replicas(leader)
+    return min([copied_end(leader, node) for node in counted], default=leader.log.end)
+
+
+def awaited_fenced_replicas(leader: Leader) -> list[NodeId]:
+    """Return the eligible leader replicas that lack records with acks=1, and whose brokers were fenced after a fault.
+    Such a broker may return at any moment, and is elected if the leader has gone by then."""
+    context = leader.context
+    fenced = [node for node in leader.elr if not context.is_live(node) and not context.has_stopped_in_order(node)]
+    return [node for node in fenced if copied_end(leader, node) < leader.acked_end]
 
 
 def report_forced(leader: Leader, first: Offset, end: Offset, reason: str, out: Out) -> None:

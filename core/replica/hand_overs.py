@@ -107,7 +107,12 @@ class HandOvers:
         earlier = None if known is None else known.goals.get(Cause.IMPAIRMENT)
         due = now.mono + IMPAIRED_MS * MS if earlier is None else earlier.due
         self._want(leader, Cause.IMPAIRMENT, HandOverGoal(successors, due), now, out)
-        return self.by_leader[leader].phase is HandOverPhase.RELEASED
+        return self.is_released(leader)
+
+    def is_released(self, leader: Leader) -> bool:
+        """Return whether the leader has drained, so that the controller may replace it at any moment."""
+        hand_over = self.by_leader.get(leader)
+        return hand_over is not None and hand_over.phase is HandOverPhase.RELEASED
 
     def _want(self, leader: Leader, cause: Cause, goal: HandOverGoal, now: Now, out: Out) -> None:
         if leader.followers is None or leader.failure is not None:
@@ -179,14 +184,18 @@ class HandOvers:
     # What is cut -------------------------------------------------------------------------------------------------
 
     def replaced(self, leader: Leader, successor: NodeId, out: Out) -> None:
-        """Handle the metadata that names the next leader, which is -1 if there is none yet. If the controller has not
-        waited for a hand-over, report the acknowledged records that the successor may lack."""
+        """Handle the metadata that names the next leader, which is -1 if there is none yet. Report the acknowledged
+        records that the successor may lack: the controller may not have waited for a hand-over, or may have elected a
+        replica that the release has not counted."""
         if successor == leader.context.id or leader.followers is None:
             return
-        hand_over = self.by_leader.get(leader)
-        is_released = hand_over is not None and hand_over.phase is HandOverPhase.RELEASED
-        if not is_released and copied_end(leader, successor) < leader.acked_end:
-            reason = Cause.REQUEST.value if leader.context.is_live(leader.context.id) else "fencing"
+        reason = Cause.REQUEST.value if leader.context.is_live(leader.context.id) else "fencing"
+        needs_report = copied_end(leader, successor) < leader.acked_end
+        if self.is_released(leader):
+            hand_over = self.by_leader[leader]
+            needs_report = needs_report and successor >= 0 and not hand_over.is_forced
+            reason = reason if hand_over.cause is None else hand_over.cause.value
+        if needs_report:
             report_forced(leader, copied_end(leader, successor), leader.acked_end, reason, out)
         out.label(HAND_OVER, "Replaced", leader, leader.acked_end, successor)
 

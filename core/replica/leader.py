@@ -24,7 +24,7 @@ from odradek.core.records.batch import parse
 from odradek.core.records.build import Record, build
 from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.followers import Followers, PartitionState
-from odradek.core.replica.hand_over import Cause
+from odradek.core.replica.hand_over import Cause, copied_end
 from odradek.core.replica.labels import label
 from odradek.core.replica.progress import NEVER, Clock, Progress
 from odradek.core.replica.throttle import Throttle
@@ -78,6 +78,7 @@ class Leader:
         "consumer",
         "context",
         "defers_acks",
+        "elr",
         "epoch",
         "epoch_start_offset",
         "failure",
@@ -121,6 +122,8 @@ class Leader:
         self.replicas = state.replicas
         self.isr = state.isr
         """The ISR that the controller committed."""
+        self.elr = state.elr
+        """The eligible leader replicas in the metadata. A response to AlterPartition does not name them."""
         self.min_isr = min_isr
         self.under_min_isr = False
         """Whether the ISR is smaller than `min.insync.replicas`, or than the number of replicas if that is smaller.
@@ -201,8 +204,9 @@ class Leader:
 
     def metadata(self, state: PartitionState, now: Now, out: Out) -> None:
         """Apply the committed metadata of the partition, in the same leader epoch.  Metadata that is not newer than the
-        last AlterPartition response is ignored."""
+        last AlterPartition response adds only the eligible leader replicas."""
         assert state.leader_epoch == self.epoch, (state, self.epoch)
+        self.elr = state.elr
         if state.partition_epoch <= self.partition_epoch:
             return
 
@@ -526,6 +530,11 @@ class Leader:
                 self._propose_isr(others, followers, now, out)
             return
         target_isr = followers.target_isr(self.high_watermark, self.log.kept_earliest, now.mono)
+        if self.defers_acks and self.context.hand_overs.is_released(self):
+            # The controller may elect any member of the ISR now, and the release has not counted one that joins.
+            target_isr = tuple(
+                [node for node in target_isr if node in self.isr or copied_end(self, node) >= self.acked_end]
+            )
         target_isr = self.context.without_impaired(target_isr, self.isr, self._effective_min_isr)
         if self.context.id not in target_isr:
             if not self.context.hand_overs.give_way(self, target_isr, now, out):

@@ -20,6 +20,7 @@ from odradek.core.replica.fetcher import FetchLink, NodeLink
 from odradek.core.replica.follower import Follower, Reads
 from odradek.core.replica.followers import PartitionState
 from odradek.core.replica.following import Following
+from odradek.core.replica.hand_over import awaited_fenced_replicas
 from odradek.core.replica.labels import REMOVE, label
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.leadership import Leadership
@@ -37,9 +38,6 @@ class Assigned(PartitionState, Protocol):
 
     @property
     def leader(self) -> NodeId: ...
-    @property
-    def elr(self) -> tuple[NodeId, ...]:
-        """The eligible leader replicas: they may be elected although they are not in the ISR (KIP-966)."""
 
 
 class Replicas:
@@ -250,6 +248,16 @@ class Replicas:
                 replica.review(now, out)
             else:
                 self.following.moved(replica, now, out)
+
+    @property
+    def leaders(self) -> list[Leader]:
+        """The replicas that this node leads."""
+        return [replica for replica in self.by_partition.values() if isinstance(replica, Leader)]
+
+    @property
+    def awaits_fenced_replicas(self) -> bool:
+        """Whether a stop of this node must wait for a fenced broker, so that no record with acks=1 is lost."""
+        return any(awaited_fenced_replicas(leader) for leader in self.leaders)
 
     # Time --------------------------------------------------------------------------------------------------------
 

@@ -45,7 +45,7 @@ COUNTS = {
     "Elr/shortened_log": (15_870, 1619, 15),
     "Elr/power_cuts": (2467, 459, 15),
     "Elr/three_replicas": (5195, 626, 12),
-    "HandOver": (7358, 1173, 16),
+    "HandOver": (14_560, 2065, 16),
     "KRaft": (70_850, 6257, 29),
     "KRaft/crash_between_elections": (98_870, 9664, 27),
     "KRaft/old_log_follows": (16_721, 1568, 15),
@@ -344,7 +344,7 @@ def test_a_hand_over_loses_records_without_any_of_its_guards():
         (guard.text, bfs.check(spec_of("HandOver", mutate.deleted(parsed, guard)), None).found) for guard in guards
     ]
 
-    assert len(guards) == 11
+    assert len(guards) == 13
     assert [text for text, violation in found if violation is None or violation.what != "NoSilentLoss"] == []
 
 

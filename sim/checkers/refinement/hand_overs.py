@@ -3,6 +3,7 @@
     acked        `Leader.acked_end`
     has          what the leader has counted for each follower; PartitionReplication checks that against the follower
     phase, open  are compared, after each step, with whether the leader pauses and whether it defers acknowledgements
+    electable    the maximal ISR, and at the release also the eligible leader replicas that have not stopped in order
     pepoch       the partition epoch as far as the leader knows it; Controller checks the controller's steps
 
 A walk ends with its leader. The election is an action only if it follows a request, a release or a report: a fencing
@@ -98,16 +99,30 @@ def _follow_acknowledgements(walk: Walk, acked_end: int) -> None:
 def _follow_copies(walk: Walk, leader: Leader) -> None:
     assert leader.followers is not None
     for node, progress in leader.followers.by_node.items():
-        end = max(progress.end, leader.high_watermark if node in leader.isr else 0)
+        end = max(progress.end, leader.high_watermark if node in (*leader.isr, *leader.elr) else 0)
         if end > apply(walk["has"], node):
             walk.take([("Copy", (node, end))], {})
+
+
+def _maximal_isr(leader: Leader) -> frozenset[int]:
+    """Return the followers that are in the ISR, or for which the leader has requested that."""
+    assert leader.followers is not None
+    return frozenset(filter(leader.followers.in_maximal_isr, leader.followers.by_node))
+
+
+def _follow_admissions(walk: Walk, leader: Leader) -> None:
+    if walk["phase"] == "released":
+        for node in sorted(_maximal_isr(leader) - walk["electable"]):
+            _follow_copies(walk, leader)
+            walk.take([("Admit", (node,))], {})
 
 
 def _actions(walk: Walk, leader: Leader, reported: tuple[Any, ...]) -> list[tuple[str, tuple[Any, ...]]]:
     """Return the actions of the specification that a label stands for."""
     match reported:
         case "Enter", HandOverPhase.RELEASED:
-            return [("Release", (frozenset(leader.isr) - {leader.context.id},))]
+            eligible = [node for node in leader.elr if not leader.context.has_stopped_in_order(node)]
+            return [("Release", (_maximal_isr(leader).union(eligible if leader.under_min_isr else ()),))]
         case "Enter", phase:
             return [("Enter", (phase.value,))]
         case "Request", successor, epoch:
@@ -126,6 +141,7 @@ def _actions(walk: Walk, leader: Leader, reported: tuple[Any, ...]) -> list[tupl
 
 def _compare(walk: Walk, leader: Leader) -> None:
     _follow_acknowledgements(walk, leader.acked_end)
+    _follow_admissions(walk, leader)
     defers_acks = bool(walk["open"]) or walk["phase"] in ("draining", "released")
     if (leader.is_paused, leader.defers_acks) != (walk["phase"] == "paused", defers_acks):
         what = f"is_paused={leader.is_paused} and defers_acks={leader.defers_acks} in the phase {walk['phase']!r}"

@@ -3,9 +3,11 @@
 import pytest
 
 from odradek.core.base.notes import ACKNOWLEDGED_CUT, HAND_OVER_FORCED
+from odradek.core.controller.image import NO_LEADER
 from odradek.core.errors import ErrorCode
 from odradek.core.metadata.elections import STALLED_MS
 from odradek.core.replica.hand_over import PAUSE_MS, PUT_OFF, RETRY_MS
+from odradek.core.types import MS
 from odradek.core.wire import placement
 from odradek.core.wire.keys import ApiKey
 from tests.support.bad_machines import BadMachines
@@ -13,6 +15,9 @@ from tests.support.exchanges import batch, produced, production
 from tests.support.lab import Act
 
 OLD, NEW, THIRD = 2, 3, 4
+FORCED_STOP_MS = 10_000
+QUICK_STOP_MS = 500
+SESSION_MS = 9000
 
 
 class Cluster(BadMachines):
@@ -51,6 +56,31 @@ class Cluster(BadMachines):
 
     def replica(self, node):
         return self.labs[node].node.broker.topics["t"].leaders[0]
+
+    def has_halted(self, node):
+        return self.labs[node].node.life.halted
+
+    def stop_quickly(self, node):
+        self.stop(node)
+        assert self.run(QUICK_STOP_MS, lambda: self.has_halted(node))
+        assert not self.labs[node].noted(HAND_OVER_FORCED)
+        self.kill(node)
+
+    def fence(self, node):
+        """Cut a broker off from the controller until it is fenced. It still reaches the other brokers."""
+        self.cut |= {(node, 1), (1, node)}
+        assert self.run(SESSION_MS + 1000, lambda: self.image.brokers[node].fenced)
+        self.run(100)
+
+    def unfence(self, node):
+        self.cut -= {(node, 1), (1, node)}
+        self.disconnect(node)
+        assert self.run(3000, lambda: not self.image.brokers[node].fenced)
+
+    def forced_offsets(self):
+        """Return the first and the last offset of each forced hand-over that OLD has logged."""
+        notes = [note for note in self.labs[OLD].notes if note.text == HAND_OVER_FORCED]
+        return [(note.fields["first_offset"], note.fields["last_offset"]) for note in notes]
 
     def reassign(self, replicas):
         target = placement.ReassignablePartition(partition_index=0, replicas=replicas)
@@ -123,7 +153,9 @@ def test_a_stopping_leader_chooses_the_follower_that_has_everything():
     assert cluster.replica(THIRD).log.end == 2
 
 
-@pytest.mark.parametrize(("cause", "limit_ms"), [("stop", 10_000), ("impairment", 3000), ("request", STALLED_MS)])
+@pytest.mark.parametrize(
+    ("cause", "limit_ms"), [("stop", FORCED_STOP_MS), ("impairment", 3000), ("request", STALLED_MS)]
+)
 def test_a_forced_hand_over_says_what_it_cuts(cause, limit_ms):
     cluster = lagging(cause)
     assert not cluster.run(limit_ms - 100, lambda: cluster.leader != OLD)
@@ -224,6 +256,100 @@ def test_brokers_that_stop_together_do_not_wait_for_each_other():
 
     assert cluster.run(1000, lambda: all(cluster.labs[node].node.life.halted for node in (OLD, NEW, THIRD)))
     assert not any(lab.noted(HAND_OVER_FORCED) for lab in cluster.labs.values())
+
+
+def without_followers(lacks_record=True):
+    """Return a cluster whose followers are fenced. NEW stays eligible, and may lack a record with acks=1."""
+    cluster = Cluster()
+    cluster.fence(THIRD)
+    cluster.fence(NEW)
+    cluster.delay_records(*[NEW] * lacks_record, THIRD)
+    cluster.acknowledge()
+    cluster.run(100)
+    assert (cluster.partition("t").isr, cluster.partition("t").elr) == ((OLD,), (NEW,))
+    return cluster
+
+
+def test_a_stopping_leader_waits_for_a_fenced_replica_that_can_be_elected():
+    cluster = without_followers()
+    cluster.stop(OLD)
+    assert not cluster.run(2000, lambda: cluster.has_halted(OLD))
+    cluster.unfence(NEW)
+    assert not cluster.run(1000, lambda: cluster.leader != OLD)
+    cluster.delay_records()
+
+    assert cluster.run(1000, lambda: cluster.leader == NEW)
+    assert cluster.replica(NEW).log.end == 2
+    assert not cluster.forced_offsets()
+
+
+def test_a_stop_is_forced_and_reported_if_the_fenced_replica_does_not_return():
+    cluster = without_followers()
+    cluster.stop(OLD)
+
+    assert not cluster.run(FORCED_STOP_MS - 100, lambda: cluster.has_halted(OLD))
+    assert cluster.run(QUICK_STOP_MS, lambda: cluster.has_halted(OLD))
+    assert cluster.forced_offsets() == [(1, 1)]
+    assert (OLD, "forced-hand-over") in cluster.labs[1].node.broker.observations.current
+
+
+def test_a_stopping_leader_waits_for_no_fenced_replica_that_has_everything_or_cannot_be_elected():
+    without_followers(lacks_record=False).stop_quickly(OLD)
+
+
+@pytest.mark.parametrize("is_dead", [False, True], ids=["stopped", "dead"])
+def test_the_last_broker_of_a_cluster_that_stops_waits_for_none_of_the_others(is_dead):
+    cluster = Cluster()
+    if is_dead:
+        cluster.kill(THIRD)
+        assert cluster.run(SESSION_MS + 1000, lambda: cluster.image.brokers[THIRD].fenced)
+    else:
+        cluster.stop_quickly(THIRD)
+    cluster.stop_quickly(NEW)
+    cluster.acknowledge()
+    cluster.run(100)
+
+    cluster.stop_quickly(OLD)
+    assert not cluster.labs[1].node.broker.observations.current
+
+
+def released_without_third():
+    """Return a cluster in which OLD is released, and THIRD, which it has not counted, lacks a record with acks=1. The
+    controller has not learned of the release yet."""
+    cluster = Cluster(min_insync_replicas="3")
+    cluster.stop_quickly(THIRD)
+    cluster.acknowledge()
+    cluster.run(100)
+    cluster.fence(NEW)
+    hand_overs = cluster.replica(OLD).context.hand_overs
+    cluster.labs[OLD].node.broker.timers.set(
+        Act(lambda now, out: hand_overs.stop([cluster.replica(OLD)], now.mono + FORCED_STOP_MS * MS, now, out)),
+        cluster.mono,
+    )
+    assert cluster.run(100, lambda: hand_overs.is_released(cluster.replica(OLD)))
+    cluster.delay_records(THIRD)
+    cluster.up(THIRD)
+    assert cluster.run(3000, lambda: not cluster.image.brokers[THIRD].fenced)
+    return cluster
+
+
+def test_a_replica_that_the_release_has_not_counted_joins_the_isr_only_with_every_record():
+    cluster = released_without_third()
+    assert not cluster.run(2000, lambda: THIRD in cluster.partition("t").isr)
+    cluster.delay_records()
+
+    assert cluster.run(1000, lambda: THIRD in cluster.partition("t").isr)
+
+
+@pytest.mark.parametrize(("successor", "reported"), [(THIRD, [(1, 1)]), (NEW, []), (NO_LEADER, [])])
+def test_a_released_leader_reports_the_election_of_a_replica_that_it_has_not_counted(successor, reported):
+    cluster = released_without_third()
+    leader = cluster.replica(OLD)
+    replace = Act(lambda now, out: leader.context.hand_overs.replaced(leader, successor, out))
+    cluster.labs[OLD].node.broker.timers.set(replace, cluster.mono)
+    cluster.run(1)
+
+    assert cluster.forced_offsets() == reported
 
 
 def test_cancelling_the_addition_of_the_leader_loses_nothing():
