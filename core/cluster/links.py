@@ -190,6 +190,7 @@ class Link:
         "correlation_id",
         "failures",
         "greeted_generation",
+        "has_failed_to_send",
         "listener",
         "login_at",
         "login_refused_since",
@@ -229,6 +230,8 @@ class Link:
         """The `Greeter.generation` of the last introduction on this connection."""
         self.failures = 0
         """The number of consecutive connections that brought no response."""
+        self.has_failed_to_send = False
+        """Whether a request has ended because it got no connection, since the last call of `take_failed_to_send`."""
         self.retry_at: Instant = 0
         """The end of the reconnect backoff. No connection is opened before this time."""
         self.used_at: Instant = 0
@@ -376,6 +379,13 @@ class Links:
             if link.login_refused_since is not None
             and now - link.used_at <= duration_ms * MS <= link.used_at - link.login_refused_since
         ]
+
+    def take_failed_to_send(self) -> list[LinkKey]:
+        """Return the links on which a request has ended since the last call, because it got no connection."""
+        failed = [link for link in self.links.values() if link.has_failed_to_send]
+        for link in failed:
+            link.has_failed_to_send = False
+        return [link.address for link in failed]
 
     def _link_to(self, address: LinkKey, listener: str, out: Out) -> Link | None:
         link = self.links.get(address)
@@ -659,6 +669,7 @@ class Links:
         link.retry_at = now.mono + self._backoff_ns(link.failures)
         link.used_at = now.mono
         self._wake_at(link, now.mono + self.limits.link_idle_ms_max * MS)
+        link.has_failed_to_send |= bool(link.queued)
         sent, queued = link.sent, link.queued
         link.sent, link.queued = deque(), deque()
         self._leave(link)
@@ -715,6 +726,7 @@ class Links:
         assert link is not None
         if request.version < 0:
             link.queued.remove(request)
+            link.has_failed_to_send |= link.stage is not LinkStage.READY
             request.requester.on_no_response(
                 RequestFailure.CROWDED if link.stage is LinkStage.READY else RequestFailure.UNREACHABLE, now, out
             )

@@ -2,7 +2,8 @@
 
 Records need no such confirmation, because the same replicas commit them. A response made from the leader's own state
 needs it when a client relies on that response. A confirmation costs one round trip to the other replicas; a leader
-without followers is confirmed at once.
+without followers is confirmed at once. The leader opens the connections for it. If its machine can open none, the
+watchdog makes it give way (`watchdog.blame.LinkState.BLOCKED_REQUESTS`).
 
 With fewer than `min.insync.replicas` in sync, the replicas that are out of sync must respond too, and they may be down
 for long. This broker's session with the controller then stands in for them: they can be elected only after the

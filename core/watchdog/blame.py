@@ -9,7 +9,8 @@ and otherwise a machine.
 
 Invariant: a node is blamed only if two failure domains have failed links to the suspected node, machine or rack, and
 each of the two has since passed a test with another domain. A test between these two counts. In addition, the fault
-must do harm: replication fails too, or clients are shut out. A failed test alone is only reported.
+must do harm: replication fails too, or clients are shut out, or their requests wait for a connection that the suspect
+cannot open. A failed test alone is only reported.
 """
 
 from collections import Counter
@@ -56,6 +57,9 @@ class LinkState(IntEnum):
     """A test could not connect to the controller listener of a broker, which the broker's clients do not use."""
     TARGET_FULL = 10
     """A test could not connect to a node that reports that it turns connections away, because it is at a limit."""
+    BLOCKED_REQUESTS = 11
+    """The tests have failed, and the source's work for its clients gets no connection either. Examples are the
+    confirmation of a coordinator, the markers of a transaction, and the state of a share partition."""
 
 
 FAULTS_OF_TARGET: Final = (LinkState.STALLED_FETCH, LinkState.TOO_SLOW)
@@ -127,6 +131,7 @@ def judge(
         of all machines in one rack of three    those       they are the smallest explanation
         A cannot connect; its fetches go on     none        it serves its clients, and replicates
         A is full, or refuses logins            none        the same holds, unless fetches fail too
+        A cannot connect, and requests need it  A           its clients wait, as for the commit of an offset
         A-B                                     none        either end may be faulty
         A-B, of several nodes of B              none        B is one witness
         A-B, A-C; B and C share a rack of three none        that rack is one witness
@@ -210,16 +215,18 @@ class _Evidence:
         )
 
     def shows_harm(self, suspects: frozenset[NodeId]) -> bool:
-        """Return whether replication from or to a suspect fails, or a suspect shuts clients out.
+        """Return whether replication from or to a suspect fails, or a suspect shuts clients out or cannot serve them.
 
         It shuts them out if it accepts no connections, or if it loses large messages. In both cases the records of
-        producers never arrive, so replication has nothing at which it could fail.
+        producers never arrive, so replication has nothing at which it could fail. It cannot serve them if its own
+        requests get no connection. The blocked requests of other nodes do not count, so a full node keeps its roles.
         """
         for suspect in sorted(suspects):
             for _, link in self.links_of[suspect]:
                 accepts_none = link.state is LinkState.NO_CONNECTION and link.target == suspect
                 shuts_clients_out = link.has_failed and (accepts_none or link.state is LinkState.NO_RESPONSE)
-                if shuts_clients_out or link.state in REPLICATION_FAILURES:
+                cannot_serve = link.state is LinkState.BLOCKED_REQUESTS and link.source == suspect
+                if shuts_clients_out or cannot_serve or link.state in REPLICATION_FAILURES:
                     return True
         return False
 

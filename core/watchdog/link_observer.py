@@ -1,9 +1,10 @@
-"""This module observes the links of one node: it schedules their tests, and watches the fetches of its followers.
+"""This module observes the links of one node: it schedules their tests, and watches its fetches and other requests.
 
-A node tests its regular `partners` periodically, and any broker that leaves one of its ISRs or stalls its fetches.
-While a link of this node or of a partner is in doubt, it tests all its partners more often, because the judgement needs
-the successes too. Brokers test brokers, and voters test voters. In doubt, brokers also test the dedicated controllers.
-These never connect to a broker's listener, for which they may have neither a route nor credentials.
+A node tests its regular `partners` periodically. It also tests any broker that leaves one of its ISRs, that stalls its
+fetches, or to which its requests get no connection. While a link of this node or of a partner is in doubt, it tests all
+its partners more often, because the judgement needs the successes too. Brokers test brokers, and voters test voters. In
+doubt, brokers also test the dedicated controllers. These never connect to a broker's listener, for which they may have
+neither a route nor credentials.
 
 Invariant: a check begins at most `TESTS_PER_CHECK` link tests, and a report has at most `REPORTED_MAX` links.
 """
@@ -14,13 +15,16 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Final, NamedTuple
 
 from odradek.core.base.machine import Out
+from odradek.core.cluster.links import CONNECT_ONLY_LANE
 from odradek.core.cluster.neighbours import REPLICATION_LANE, Neighbour
 from odradek.core.controller.sites import Groups, Site, failure_domains
+from odradek.core.metadata.admission import PROBE_LANE
 from odradek.core.replica.config import STALL_MS
 from odradek.core.types import NodeId, Now
-from odradek.core.watchdog.blame import BUSY_FAILED_CHECKS, FAILURES, LinkState, ObservedLink
-from odradek.core.watchdog.link_tests import LANE, LARGE_BYTES, LinkTest, SpeedTest
+from odradek.core.watchdog.blame import BUSY_FAILED_CHECKS, FAILED_CHECKS, FAILURES, LinkState, ObservedLink
+from odradek.core.watchdog.link_tests import LANE, LARGE_BYTES, SPEED_LANE, LinkTest, SpeedTest
 from odradek.core.watchdog.partners import Partners, partners_of
+from odradek.core.watchdog.peers import LANE as STATUS_LANE
 from odradek.core.watchdog.peers import PeerChecks, Target
 
 PERIOD_CHECKS: Final = 5
@@ -37,6 +41,9 @@ SILENT_FETCH_MS: Final = 3000
 SLOW_FETCH_MS: Final = 10_000
 RECONNECT_CHECKS: Final = 2
 """The time that stalled fetches get on a new connection, before they count as failed."""
+DIAGNOSTIC_LANES: Final = (LANE, SPEED_LANE, STATUS_LANE, CONNECT_ONLY_LANE, PROBE_LANE)
+"""The beginnings of the names of the lanes (see `cluster.links`) on which a node only examines another broker. On all
+other lanes between brokers, a request that fails lets a client wait."""
 
 
 class Members(NamedTuple):
@@ -64,6 +71,8 @@ class LinkObserver:
         self._speed_tests: dict[NodeId, SpeedTest] = {}
         self._reconnected_at: dict[NodeId, int] = {}
         """For each stalled leader that passes its tests: the check at which the fetches got a new connection."""
+        self._blocked_at: dict[NodeId, int] = {}
+        """For each broker to which a request has recently got no connection: the last check that found this."""
 
     def observe(self, members: Members, now: Now, out: Out) -> list[ObservedLink]:
         """Begin a check: evaluate the tests and the fetches, and return the links to report."""
@@ -86,6 +95,7 @@ class LinkObserver:
                 if state is LinkState.NO_CONNECTION and serves_no_clients and not self._start_waits_for(target.node):
                     state = LinkState.NO_CONTROLLER_CONNECTION
                 links.append(ObservedLink(self._id, target.node, state, self._check - test.since))
+        links += self._blocked_links(links)
         links += self._fetch_links(now, out)
         for node, speed_test in self._speed_tests.items():
             if speed_test.is_too_slow:
@@ -97,6 +107,20 @@ class LinkObserver:
         connections then shuts out the clients of this node."""
         raft = self._broker.metadata.raft
         return not self._broker.ready and raft is not None and raft.leader == node
+
+    def _blocked_links(self, tested: list[ObservedLink]) -> list[ObservedLink]:
+        """Return the links on which requests that clients wait for have recently got no connection. A link counts only
+        if its tests have failed too, which is not so for a broker that is busy or has just restarted."""
+        failed_lanes = self._broker.links.take_failed_to_send()
+        addresses = {(key.host, key.port) for key in failed_lanes if not key.lane.startswith(DIAGNOSTIC_LANES)}
+        if addresses:
+            for target in map(self._broker_target, sorted(self._members.brokers)):
+                if target is not None and (target.host, target.port) in addresses:
+                    self._blocked_at[target.node] = self._check
+        oldest = self._check - FAILED_CHECKS
+        self._blocked_at = {node: check for node, check in self._blocked_at.items() if check >= oldest}
+        failed = {link.target for link in tested if link.has_failed}
+        return [ObservedLink(self._id, node, LinkState.BLOCKED_REQUESTS) for node in self._blocked_at if node in failed]
 
     def _fetch_links(self, now: Now, out: Out) -> Iterator[ObservedLink]:
         """Yield the links whose fetches are slow or stalled. Replace the connection of those that stall although the
@@ -140,7 +164,7 @@ class LinkObserver:
         replicas, members = self._broker.replicas, self._members
         replicas.context.left_isr &= members.brokers - {self._id}
         controllers = sorted(members.voters - members.brokers)
-        tested_brokers = self._broker_partners.regular + sorted(replicas.context.left_isr)
+        tested_brokers = self._broker_partners.regular + sorted(replicas.context.left_isr) + list(self._blocked_at)
         tested_brokers += replicas.following.stalled_leaders(SILENT_FETCH_MS, now.mono)
         tested_voters = self._voter_partners.regular + [node for node in controllers if node in suspects]
         partners = [node for group in (*self._broker_partners, *self._voter_partners) for node in group]

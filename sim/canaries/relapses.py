@@ -108,6 +108,10 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "removed-log-returns-after-a-stop": _without(
         "core.log.commit.commit", "if self.removing:", "if False:", "StepAllowed"
     ),
+    "released-while-its-followers-are-fenced": _without(
+        "core.replica.hand_over", "counted += awaited_fenced_replicas(leader)", "pass", "StepAllowed"
+    ),
+    "coordinator-opens-no-connections": _without("core.watchdog.blame", " or cannot_serve", "", "HealthyNodesServe"),
     "new-disk-is-no-witness": _without(
         "core.watchdog.watchdog", "and report.needs_witness", "and False", "HealthyNodesServe"
     ),

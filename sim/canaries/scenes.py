@@ -18,11 +18,12 @@ from odradek.core.base.notes import REPLICA_COPIED_AGAIN, REPLICA_REMOVED
 from odradek.core.config.tiering import ENABLE
 from odradek.core.controller.names import OFFSETS_TOPIC
 from odradek.core.metadata.metadata_log import METADATA_LOG
+from odradek.sim.canaries.overlaps import with_choices
 from odradek.sim.canaries.scene_builder import CLIENT_OPTIONS, CRASH, TOPIC, Scene
 from odradek.sim.clients.compacted_topics import TABLE
 from odradek.sim.plans.draw import with_changing_voters
 from odradek.sim.plans.plan import QUORUM_PORT, FaultPlan, Options, Plan, TopicPlan
-from odradek.sim.workloads import backlog, bad_machine, namesakes, operator, tiering, transactions
+from odradek.sim.workloads import backlog, bad_machine, lasting_fault, namesakes, operator, tiering, transactions
 from odradek.sim.workloads.controllers import dedicated
 from odradek.sim.workloads.rot import JOURNALS
 from odradek.sim.workloads.table import extended
@@ -937,6 +938,29 @@ def _others_stand_still(plan: Plan) -> Plan:
     return scene.plan
 
 
+def _stopped_while_its_followers_are_fenced(plan: Plan) -> Plan:
+    """Return a plan in which n1 takes records with acks=1 while the other brokers stand still, and then stops."""
+    scene = _controlled_by_n4(plan.seed, 8000, partitions=3)
+    scene.change(short_ending=True, tied=True)
+    scene.configure({"min.insync.replicas": "2"})
+    for partition in range(3):
+        scene.client("steady", 100, at=partition, **CLIENT_OPTIONS["plain"] | {"acks": 1})
+    for follower in ("n2", "n3"):
+        scene.fault(1500, "pause", follower, ms=4500)
+    scene.fault(5000, "stop")
+    return scene.plan
+
+
+def _coordinator_opens_no_connections(plan: Plan) -> Plan:
+    """Return a plan in which the group coordinator opens no new connections, and a follower restarts at that moment."""
+    scene = Scene(plan.seed, 3, 4000)
+    scene.configure({"offsets.topic.num.partitions": "1"})
+    scene.change(short_ending=True)
+    scene.client("committer", 50, ops=2, steady=True, keeps_ms=0, visited=False, script=["commit"])
+    choices = {"fault": "no new outbound connections", "role": "coordinator", "requests": ["commit"]}
+    return with_choices(scene.plan, lasting_fault.NAME, **choices, meets_restart=True)
+
+
 def _controller_with(plan: Plan, fault: str) -> Plan:
     """Return a plan of three idle nodes, in which the active controller has this fault of `machine_faults`."""
     scene = Scene(plan.seed, 3, 4000)
@@ -948,6 +972,8 @@ def _controller_with(plan: Plan, fault: str) -> Plan:
 
 SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "chunks-evicted-before-they-are-read": _more_partitions_than_cached_chunks,
+    "released-while-its-followers-are-fenced": _stopped_while_its_followers_are_fenced,
+    "coordinator-opens-no-connections": _coordinator_opens_no_connections,
     "waiting-producer-disconnected": _others_stand_still,
     "hung-controller-stays-during-a-restart": partial(_controller_with, fault="hung disk during a restart"),
     "deaf-controller-stays-during-a-restart": partial(_controller_with, fault="no new connections during a restart"),

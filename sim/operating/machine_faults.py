@@ -266,6 +266,14 @@ def accepts_no_connections(episode: Episode) -> Program:
     client.net.heal()
 
 
+def opens_no_connections(episode: Episode) -> Program:
+    """Drop the machine's attempts to connect to others, while the connections that it has opened work."""
+    client, _, host, endure = episode
+    client.net.block_new_connections((host.plan.machine, "*"))
+    yield from endure()
+    client.net.heal()
+
+
 def meets_a_restart(episode: Episode, fault: Callable[[Episode], Program]) -> Program:
     """Kill and start a node of another machine at the moment at which the fault begins."""
     client, operator, _, _ = episode
@@ -297,6 +305,9 @@ RESTART_FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {
 PROCESS_FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {"killed process": is_killed, "clean stop": stops}
 """The ends of a process that lose no data, whatever state the cluster is in."""
 
+LATENT_FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {"no new outbound connections": opens_no_connections}
+"""These faults seldom show in a calm cluster, which has all its connections. So only `lasting-fault` draws them."""
+
 FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {
     "death": dies,
     "hung process": hangs,
@@ -316,6 +327,7 @@ FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {
     **READ_FAULTS,
     **RESTART_FAULTS,
     **PROCESS_FAULTS,
+    **LATENT_FAULTS,
 }
 
 

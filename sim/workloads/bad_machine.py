@@ -32,6 +32,7 @@ from odradek.sim.operating.acts import REQUEST_MS, Operator, wait_until
 from odradek.sim.operating.machine_faults import (
     CLOCK_JUMP_WAIT_MS,
     FAULTS,
+    LATENT_FAULTS,
     LINK_FAULTS,
     PROCESS_FAULTS,
     READ_FAULTS,
@@ -76,7 +77,7 @@ def fits(plan: Plan) -> bool:
 
 def extend(plan: Plan, rng: Random) -> Plan:
     """Draw the episodes, and give the plan what the promise requires: three voters and replicas, and `sync`."""
-    special_faults = LINK_FAULTS | READ_FAULTS | RESTART_FAULTS | PROCESS_FAULTS
+    special_faults = LINK_FAULTS | READ_FAULTS | RESTART_FAULTS | PROCESS_FAULTS | LATENT_FAULTS
     faults = rng.sample([fault for fault in FAULTS if fault not in special_faults], EPISODES_MAX)
     episodes = [[fault, chosen(rng, ROLES)] for fault in faults]
     if rng.random() < LINK_FAULT_SHARE:

@@ -42,7 +42,7 @@ LOST_DISK: Final = "lost disk"
 ONE_LINK: Final = "one link"
 WEIGHTS: Final = {
     **{"killed process": 2, "clean stop": 2, "hung process": 2, "hung disk": 4, LOST_DISK: 1, ONE_LINK: 2},
-    **{"cut off inbound": 2, "cut off outbound": 2, "no new connections": 1},
+    **{"cut off inbound": 2, "cut off outbound": 2, "no new connections": 1, "no new outbound connections": 1},
     **{"large messages lost": 0.5, "large messages lost inbound": 0.5},
 }
 """How often each fault is drawn. The other faults of a machine are within the budget only in a calm cluster."""

@@ -515,11 +515,15 @@ class Net:
         self.resolver_faults |= dict.fromkeys(self.machines.nodes_of(machine), fault)
         self._record((machine, EVERY_MACHINE), RESOLVER, fault.until)
 
+    def block_new_connections(self, path: tuple[str, str]) -> None:
+        """Until `heal`, let no connection be opened along `path`. Those that are open go on working."""
+        self._firewall_rules.append(path)
+        self._record(path, "firewall", UNTIL_ENDED)
+
     def add_firewall_rule(self, path: tuple[str, str], resets: bool) -> None:
         """Until `heal`, let no connection be opened along `path`. Those that were opened along it are reset, or without
         `resets` carry no more bytes. Connections that are opened in the other direction work."""
-        self._firewall_rules.append(path)
-        self._record(path, "firewall", UNTIL_ENDED)
+        self.block_new_connections(path)
         for conn in [conn for conn in self.conns.values() if self._is_firewalled(conn.client, conn.server)]:
             if resets:
                 conn.reset(0)

@@ -120,6 +120,22 @@ def test_failed_tests_that_shut_no_client_out_blame_a_node_only_if_replication_f
     assert list(judge([*tests, fetch], THREE, {}, ()).blamed) == [1]
 
 
+@pytest.mark.parametrize(
+    ("state", "failed", "blocked", "blamed"),
+    [
+        (LinkState.NO_CONNECTION, "12 13", (1, 2), [1]),
+        (LinkState.DENIED, "12 13", (1, 2), [1]),
+        (LinkState.NO_CONNECTION, "12", (1, 2), []),
+        (LinkState.TARGET_FULL, "21 31", (2, 1), []),
+        (LinkState.TARGET_FULL, "12 13 23 32", (1, 2), []),
+    ],
+)
+def test_blocked_requests_count_only_against_their_source_and_need_two_witnesses(state, failed, blocked, blamed):
+    links = [*observed(THREE, failed, state), ObservedLink(*blocked, LinkState.BLOCKED_REQUESTS)]
+
+    assert list(judge(links, THREE, {}, ()).blamed) == blamed
+
+
 def test_a_node_that_accepts_no_connections_is_blamed_although_it_replicates():
     assert list(judge(observed(THREE, "21 31", LinkState.NO_CONNECTION), THREE, {}, ()).blamed) == [1]
 
