@@ -51,7 +51,7 @@ def inconsistent_applications(
         missing = needed - copied.topics.keys()
         if not missing:
             complete.append(group)
-        elif missing != needed:
+        elif not missing.issuperset(own_changelogs):  # A backup of input topics alone does not claim to have state.
             reasons[group] = f"the backup has only some of its topics, and lacks {listed(sorted(missing))}"
     for group, state in together(complete, connected.group_state).items():
         if isinstance(state, ClientError):

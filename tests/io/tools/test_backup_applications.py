@@ -135,15 +135,13 @@ def test_a_busy_application_whose_name_begins_with_that_of_an_idle_one_is_named_
     assert named(meanwhile=busy.change_state) == [busy.name]
 
 
-def test_an_application_is_named_if_its_offsets_are_saved_without_its_state(application, named, home):
-    assert named("--topic", application.input) == [application.name]
-    assert f"lacks {application.changelog}" in read_manifest(home).inconsistent[application.name]
+def test_an_application_is_named_if_its_state_is_saved_without_its_input(application, named, home):
+    assert named("--topic", application.changelog) == [application.name]
+    assert f"lacks {application.input}" in read_manifest(home).inconsistent[application.name]
 
 
-def test_an_application_of_which_nothing_is_saved_is_not_named(client, application, named):
-    create_topic(client, f"{application.name}.other", [(0,)])
-    produce(client, f"{application.name}.other", [0])
-    assert named("--topic", f"{application.name}.other", meanwhile=application.change_state) == []
+def test_an_application_of_which_no_state_is_saved_is_not_named(application, named):
+    assert named("--topic", application.input, meanwhile=application.change_state) == []
 
 
 def own_settings(client, group):
