@@ -84,8 +84,11 @@ class Limits:
     """If a request of `bulk_request_bytes` takes this long, offset commits go first for a while."""
 
     queued_request_bytes: int = 256 * MIB
-    """The maximum bytes of all requests that await a response, including their decoded objects. At this limit, the node
-    stops reading from the connections that have such requests, and no client's frame gets a buffer of its own."""
+    """The bytes of all requests that await a response, including their decoded objects. Beyond this, the node slows the
+    clients that add to the kinds of request that take most of it (see `connections/backlog.py`)."""
+
+    connection_request_bytes: int = 16 * KIB
+    """A connection whose requests in progress take at most this much is never slowed for `queued_request_bytes`."""
 
     connections_max: int = 12_000
     """Open connections of clients, unless `max.connections` is set; further ones are closed."""
@@ -279,6 +282,9 @@ class Limits:
     """Partitions in all fetch sessions of clients together; a fetch beyond it is served without a session. The sessions
     of brokers have the same bound, in addition to what replication needs. So have the positions that are remembered
     for consumers without sessions; a fetch beyond that takes the general path."""
+
+    fetch_muted_ms_max: int = 1_000
+    """The longest time for which a connection waits in the place of a fetch that has no memory to wait in."""
 
     parked_requests: int = 100_000
     """Requests that wait for data, replication or a rebalance, over all connections."""

@@ -4,7 +4,7 @@ from typing import Any, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Links, Requester
-from odradek.core.connections.session import Backlog
+from odradek.core.connections.backlog import Backlog
 from odradek.core.controller.controller import Controller
 from odradek.core.controller.image import Image
 from odradek.core.controller.ports import CommittedMetadata, ImageServices

@@ -292,7 +292,8 @@ _NETWORK = (
     _long(
         "queued.max.request.bytes",
         -1,
-        "Bytes of requests that wait for a response before the broker stops reading; -1 uses the built-in bound.",
+        "Bytes of requests that wait for a response before the broker slows the clients that add to them; -1 uses the "
+        "built-in bound.",
         -1,
     )._replace(loose=True),
     _int(

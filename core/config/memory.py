@@ -4,7 +4,7 @@
 the rest, because they are upper bounds that are seldom reached together. So a target is no guarantee:
 `watchdog/memory.py` reports a node that outgrows it.
 
-Invariant: a target lowers the bounds on memory at which work waits, and no others. It changes no explicit setting, and
+Invariant: a target lowers caches and the bounds at which work waits, and no others. It changes no explicit setting, and
 no bound beyond which a request is refused, or a connection is closed that is not slow.
 """
 
@@ -41,6 +41,8 @@ UPLOAD_PARTS: Final = 5
 """An upload takes the memory of this many parts: two that it buffers, and the copies that are sent and read back."""
 DECISION_BYTES: Final = 256
 """The memory of one decision that the authorizer remembers."""
+POSITION_BYTES: Final = 768
+"""The memory of one partition of a consumer that the node remembers, or whose fetch waits."""
 BUSY_CONNECTIONS: Final = 512
 """The buffers that each connection has for itself are sized for this many connections that use them."""
 PIECE_BYTES_MIN: Final = 32 * KIB
@@ -72,6 +74,7 @@ def shrunk(limits: Limits, target_bytes: int) -> Limits:
         "partial_bytes_total": share(4),
         "login_bytes_total": share(32),
         "queued_request_bytes": share(8),
+        "fetch_session_partitions": share(2) // POSITION_BYTES,
         "send_piece_bytes": piece_bytes,
         "send_pause_bytes": piece_bytes,
         "tls_piece_bytes": piece_bytes // 2,

@@ -39,7 +39,6 @@ class Acceptor:
         session.opened = session.last_seen = now.mono
         session.listener = listener
         session.handlers = self._for_nodes if is_controller_listener else self._for_clients
-        session.is_from_node = is_controller_listener
         broker.sessions[event.conn] = session
         if broker.authenticator is not None:
             broker.authenticator.opened(session, event.subject, now, out)
@@ -86,7 +85,7 @@ class Acceptor:
             if parked is not None:
                 broker.unpark(call)
                 parked.abandon(out)
-        session.closed(out)
+        session.closed()
         broker.session_closed(event.conn, now, out)
         if session.login is not None:
             session.login.closed()

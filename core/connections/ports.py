@@ -5,7 +5,8 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Protocol
 
 from odradek.core.base.machine import Out
-from odradek.core.connections.session import Backlog, Call, Parked, Session
+from odradek.core.connections.backlog import Backlog
+from odradek.core.connections.session import Call, Parked, Session
 from odradek.core.connections.throttling import Throttler
 from odradek.core.controller.identity import Identity
 from odradek.core.controller.ports import CommittedMetadata, ImageServices

@@ -1,5 +1,5 @@
 """A session is the state of one connection.  It queues the requests in progress, and stops reading when there are too
-many of them or they take too many bytes.
+many of them or they take too many bytes (`backlog.py`).
 
 Invariant: responses are sent in the order of their requests (Kafka's guarantee for one connection), whatever the order
 in which they become ready.
@@ -14,6 +14,7 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from odradek.core.base.machine import Out
+from odradek.core.connections.backlog import Backlog, RequestPool
 from odradek.core.connections.served import ServedApi
 from odradek.core.connections.throttling import Account
 from odradek.core.effects import Chunks, Close, Pause, Resume, Send
@@ -34,9 +35,6 @@ Handlers = Mapping[tuple[int, int], ServedApi]
 
 ANONYMOUS: Final = "User:ANONYMOUS"
 
-TIMED_MAX: Final = 256
-"""The maximum number of timed calls that are kept until the driver collects them."""
-
 
 class Call:
     """One request that is being served."""
@@ -47,6 +45,7 @@ class Call:
         "client_id",
         "correlation_id",
         "is_node_traffic",
+        "pool",
         "received",
         "response",
         "response_hooks",
@@ -73,6 +72,9 @@ class Call:
         self.client_id = client_id
         self.body = body
         self.size = size
+        """The bytes of the frame and of its decoded objects."""
+        self.pool = session.backlog.small
+        """Where `size` counts. After `Session.begin`, only `Session.move` may change it."""
         self.received = received
         self.is_node_traffic = False
         """Whether `requests/node_traffic.py` has classified this request as traffic between nodes."""
@@ -127,7 +129,6 @@ class Session:
         "held",
         "in_flight_max",
         "is_draining",
-        "is_from_node",
         "last_commit",
         "last_seen",
         "listener",
@@ -149,7 +150,7 @@ class Session:
     )
 
     def __init__(
-        self, conn: ConnId, peer: tuple[str, int], local: tuple[str, int], in_flight_max: int, backlog: "Backlog"
+        self, conn: ConnId, peer: tuple[str, int], local: tuple[str, int], in_flight_max: int, backlog: Backlog
     ) -> None:
         self.conn = conn
         self.peer = peer
@@ -179,9 +180,6 @@ class Session:
         """Whether a wait for a response, or a pause, has ended since the last check for idle connections."""
         self.listener = ""
         """The name of the listener that accepted the connection."""
-        self.is_from_node = False
-        """Whether the connection uses a controller listener, or has carried node traffic (`Call.is_node_traffic`).
-        It may have one request in progress even if the backlog is full: the writes that fill it wait for these."""
         self.newcomer: Newcomer | None = None
         """While it is set, it sees each request first, to find out which limits apply to the connection."""
         self.may_be_node = False
@@ -224,17 +222,37 @@ class Session:
         return {"client_id": (client_id or "")[:255], "principal": self.principal, "peer": self.peer[0]}
 
     def begin(self, call: Call, out: Out) -> None:
-        """Add a received request to the queue. If the limit on requests in flight or on backlog bytes is reached, stop
-        reading from the connection, so that TCP slows the client down."""
+        """Add a received request to the queue. If the connection then has too many requests or bytes in progress, stop
+        reading from it, so that TCP slows the client down."""
         calls, backlog = self.calls, self.backlog
         calls.append(call)
         self.last_seen = call.received
+        call.pool.bytes += call.size
         backlog.bytes += call.size
-        if (len(calls) >= self.in_flight_max or backlog.bytes >= backlog.bytes_max) and not self.paused:
+        has_too_much = backlog.bytes >= backlog.bytes_max and self._has_too_many_bytes()
+        if (has_too_much or len(calls) >= self.in_flight_max) and not self.paused:
             self.paused = True
-            if backlog.full:
-                backlog.starved[self.conn] = self
             out.do(Pause(self.conn))
+
+    def move(self, call: Call, pool: RequestPool, size: int, out: Out) -> None:
+        """Count a call in another pool from now on, with `size` bytes. It stops or resumes the reading if necessary."""
+        if self.closing:
+            return
+        backlog = self.backlog
+        call.pool.bytes -= call.size
+        pool.bytes += size
+        backlog.bytes += size - call.size
+        call.pool = pool
+        call.size = size
+        if self.paused:
+            self.resume_if_drained(out)
+        elif backlog.bytes >= backlog.bytes_max and self._has_too_many_bytes():
+            self.paused = True
+            out.do(Pause(self.conn))
+
+    def _has_too_many_bytes(self) -> bool:
+        backlog = self.backlog
+        return sum([call.size for call in self.calls if backlog.is_full(call.pool)]) > backlog.connection_bytes
 
     def time(self, served: ServedApi, call: Call, name: str) -> None:
         """Measure the time of this call, unless another call of the connection is measured."""
@@ -265,8 +283,12 @@ class Session:
         call.response = response
         call.body = None
         calls, backlog = self.calls, self.backlog
+        if calls and calls[0] is not call:
+            self.move(call, backlog.released, call.size, out)
         while calls and (ready := calls[0].response) is not None:
-            backlog.bytes -= calls.popleft().size
+            done = calls.popleft()
+            done.pool.bytes -= done.size
+            backlog.bytes -= done.size
             if ready and not self.closing:
                 out.effects.append(made(Send, (self.conn, ready)))
         if self.timed is not None and self.timed.call not in calls:
@@ -278,8 +300,6 @@ class Session:
             self._release(out)
         if self.paused and not self.closing:
             self.resume_if_drained(out)
-        if backlog.starved:
-            backlog.resume_starved(out)
 
     def end_wait_for_clock(self, out: Out) -> None:
         """Serve the held calls that have waited only for a comparison of clocks."""
@@ -302,7 +322,6 @@ class Session:
     def end_input(self) -> None:
         """Close this connection after the response to its last request in progress."""
         assert self.calls
-        self.backlog.starved.pop(self.conn, None)
         self.has_input_ended = True
         self.paused = True
 
@@ -313,7 +332,6 @@ class Session:
             self.close_at_once(out)
             return
         self.is_draining = True
-        self.backlog.starved.pop(self.conn, None)
         if not self.paused:
             self.paused = True
             out.do(Pause(self.conn))
@@ -328,72 +346,34 @@ class Session:
             self.closing = True
             out.do(Close(self.conn))
 
-    def closed(self, out: Out) -> None:
+    def closed(self) -> None:
         """The connection closed: release what it held."""
         self.closing = True
         for call in self.calls:
-            self.backlog.bytes -= call.size
+            self.backlog.add(call.pool, -call.size)
         self.calls.clear()
         self.held.clear()
         if self.tail_fetch is not None:
             self.tail_fetch.detach()
         if self.sessionless_fetch is not None:
             self.sessionless_fetch.detach()
-        self.backlog.starved.pop(self.conn, None)
-        self.backlog.resume_starved(out)
 
     def resume_if_drained(self, out: Out) -> None:
-        """Resume reading from the connection if at most half of `in_flight_max` requests are in flight and the node's
-        backlog is not full. If only the backlog is full, register to be resumed when it drains. If there is nothing
-        more to read, close the connection when it has no request left."""
+        """Resume reading from the connection if at most half of `in_flight_max` requests are in flight, and they do not
+        take too many bytes. If there is nothing more to read, close the connection when it has no request left.
+
+        A connection is paused only for its own requests, so the end of one of them always comes to resume it.
+        """
         if self.has_input_ended:
             if not self.calls:
                 self.close(out)
             return
         if not self.paused or self.muted_until or self.is_draining or len(self.calls) * 2 > self.in_flight_max:
             return
-        if self.backlog.full and (self.calls or not (self.is_from_node or self.may_be_node)):
-            self.backlog.starved[self.conn] = self
-        else:
+        if not (self.backlog.bytes >= self.backlog.bytes_max and self._has_too_many_bytes()):
             self.paused = False
             self.waited = True
-            self.backlog.starved.pop(self.conn, None)
             out.do(Resume(self.conn))
-
-
-class Backlog:
-    """The bytes of the requests in progress on all connections of a node, and their bound."""
-
-    __slots__ = ("bytes", "bytes_max", "starved", "timed", "timed_started")
-
-    def __init__(self, bytes_max: int) -> None:
-        self.bytes = 0
-        self.bytes_max = bytes_max
-        self.starved: dict[ConnId, Session] = {}
-        """The connections that are paused until fewer bytes are in use, the longest waiting first."""
-        self.timed: deque[tuple[str, Instant]] = deque(maxlen=TIMED_MAX)
-        """The metric name and the arrival time of each completed request that was sampled for the latency metrics. The
-        driver (the I/O layer) removes the entries and measures the durations."""
-        self.timed_started: deque[TimedCall] = deque(maxlen=0)
-        """The timed calls that began in this step.  The default queue keeps nothing; a driver that wants them replaces
-        it."""
-
-    @property
-    def full(self) -> bool:
-        return self.bytes >= self.bytes_max
-
-    def resume_starved(self, out: Out) -> None:
-        """Resume reading from connections that were paused because the node's requests in progress took too many bytes.
-
-        When at most half of the limit is in use, all paused connections are resumed. Between half and the limit, only
-        the connection that has waited longest is resumed. It cannot be left to wait, because overlapping long-poll
-        fetches may never leave half of the limit free.
-        """
-        if self.bytes * 2 <= self.bytes_max:
-            for waiting in list(self.starved.values()):
-                waiting.resume_if_drained(out)
-        elif self.starved and not self.full:
-            self.starved.pop(next(iter(self.starved))).resume_if_drained(out)
 
 
 class Parked(Protocol):

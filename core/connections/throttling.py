@@ -220,6 +220,13 @@ class Throttler:
         self._mute(call.session, until, call.received, out)
         call.response_hooks += (_set_throttle_time,)
 
+    def mute_for_memory(self, session: Session, until: Instant, out: Out) -> None:
+        """Mute a connection for a moment, until the instant `until`. That is no delay of a quota, so neither the
+        metrics nor a response report it."""
+        if until > session.muted_until and not session.closing:
+            session.mute(until, out)
+            self._timers.set(Muted(self, session), until)
+
     def review(self, session: Session, now: Instant, out: Out) -> None:
         """Unmute a connection whose delay is over. This runs each second, so that a change of its quota ends a long
         delay."""

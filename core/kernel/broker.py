@@ -24,9 +24,10 @@ from odradek.core.cluster.controllers import Controllers
 from odradek.core.cluster.links import Links
 from odradek.core.cluster.producer_ids import ProducerIds
 from odradek.core.config.values import BrokerConfig
+from odradek.core.connections.backlog import Backlog
 from odradek.core.connections.commit_priority import CommitPriority
 from odradek.core.connections.fetch_sessions import FetchSessions, Key, PositionBudget
-from odradek.core.connections.session import Backlog, Call, Handlers, Parked, Session
+from odradek.core.connections.session import Call, Handlers, Parked, Session
 from odradek.core.connections.throttling import Throttler
 from odradek.core.controller.identity import Identity
 from odradek.core.coordinator.host import ShardHost
@@ -201,7 +202,7 @@ class Broker:
         self.sessions: dict[ConnId, Session] = {}
         self.hosts: dict[str, int] = {}
         """The number of open connections of clients from each peer address."""
-        self.backlog = Backlog(limits.queued_request_bytes)
+        self.backlog = Backlog(limits.queued_request_bytes, limits.connection_request_bytes)
         self.links = Links(limits, Random(config.node_id), f"node-{config.node_id}")
         """Connections to other nodes.  Their randomness only spreads actions in time, so the node's id seeds it."""
         self.timers = Timers()

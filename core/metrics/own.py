@@ -57,7 +57,7 @@ class Held(NamedTuple):
 def held(source: Source) -> Iterator[Held]:
     """The memory of each table that counts its bytes."""
     broker, committer = source.node.broker, source.node.store.committer
-    yield Held("requests", broker.backlog.bytes)
+    yield Held("requests", broker.backlog.bytes - broker.backlog.released.bytes)
     for feature in broker.features.hooks:
         yield from map(Held._make, feature.memory(broker).items())
     yield Held("indexes", committer.indexes.size)

@@ -61,6 +61,8 @@ def receive(broker: Broker, session: Session, frame: memoryview, now: Now, out: 
         session.close(out)
         return
     call = Call(session, key, version, correlation_id, client_id, body, size, now.mono)
+    if len(frame) > broker.limits.partial_bytes_first:
+        call.pool = broker.backlog.pool_of_frame(frame, len(frame))
     if served.has_node_form is not None:
         node_traffic.classify(broker, call, served.has_node_form)
     if session.newcomer is not None and not session.newcomer.admits(call, frame, now, out):

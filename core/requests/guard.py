@@ -154,9 +154,19 @@ def _entries(need: Need, broker: Broker, call: Call, out: Out) -> Any:
     if need.without is Without.ALL_ENTRIES:
         entries_by_code[ErrorCode.OPERATION_NOT_ATTEMPTED], allowed = allowed, []
 
+    if call.api_key == PRODUCE:
+        _drop_records(entries_by_code)
     setattr(body, list_fields.request_list, tuple(allowed))
     call.response_hooks += (partial(_add_denied, need, list_fields, entries_by_code),)
     return None if allowed else APIS[call.api_key].response()
+
+
+def _drop_records(denied: dict[int, list[Any]]) -> None:
+    """Remove the records of denied topics. They are slices of the frame, and would keep it while the request waits."""
+    for topics in denied.values():
+        for topic in topics:
+            for partition in topic.partition_data:
+                partition.records = None
 
 
 _LISTS: Final[dict[tuple[int, int], ListPair]] = {}

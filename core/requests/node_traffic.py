@@ -41,10 +41,10 @@ class NodeForm(NamedTuple):
 
 
 def classify(broker: Broker, call: Call, has_node_form: Callable[[Broker, Call], bool]) -> None:
-    """Mark a request that has just arrived, and its connection, if the request is node traffic."""
+    """Mark a request that has just arrived if it is node traffic. Its bytes then count apart from those of clients."""
     if has_node_form(broker, call) and has_node_right(broker, call.session):
         call.is_node_traffic = True
-        call.session.is_from_node = True
+        call.pool = broker.backlog.nodes
 
 
 def has_node_right(broker: Broker, session: Session) -> bool:

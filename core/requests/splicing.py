@@ -64,7 +64,7 @@ class SplicedResponse:
         self._count += count
         self.size += len(part)
         self._call.size += len(part)
-        self._call.session.backlog.bytes += len(part)
+        self._call.session.backlog.add(self._call.pool, len(part))
 
     def send(self, response: Any, out: Out) -> None:
         """Send the whole response: all collected entries, and the other fields of `response`."""

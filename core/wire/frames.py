@@ -21,6 +21,7 @@ from odradek.core.wire.reading import skip_tags
 from odradek.core.wire.registry import APIS, ApiSchema
 
 API_VERSIONS: Final = 18
+PRODUCE_FLEXIBLE_SINCE: Final = 9
 FRAME_BYTES_MAX: Final = 0x7FFFFF00
 """The maximum size of a frame's body when encoding: the largest value of the four-byte size prefix, less a margin for
 the header."""
@@ -109,6 +110,16 @@ def peek_client_id(frame: Buffer) -> str:
     """Return the client id of a request frame that cannot be decoded; it is empty if the header has none."""
     size = _head(frame)[3] if len(frame) >= 10 else 0
     return str(frame[10 : 10 + size], "utf-8", "replace") if 0 < size <= len(frame) - 10 else ""
+
+
+def is_transactional_produce(head: bytes) -> bool:
+    """Return whether the Produce request that begins with these bytes may have a transactional id. It does unless the
+    bytes show that the id, which is the first field of the body, is null."""
+    version = int.from_bytes(head[2:4], "big")
+    body_at = 10 + max(0, int.from_bytes(head[8:10], "big", signed=True))
+    # A flexible header ends with the number of its tagged fields, and a compact string is null if its length is 0.
+    null_id = b"\0\0" if version >= PRODUCE_FLEXIBLE_SINCE else b"\xff\xff"
+    return head[body_at : body_at + 2] != null_id
 
 
 def decode_request(frame: memoryview, limits: Limits = DEFAULT_LIMITS, decoded_bytes_max: int | None = None) -> Request:

@@ -96,6 +96,9 @@ class System(Protocol):
     def unsent_bytes(self, sock: socket.socket, /) -> int:
         """Return the bytes in the kernel's send queue that the peer has not acknowledged; 0 if that is unknown."""
 
+    def unread_bytes(self, sock: socket.socket, /) -> int:
+        """Return the bytes in the kernel's receive queue; 0 if that is unknown. Windows reports at most 256 KiB."""
+
     def yield_processor(self) -> None:
         """Let another thread that is ready run first."""
 

@@ -103,6 +103,13 @@ def unsent_bytes(sock: socket.socket, /) -> int:
         return 0
 
 
+def unread_bytes(sock: socket.socket, /) -> int:
+    try:
+        return int.from_bytes(fcntl.ioctl(sock, termios.FIONREAD, bytes(4)), sys.byteorder)
+    except OSError:
+        return 0
+
+
 def boot_id() -> str:
     try:
         with open("/proc/sys/kernel/random/boot_id", encoding="ascii") as file:

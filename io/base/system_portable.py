@@ -9,6 +9,8 @@ import resource
 import selectors
 import socket
 import subprocess
+import sys
+import termios
 
 from odradek.io.base.ports import held_by_udp
 
@@ -148,6 +150,13 @@ def send_file(to: int, fd: int, at: int, size: int, /) -> int:
 def unsent_bytes(sock: socket.socket, /) -> int:
     try:
         return sock.getsockopt(socket.SOL_SOCKET, SO_NWRITE)
+    except OSError:
+        return 0
+
+
+def unread_bytes(sock: socket.socket, /) -> int:
+    try:
+        return int.from_bytes(fcntl.ioctl(sock, termios.FIONREAD, bytes(4)), sys.byteorder)
     except OSError:
         return 0
 

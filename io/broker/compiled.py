@@ -20,7 +20,7 @@ _MODULES_BY_PACKAGE: Final = {
     "core": "node types",
     "core.base": "machine timers traffic work",
     "core.cluster": "controllers links neighbours",
-    "core.connections": "fetch_positions fetch_sessions served session",
+    "core.connections": "backlog fetch_positions fetch_sessions served session",
     "core.kernel": "broker",
     "core.log": "store",
     "core.log.commit": "commit fullness watermarks",

@@ -341,7 +341,7 @@ class Disk:
         if self.held:
             self.lists.append(effect)
             return
-        self._write_all()
+        self.write_appends()
         try:
             listing = self.files.listing()
         except OSError as error:
@@ -434,7 +434,7 @@ class Disk:
                 self.system_exhausted = False
                 self._admit()
             if self.dirty:
-                self._write_all()
+                self.write_appends()
             if self.owed:
                 self._submit_queued()
             if self.waiting or self.files.open > self.files.limit:
@@ -627,7 +627,13 @@ class Disk:
         self._write_pending(name)
         return self.files.existing(name)
 
-    def _write_all(self) -> None:
+    def held_append_bytes(self) -> int:
+        """Return the size of the appends that stay in memory because their files are `held`."""
+        appends = (effect for effects in self.held.values() for effect in effects if isinstance(effect, Append))
+        return sum(len(chunk) for append in appends for chunk in append.chunks)
+
+    def write_appends(self) -> None:
+        """Write the queued appends now, which frees their buffers. Their completions are added to `events`."""
         dirty, self.dirty = self.dirty, {}
         for file in dirty.values():
             self._write(file)

@@ -247,9 +247,11 @@ class Hub:
                 self._serve_socket(conn, mask, mono)
                 if self.request_time is not None:
                     self._deliver()
+                    self._bound_unwritten()
                     self.request_time.served(conn.id, mono)
                 elif self.gathered_count >= GATHERED_MAX or self.gathered_large_bytes >= GATHERED_BYTES_MAX:
                     self._deliver()
+                    self._bound_unwritten()
             elif fd == self.bell.fd:
                 self.bell.hear()
                 self.disk.collect()
@@ -264,6 +266,19 @@ class Hub:
                 self.net.ready(fd, mono)
         if self.gathered:
             self._deliver()
+
+    def _bound_unwritten(self) -> None:
+        """Keep the records that the node has appended from piling up in memory.
+
+        The node regards the buffer of a Produce as free when it has emitted the append. But the hub writes appends only
+        at the end of a round, and those of a held file later. So while the requests in progress exceed their bound, it
+        writes in the middle of a round too, and reads no large Produce if that much could not be written.
+        """
+        budget = self.net.receiver.budget
+        is_exceeded = budget.backlog.bytes >= budget.backlog.bytes_max
+        if is_exceeded:
+            self.disk.write_appends()
+        budget.is_disk_behind = is_exceeded and self.disk.held_append_bytes() >= budget.backlog.bytes_max
 
     def _read_on(self, mono: Instant) -> None:
         """After a large request, serve all ready descriptors again before the appends are written. Repeat that while
@@ -364,7 +379,8 @@ class Hub:
         reads_until = 0
         while True:
             disk.perform()
-            if net.starving:
+            if disk.held or net.starving:
+                self._bound_unwritten()
                 net.resume_starved()
             if disk.events:
                 events, disk.events = disk.events, []

@@ -3,15 +3,15 @@
 All connections read into one shared buffer.  While the received part of an unfinished frame is small, it is kept aside
 and copied back to the start of the shared buffer before the next read.  After that the frame gets a buffer of its own,
 of at most four times the received size, or the buffer of an earlier frame to which no view is left.
-`frame_budget.py` decides when a buffer may begin or grow.
+`frame_budget.py` decides when a buffer may begin or grow, and which frames may pass those that wait for memory.
 
 Invariant: memory grows with the received bytes, never with the announced length.
 """
 
-import socket
 from struct import Struct
 from typing import Final, NamedTuple, Protocol
 
+from odradek.core.connections.backlog import RequestPool
 from odradek.core.limits import Limits
 from odradek.core.wire.frames import peek_client_id
 from odradek.io.broker.frame_budget import FrameBudget, Need
@@ -32,6 +32,9 @@ FEW_FRAMES: Final = 8
 requests that a producer has in flight are then handled in one iteration of the event loop, with one write for each
 file."""
 
+ARRIVED_READS_MAX: Final = 12
+"""The reads that a frame which has arrived gets at once. Each step of its buffer takes one read, or two with TLS."""
+
 END_OF_INPUT: Final = "closed by the other side"
 """The value of `Inbox.gone` when the peer has closed the connection, or only its sending side."""
 
@@ -48,14 +51,6 @@ GROWTH: Final = 4
 LENGTH_BYTES: Final = 4
 
 read_length = Struct(">i").unpack_from
-
-
-def is_sender_ahead(sock: socket.socket) -> bool:
-    """Return whether a connection's frame now advances at the pace of the node, and not at that of its sender."""
-    try:
-        return len(sock.recv(UNREAD_BYTES_MIN, socket.MSG_PEEK)) == UNREAD_BYTES_MIN
-    except OSError:
-        return False
 
 
 class Readable(Protocol):
@@ -76,7 +71,8 @@ class Inbox:
     """An `Inbox` holds the received part of the unfinished frame of one connection."""
 
     __slots__ = (
-        "body", "filled", "gone", "hungry", "is_refused", "oversized", "rest", "size", "started", "undelivered_bytes",
+        "body", "filled", "gone", "hungry", "is_lasting", "is_on_slow_line", "is_refused", "oversized", "rest", "size",
+        "started", "undelivered_bytes",
     )  # fmt: skip
 
     def __init__(self) -> None:
@@ -90,6 +86,10 @@ class Inbox:
         """When the unfinished frame began; 0 if there is none."""
         self.hungry = False
         """Whether the frame has outgrown `rest`, and must get a buffer of its own before more of it is read."""
+        self.is_lasting = False
+        """Whether the frame has kept its buffer for long, because it arrives slowly (see `progress.py`)."""
+        self.is_on_slow_line = False
+        """Whether that was so for the last frame that had a buffer."""
         self.undelivered_bytes = 0
         """The size of the whole frames that were read from the connection, and that the node has not got yet."""
         self.gone = ""
@@ -103,6 +103,16 @@ class Inbox:
     def came(self) -> int:
         """How many bytes of the unfinished frame were received."""
         return self.filled if self.body is not None else len(self.rest)
+
+    @property
+    def missing_bytes(self) -> int:
+        """How many bytes of the unfinished frame were not received yet. Its length prefix must have been."""
+        return self.size - self.filled if self.body is not None else self.size + LENGTH_BYTES - len(self.rest)
+
+    @property
+    def needs_memory(self) -> bool:
+        """Whether the buffer of the unfinished frame must begin or grow before more of it is read."""
+        return self.hungry if self.body is None else self.filled == len(self.body)
 
     @property
     def buffer_bytes(self) -> int:
@@ -137,7 +147,7 @@ class Receiver:
         """Read once, or up to `reads` times if the frames are large.  Returns the frames that are now complete, each
         in a buffer of its own; sets `inbox.gone` when no more will follow.
 
-        While the connection has an unfinished frame, `request_memory` must have allowed the read.
+        If the inbox `needs_memory`, `request_memory` must have allowed the read.
         """
         try:
             if inbox.hungry:
@@ -175,19 +185,36 @@ class Receiver:
             frames += self.receive(inbox, sock, now, reads - 1)
         return frames
 
-    def request_memory(self, inbox: Inbox, sock: socket.socket) -> bool:
-        """Return whether an unfinished frame has the memory for another read. Otherwise it waits in `budget`."""
-        body = inbox.body
-        if body is None and not inbox.hungry:
-            return True
-        if body is not None and inbox.filled < len(body):
-            return True
-        step = Need(min(inbox.size, GROWTH * inbox.came), inbox.size)
-        if self.budget.request(inbox, step):
-            return True
-        # A sender that is ahead would fill the next step at once, and then have to wait for another turn.
-        self.budget.wait(inbox, Need(inbox.size, inbox.size) if is_sender_ahead(sock) else step)
-        return False
+    def request_memory(self, inbox: Inbox) -> bool:
+        """Return whether a frame that `needs_memory` may grow in its turn."""
+        return self.budget.request(inbox, self._next_step(inbox))
+
+    def may_pass(self, inbox: Inbox, unread_bytes: int) -> bool:
+        """Return whether a frame may pass those that wait for memory, because the rest of it is among the
+        `unread_bytes` of its connection."""
+        return unread_bytes >= inbox.missing_bytes and self.budget.has_space_for_arrived(inbox.size, self._pool(inbox))
+
+    def receive_arrived(self, inbox: Inbox, sock: Readable) -> list[memoryview]:
+        """Read the rest of a frame that `may_pass`, and return the frame if it is complete, as `receive` does."""
+        self.budget.grant_arrived(inbox, inbox.size)
+        for _ in range(ARRIVED_READS_MAX):
+            frames = self.receive(inbox, sock, inbox.started, reads=1)
+            if frames or inbox.gone:
+                return frames
+        return []
+
+    def wait_for_memory(self, inbox: Inbox, unread_bytes: int) -> None:
+        """Let a frame wait in `budget`. If its sender is ahead, it would fill the next step at once, and then have to
+        wait for another turn. So it waits for its whole size."""
+        need = self._next_step(inbox)
+        self.budget.wait(inbox, need._replace(buffer_bytes=inbox.size) if unread_bytes >= UNREAD_BYTES_MIN else need)
+
+    def _next_step(self, inbox: Inbox) -> Need:
+        return Need(min(inbox.size, GROWTH * inbox.came), inbox.size, self._pool(inbox), inbox.is_on_slow_line)
+
+    def _pool(self, inbox: Inbox) -> RequestPool:
+        head = memoryview(inbox.rest)[LENGTH_BYTES:] if inbox.body is None else inbox.body
+        return self.budget.backlog.pool_of_frame(head, inbox.size)
 
     def count_undelivered(self, inbox: Inbox, size: int) -> None:
         """Record the size of the whole frames of a connection that the node has not got yet."""
@@ -298,6 +325,8 @@ class Receiver:
         if filled < inbox.size:
             return []
         self.drop(inbox)
+        inbox.is_on_slow_line = inbox.is_lasting
+        inbox.is_lasting = False
         if filled <= SPARE_BYTES_MAX:
             self.spare = body
         return [memoryview(body)]

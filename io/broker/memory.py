@@ -26,6 +26,10 @@ GROWTH_BYTES: Final = 4 * MIB
 TIGHT_PERCENT: Final = 75
 """Beyond this part of its target, a node returns memory even while it is busy."""
 
+SPARE_PERCENT: Final = 70
+"""Up to this part of its target, a node lets requests on slow lines take more memory. The rest is for work that may
+begin before they end, such as compaction."""
+
 AMPLE_BYTES: Final = 1024 * MIB
 """From this target on, a busy node can afford to keep freed memory, which it then reuses sooner."""
 
@@ -82,6 +86,16 @@ class MemoryWatch:
             await trio.sleep(CHECK_S)
             self.check()
 
+    def spare_bytes(self) -> int:
+        """Return how much the node may still grow for requests on slow lines. It is negative if the node has too much,
+        and 0 if it has no target, or the system does not report its memory."""
+        own_bytes = anonymous_bytes() if self._target_bytes > 0 else 0
+        return SPARE_PERCENT * self._target_bytes // 100 - own_bytes - self._worker_bytes() if own_bytes else 0
+
+    def _worker_bytes(self) -> int:
+        worker = None if self._hub.cleaning is None else self._hub.cleaning.process
+        return 0 if worker is None else anonymous_bytes(worker.pid)
+
     def check(self) -> None:
         """Return memory if the node has become quiet or is near its target. Otherwise keep it, because a busy node
         would need it again at once."""
@@ -90,8 +104,7 @@ class MemoryWatch:
         self._cpu_s = cpu_s
         own_bytes = anonymous_bytes()
         self._lowest_bytes = min(self._lowest_bytes, own_bytes)
-        worker = None if self._hub.cleaning is None else self._hub.cleaning.process
-        worker_bytes = 0 if worker is None else anonymous_bytes(worker.pid)
+        worker_bytes = self._worker_bytes()
         is_tight = 0 < TIGHT_PERCENT * self._target_bytes <= 100 * (own_bytes + worker_bytes)
 
         if is_tight or (is_quiet and own_bytes >= self._lowest_bytes + GROWTH_BYTES):

@@ -22,7 +22,7 @@ from odradek.core.effects import Close, Dial, Pause, Resume, Send
 from odradek.core.errors import NO_SETTING
 from odradek.core.events import Closed, Event, InputEnded, Opened, Transferring, Unreadable
 from odradek.core.limits import Limits
-from odradek.core.types import ConnId, Instant
+from odradek.core.types import MS, ConnId, Instant
 from odradek.io.base.clock import now as look
 from odradek.io.base.system import system
 from odradek.io.broker.dialling import Dialler
@@ -42,6 +42,11 @@ NEVER: Final[Instant] = 1 << 62
 OUT_OF_FILES: Final = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 CLOSED_FOR_MEMORY: Final = "memory is short, slowest connection closed"
 MEMORY_NEEDED: Final = "its memory is needed"
+
+ARRIVAL_CHECK_MS_MIN: Final = 10
+"""No poller reports when the rest of a frame that waits for memory has arrived. It is checked at this interval."""
+ARRIVAL_CHECKS_PER_MS: Final = 20
+"""With many waiting frames, the interval grows so that this rate is kept. Each check takes about two microseconds."""
 
 Address = tuple[str, int]
 
@@ -126,6 +131,11 @@ class Connection:
         self.fed_in: Instant = 0
         """The start of the last round in which this connection has had its share of the hub's time."""
 
+    def unread_bytes(self) -> int:
+        """Return how many bytes have arrived that were not read yet. With TLS, their plaintext is a little shorter."""
+        stream = self.stream
+        return system.unread_bytes(self.sock) + (0 if isinstance(stream, socket.socket) else stream.buffered_bytes)
+
 
 class Network:
     """A `Network` holds all sockets of one node, and collects their events in `events` for the hub (`driver.py`).
@@ -178,6 +188,9 @@ class Network:
         """Connections for which `flush` must send data or update the registration."""
         self.starving: dict[Inbox, Connection] = {}
         """The connections that are not read because their unfinished frames wait for memory, by their inboxes."""
+        self.next_arrival_check: Instant = 0
+        self.spare_bytes: Callable[[], int] = lambda: 0
+        """Returns how much more memory the node can take within its target, which may be negative."""
         self.resumed: dict[Connection, None] = {}
         """The connections that can be served again, and that have input which no poller will report: frames that were
         read earlier, or bytes that TLS has already decrypted. The event loop feeds that input to the node."""
@@ -337,11 +350,15 @@ class Network:
     def receive(self, conn: Connection, now: Instant) -> list[memoryview]:
         """Read from a connection, and return the frames that are now complete."""
         inbox, receiver = conn.inbox, conn.receiver
-        if inbox.started and not receiver.request_memory(inbox, conn.sock):
+        if not (inbox.started and inbox.needs_memory) or receiver.request_memory(inbox):
+            frames = receiver.receive(inbox, conn.stream, now)
+        elif receiver.may_pass(inbox, unread_bytes := conn.unread_bytes()):
+            frames = receiver.receive_arrived(inbox, conn.stream)
+        else:
+            receiver.wait_for_memory(inbox, unread_bytes)
             self.starving[inbox] = conn
             self.touched[conn] = None
             return []
-        frames = receiver.receive(inbox, conn.stream, now)
         if inbox.started or conn.outbox.size:
             self.progress.moved[conn] = None
         return frames
@@ -410,7 +427,17 @@ class Network:
         """Resume reading those connections whose frames have waited for memory, and can have it now."""
         for receiver in self._receivers():
             for inbox in receiver.budget.grant_waiting():
-                self.touched[self.starving.pop(inbox)] = None
+                if (conn := self.starving.pop(inbox, None)) is not None:  # `_resume_arrived` may have resumed it.
+                    self.touched[conn] = None
+
+    def _resume_arrived(self, now: Instant) -> None:
+        """Resume reading those connections whose frames wait for memory, and have arrived meanwhile. They keep their
+        turns in the budget, in case they cannot pass when they are read."""
+        self.next_arrival_check = now + max(ARRIVAL_CHECK_MS_MIN, len(self.starving) // ARRIVAL_CHECKS_PER_MS) * MS
+        for inbox, conn in list(self.starving.items()):
+            if conn.receiver.may_pass(inbox, conn.unread_bytes()):
+                del self.starving[inbox]
+                self.touched[conn] = None
 
     # Effects -----------------------------------------------------------------------------------------------------
 
@@ -566,6 +593,8 @@ class Network:
     def deadline(self) -> Instant | None:
         """When `expire` must be called next; None for never."""
         earliest = self.progress.next_check if self.progress.moved or self.progress.watched else None
+        if self.starving:
+            earliest = min(self.next_arrival_check, NEVER if earliest is None else earliest)
         accept_again = self.listeners.again
         if accept_again and (earliest is None or accept_again < earliest):
             earliest = accept_again
@@ -584,6 +613,8 @@ class Network:
         self.dialler.expire(now)
         if self.handshakes is not None:
             self.handshakes.expire(now)
+        if self.starving and now >= self.next_arrival_check:
+            self._resume_arrived(now)
         if now >= self.progress.next_check:
             self._check_progress(now)
 
@@ -600,11 +631,25 @@ class Network:
                 self.drop(conn, why)
             else:
                 self._refuse_input(conn, why)
+        self._provide_for_slow_lines()
         for receiver in self._receivers():
             for conn in self.progress.slowest_senders(receiver):
                 held_bytes = conn.inbox.buffer_bytes
                 self._log_memory(conn, "an unfinished request", held_bytes, receiver.budget.total_bytes)
                 self._refuse_input(conn, MEMORY_NEEDED)
+
+    def _provide_for_slow_lines(self) -> None:
+        """Let the requests on slow lines take memory that the node does not need, in addition to the budget of clients.
+
+        A budget that keeps the node busy with quick senders serves only a few senders who need seconds for a request.
+        """
+        receiver, budget = self.receiver, self.receiver.budget
+        lasting_bytes = 0
+        for inbox in self.progress.lasting_frames(receiver):
+            inbox.is_lasting = True
+            lasting_bytes += inbox.size
+        affordable_bytes = receiver.partial_bytes + self.spare_bytes() - budget.total_bytes if lasting_bytes else 0
+        budget.extra_bytes = max(0, min(lasting_bytes, affordable_bytes))
 
     def close(self) -> None:
         """Close all listeners and connections, without reporting events to the node."""

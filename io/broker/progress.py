@@ -19,7 +19,7 @@ from odradek.core.events import TrafficMeasured
 from odradek.core.limits import Limits
 from odradek.core.types import MS, ConnId, Instant
 from odradek.io.base.system import system
-from odradek.io.broker.inbox import Receiver, is_sender_ahead
+from odradek.io.broker.inbox import UNREAD_BYTES_MIN, Inbox, Receiver
 
 if TYPE_CHECKING:
     from odradek.io.broker.net import Connection
@@ -148,11 +148,21 @@ class ProgressWatch:
                 return
             yield conn
 
+    def lasting_frames(self, receiver: Receiver) -> list[Inbox]:
+        """Return the frames of `receiver` that have a buffer, have been arriving for a whole interval between two
+        checks, and are not slow."""
+        return [
+            conn.inbox
+            for conn, progress in self.watched.items()
+            if conn.receiver is receiver and conn.inbox.buffer_bytes
+            if progress.pace and not self._is_slow_holder(conn, progress.pace)
+        ]
+
     def _is_slow_holder(self, conn: "Connection", pace: int) -> bool:
         """Whether a connection's frame has a buffer, and `pace` bytes for each check are too few to justify that."""
         pace_min = self._limits.partial_bytes_per_s_min * self._interval_ns // (1000 * MS)
         is_slow = pace < max(pace_min, conn.inbox.size // PATIENCE_CHECKS)
-        return is_slow and conn.inbox.body is not None and not is_sender_ahead(conn.sock)
+        return is_slow and conn.inbox.body is not None and system.unread_bytes(conn.sock) < UNREAD_BYTES_MIN
 
     def slowest_readers(self) -> list["Connection"]:
         """Return the connections that have unsent responses in memory, in the order in which to close them: those that

@@ -28,7 +28,7 @@ from odradek.core.config.operating import http_address
 from odradek.core.config.schemas import has_registry
 from odradek.core.config.setting import ConfigError
 from odradek.core.config.values import BrokerConfig, adjust, parse_broker
-from odradek.core.connections.session import Backlog
+from odradek.core.connections.backlog import Backlog
 from odradek.core.controller.identity import Identity, new_identity
 from odradek.core.kernel.machine_settings import bounded_by
 from odradek.core.limits import Limits
@@ -467,7 +467,9 @@ class _NodeRunner:
 
 def _watches(hub: Hub, config: BrokerConfig, notes: Notes, busy_poll_us: int) -> list[Callable[[], Awaitable[None]]]:
     """Return the tasks that watch the node's memory and, if a compiled build could help it, its processor time."""
-    watches: list[Callable[[], Awaitable[None]]] = [MemoryWatch(hub, config.memory_target_bytes).run]
+    memory_watch = MemoryWatch(hub, config.memory_target_bytes)
+    hub.net.spare_bytes = memory_watch.spare_bytes
+    watches: list[Callable[[], Awaitable[None]]] = [memory_watch.run]
     if compiled.could_be_used():
         if why := compiled.why_unused():
             notes.tell("the request path runs interpreted", level="warning", why=why)

@@ -701,8 +701,11 @@ RELAPSES: Final[dict[str, Relapse]] = {
         'self._download(member, snapshot); member.log.closed and self.perform(member, "Install")',
         "StepAllowed",
     ),
-    "starved-by-waiting-fetches": _without(
-        "core.connections.session", "elif self.starved and not self.full:", "elif False:", "OverloadSlowsClientsDown"
+    "starved-by-waiting-produces": _without(
+        "core.connections.session",
+        "return sum([call.size for call in self.calls if backlog.is_full(call.pool)]) > backlog.connection_bytes",
+        "return backlog.is_full(backlog.released)",
+        "OverloadSlowsClientsDown",
     ),
     "starved-without-a-session": _without(
         "core.replica.subscription", "del self.positions[partition]", "pass", "EveryoneFinishes"

@@ -321,6 +321,8 @@ def _life(rng: Random, given: dict[str, str]) -> Life:
         "queued_request_bytes": (20_000, 1 << 28),
     }
     limits = {name: chosen(rng, values) for name, values in tiny.items()}
+    if limits["queued_request_bytes"] < 1 << 20:
+        limits["connection_request_bytes"] = 500
     if limits["certificate_ms"] == 1:
         limits["replicated_certificate_ms"] = 1
     if limits["recent_batches"] == 1:

@@ -181,10 +181,9 @@ class Payer:
         return ConnId(channel.conn.number)
 
     def _is_muted(self) -> bool:
-        """Return whether the node has stopped reading from the connection for a reason other than its limit on pending
-        requests."""
+        """Return whether the node has stopped reading from the connection."""
         conn, node = self._conn(), self.host.node
-        return node is not None and self.host.sockets[conn].paused and conn not in node.broker.backlog.starved
+        return node is not None and self.host.sockets[conn].paused
 
     def _wait_out(self, delay_ms: int, sent: Instant) -> Program:
         """Wait until a delay is over, and check that the connection is muted during it and not after it. The delay

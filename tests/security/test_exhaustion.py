@@ -33,6 +33,7 @@ SMALL = attrs.evolve(
     connections_max=8,
     requests_in_flight_per_conn=4,
     queued_request_bytes=4096,
+    connection_request_bytes=2048,
     partitions_max=20,
     partitions_per_request=8,
     configs_per_resource=6,

@@ -12,7 +12,7 @@ from odradek.sim.workloads import rest
 from odradek.sim.workloads.rest import JUDGED
 
 RESTLESS = {
-    "BuffersShrink": Edit("odradek.core.connections.session", "deque(maxlen=TIMED_MAX)", "deque()"),
+    "BuffersShrink": Edit("odradek.core.connections.backlog", "deque(maxlen=TIMED_MAX)", "deque()"),
     "LoopsProgress": Edit("odradek.core.requests.fetch.tail", "self._body.max_wait_ms * MS", "1"),
 }
 

@@ -81,6 +81,7 @@ class Committer:
         "fullness",
         "generations",
         "has_large_append",
+        "held_bytes",
         "indexes",
         "journal_overdue",
         "limits",
@@ -128,6 +129,9 @@ class Committer:
         """Logs under SYNC with written bytes that no sync covers, in the order of their first such byte."""
         self.has_large_append = False
         """Whether the dirty logs include a large append. If so, the next round may be postponed."""
+        self.held_bytes = 0
+        """The bytes that leaders have appended for the next round. Beyond `queued_request_bytes`, a segment keeps no
+        batches for the journal, because they keep the frames of their requests. The round then syncs its file."""
         self.postponed: Instant | None = None
         """The time at which the postponed round could have begun; None if no round is postponed."""
         self.round: Round | None = None
@@ -332,6 +336,7 @@ class Committer:
         parts = self._round_parts()
         self.dirty.clear()
         self.has_large_append, self.postponed = False, None
+        self.held_bytes = 0
         self.rounds += 1
         self.round = current = Round(self.rounds, parts, now.mono)
         ranges: list[Buffer] = []

@@ -328,6 +328,9 @@ class Log:
         if config.durability is SYNC:
             kept = buffer if size <= directory.limits.journal_range_bytes_max else b""
             segment.held.append((position, segment.size, kept))
+            directory.held_bytes += size
+            if directory.held_bytes > directory.limits.queued_request_bytes:
+                segment.held.clear()
         self.staged.append(buffer)
         self.staged_crc = header.crc
         return first

@@ -190,10 +190,26 @@ class FetchCall:
                 self.respond(results, out)
             elif not self.broker.park(self.call, self, now.mono + max(1, self.body.max_wait_ms) * MS):
                 self.overdue = True  # No more calls can be parked: respond when the reads are complete.
-        elif self.broker.park(self.call, self, now.mono + self.body.max_wait_ms * MS):
+        elif self._reserve_wait(out) and self.broker.park(self.call, self, now.mono + self.body.max_wait_ms * MS):
             self.listen()
         else:
             self.respond(results, out)
+
+    def _reserve_wait(self, out: Out) -> bool:
+        """Count a consumer's fetch among those that wait for records, and return whether it may wait.
+
+        A large fetch may not if those take too much memory (see `connections/backlog.py`). Its connection is then muted
+        for a moment, so that the consumer does not spin, and its next fetch waits in the socket.
+        """
+        call, backlog = self.call, self.broker.backlog
+        if not isinstance(self.view, ClientView):
+            return True
+        call.session.move(call, backlog.fetches, call.size, out)
+        if call.size <= backlog.connection_bytes or not backlog.is_full(backlog.fetches):
+            return True
+        until = call.received + min(self.body.max_wait_ms, self.broker.limits.fetch_muted_ms_max) * MS
+        self.broker.throttler.mute_for_memory(call.session, until, out)
+        return False
 
     def _confirm(self, now: Now, out: Out) -> None:
         """Have the leaders confirm their leadership: a deposed one must not reject the client's offset."""
@@ -426,7 +442,7 @@ class FetchCall:
             return
         self.overdue |= bool(self.probes)
         self._forget_probes()
-        if self.overdue or self.enough(results):
+        if self.overdue or self.enough(results) or not self._reserve_wait(out):
             self.respond(results, out)
         else:
             self.listen()

@@ -123,6 +123,7 @@ class SessionlessFetch:
         self.call = call = Call(
             connection, FETCH, served.version, correlation_id, self._client_id, self._body, len(frame), now.mono
         )
+        call.pool = broker.backlog.fetches
         connection.begin(call, out)
         if broker.access.quotas and served.quota is not None:
             broker.throttler.charge(call, served.quota, len(frame), out)

@@ -121,6 +121,7 @@ class TailFetch(ABC):
         self._sessions = sessions
         self._metric_name = metric_name
         self._served = call.session.handlers[FETCH, call.version]
+        self._pool = broker.backlog.nodes if call.is_node_traffic else broker.backlog.fetches
         self._response_hooks = call.response_hooks
         """What the general path does to a response, such as checking that a follower still has its right."""
         self._body = without_partitions(call.body, session.id)
@@ -226,6 +227,7 @@ class TailFetch(ABC):
         self.call = call = Call(
             connection, FETCH, served.version, correlation_id, self.call.client_id, self._body, len(frame), now.mono
         )
+        call.pool = self._pool
         connection.begin(call, out)
         served.calls_until_timed -= 1
         if not served.calls_until_timed:

@@ -2,7 +2,8 @@
 `acks` requires.
 
 A request has two phases.  `ProduceTask` validates and appends its batches, over several turns if that is much work.
-`ProduceCall` then waits until the leader of each partition reports that the records are safe, or lost.
+`ProduceCall` then waits until the leader of each partition reports that the records are safe, or lost. It has
+given the request's frame back by then.
 `single_partition.py` is a fast path for the most common requests.
 
 Invariant: a success is sent only for records that have reached what `acks` and the durability in force promise.  If too
@@ -491,14 +492,16 @@ class ProduceTask:
         if self.guard is not None:
             self.guard.end()
         if self.lane == CLOSED:
-            broker.backlog.bytes -= call.size
-            broker.backlog.resume_starved(out)
+            broker.backlog.add(call.pool, -call.size)
         elif pending.acks == 0:
             broker.unpark(call)
             _finish_without_response(pending, call, out)
         elif not pending.outstanding:
             pending.respond(out)
         else:
+            # As in Kafka, a request that waits for its outcome no longer needs its records, and with them its frame.
+            call.body = ProduceRequest(acks=pending.acks, timeout_ms=self.body.timeout_ms)
+            call.session.move(call, broker.backlog.released, call.size, out)
             timeout_ms = self.body.timeout_ms if self.body.timeout_ms > self.timeout_ms_min else self.timeout_ms_min
             if not broker.park(call, pending, now.mono + timeout_ms * MS if self.is_timed else None):
                 pending.expire(now, out)
@@ -517,9 +520,9 @@ class ProduceTask:
         self.pending.abandon(out)
         if self.guard is not None:
             self.guard.end()
-        elif self.pending.acks == 0 and not broker.backlog.full:
+        elif self.pending.acks == 0 and not broker.backlog.is_full(self.pending.call.pool):
             self.lane = CLOSED
-            broker.backlog.bytes += self.pending.call.size
+            broker.backlog.add(self.pending.call.pool, self.pending.call.size)
             broker.scheduler.add(CLOSED, self)
 
 

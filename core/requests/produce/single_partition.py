@@ -150,6 +150,7 @@ class ExpectedProduce:
             size = len(frame)
             held = size + self.decoded_bytes
             call = Call(session, PRODUCE, served.version, correlation_id, self.client_id, self.body, held, mono)
+            call.pool = broker.backlog.released  # The call has no reference to its frame.
             session.begin(call, out)
             if broker.access.quotas and served.quota is not None and not broker.throttler.covers(call, size, mono):
                 broker.throttler.charge(call, served.quota, size, out)

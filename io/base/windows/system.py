@@ -144,6 +144,13 @@ def unsent_bytes(sock: socket.socket, /) -> int:
     return 0
 
 
+def unread_bytes(sock: socket.socket, /) -> int:
+    try:
+        return len(sock.recv(256 << 10, socket.MSG_PEEK))
+    except OSError:
+        return 0
+
+
 def yield_processor() -> None:
     time.sleep(0)
 

@@ -12,7 +12,7 @@ from typing import Any
 
 import trio
 
-from odradek.core.connections.session import TIMED_MAX
+from odradek.core.connections.backlog import TIMED_MAX
 from odradek.core.metrics.durations import Durations
 from odradek.core.metrics.metric import Kind, Metric, Table
 from odradek.core.metrics.own import MEMORY, Held

@@ -45,6 +45,7 @@ class TlsStream:
     __slots__ = (
         "_incoming",
         "_outgoing",
+        "_partial_record_bytes",
         "_pending_plain_bytes",
         "_piece_bytes",
         "_read",
@@ -67,6 +68,8 @@ class TlsStream:
         self._pending_plain_bytes = 0
         """The size of the plaintext whose ciphertext is not completely sent; `_unsent` is the rest of that
         ciphertext."""
+        self._partial_record_bytes = 0
+        """The bytes of an incomplete record that OpenSSL has taken out of `_incoming`."""
         self.unread = engine.incoming.pending > 0
         """Whether received bytes wait inside OpenSSL, where no poller sees them."""
         self.on_unread: Callable[[bool], None]
@@ -105,15 +108,24 @@ class TlsStream:
         """Decrypt received bytes into the view, and return their number. After a close_notify the stream stays
         `unread`, so that the next call reports the end."""
         capacity, filled = len(view), 0
+        pending = self._incoming.pending
         try:
             filled = more = self._read(capacity, view)
-            while more and filled < capacity and self._incoming.pending:
+            self._partial_record_bytes = 0
+            while more and filled < capacity and (pending := self._incoming.pending):
                 more = self._read(capacity - filled, view[filled:])
                 filled += more
             self.unread = filled == capacity or not more
         except ssl.SSLWantReadError:
+            self._partial_record_bytes += pending
             self.unread = False
         return filled
+
+    @property
+    def buffered_bytes(self) -> int:
+        """The bytes that were taken from the socket, and not yet returned by `recv_into`. Most are still encrypted, so
+        their plaintext is a little shorter."""
+        return self._tls.pending() + self._incoming.pending + self._partial_record_bytes
 
     def send(self, data: Buffer) -> int:
         """Send at most one piece of plaintext, like `socket.send`."""

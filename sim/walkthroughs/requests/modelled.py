@@ -306,8 +306,7 @@ class ModelledCluster:
         held = {
             "waiting requests": len(broker.parked),
             "bytes of requests": broker.backlog.bytes,
-            "paused connections": len(broker.backlog.starved)
-            + sum(socket.paused for socket in self.host.sockets.values()),
+            "paused connections": sum(socket.paused for socket in self.host.sockets.values()),
             "queues of tasks": len(broker.scheduler.lanes),
             "listeners": sum(
                 not (isinstance(listener, FetchSession) and len(broker.fetch_sessions)) for listener in listeners

@@ -46,19 +46,38 @@ def _check_in_flight(model: ModelledCluster) -> None:
         _check_read_after(model, client, after_ms, f"after {count} waiting requests")
 
 
-def _check_queued_bytes(model: ModelledCluster) -> None:
-    """At the limit on bytes, each connection may send one request. It is read again when memory is free."""
-    for long_percent, short_percent, leaves in ((60, 30, False), (60, 45, False), (30, 75, False), (30, 75, True)):
-        long_holder, short_holder, client = (model.connect() for _ in range(3))
-        _wait(model, long_holder, 300, QUEUED_BYTES_MAX * long_percent // 100)
-        _wait(model, short_holder, 100, QUEUED_BYTES_MAX * short_percent // 100)
-        _wait(model, client, model.rng.choice([0, 400]))
-        if leaves:
-            short_holder.close()
-        after_ms = 0 if leaves or long_percent + short_percent < 100 else 100
-        _check_read_after(
-            model, client, after_ms, f"while {long_percent} and {short_percent} % of the memory were taken"
-        )
+def _check_waiting_fetches(model: ModelledCluster) -> None:
+    """At the limit on bytes, the connection of a large fetch waits in its place. A small fetch waits as always."""
+    for first_percent, second_percent in ((60, 30), (60, 45), (30, 75)):
+        first, second, client = (model.connect() for _ in range(3))
+        case = f"while fetches wanted {first_percent} and {second_percent} % of the memory"
+        is_full = first_percent + second_percent >= 100
+        _wait(model, first, 300, QUEUED_BYTES_MAX * first_percent // 100)
+        _wait(model, second, 100, QUEUED_BYTES_MAX * second_percent // 100)
+        _wait(model, client, 200)
+        if is_full:
+            _check_read_after(model, second, 100, case)
+            second.expect(ANY, 0, f"a large fetch {case}")
+        else:
+            second.expect(ANY, 100, f"a large fetch {case}")
+        client.expect(ANY, 200, f"a small fetch {case}")
+        first.expect(ANY, 300, f"the first fetch {case}")
+
+
+def _check_waiting_produces(model: ModelledCluster) -> None:
+    """While Produce requests that wait take all the bytes, a client that adds none of them is served at once."""
+    model.hang_disk(300)
+    producers = [model.connect() for _ in range(2)]
+    for producer in producers:
+        request = model.append(BUSY, model.new_batch()).request
+        producer.send(request, 9, producer.encode(request, 9) + bytes(QUEUED_BYTES_MAX * 60 // 100))
+        model.sandbox.sleep(10)
+    client = model.connect()
+    for number in range(1, 4):
+        client.send(topic_metadata(model, ["orders"], 9).request, 9)
+        client.expect(ANY, 0, f"request {number} of a client beside waiting Produce requests")
+    for producer in producers:
+        producer.expect(ANY)
 
 
 def _check_too_many_waiting(model: ModelledCluster, old: NamedPartition) -> None:
@@ -84,7 +103,7 @@ def _check_too_many_waiting(model: ModelledCluster, old: NamedPartition) -> None
 
 
 def overload_slows_clients_down(sandbox: Sandbox) -> None:
-    """A node stops reading a connection at its limits on requests and bytes, and resumes as soon as it can. When too
+    """A node stops reading a connection at its limits on requests and bytes, and serves the others meanwhile. When too
     many requests wait, a further one gets its response or an error at once, and a rejected batch is not appended."""
     limits = {"requests_in_flight_per_conn": IN_FLIGHT_MAX, "parked_requests": WAITING_MAX, "work_per_turn": 100}
     model = ModelledCluster(sandbox, {"queued.max.request.bytes": QUEUED_BYTES_MAX}, limits)
@@ -93,6 +112,7 @@ def overload_slows_clients_down(sandbox: Sandbox) -> None:
     for gather_ns in (GATHER_NS, 0):
         model.host.gather_ns = gather_ns
         _check_in_flight(model)
-    _check_queued_bytes(model)
+    _check_waiting_fetches(model)
+    _check_waiting_produces(model)
     _check_too_many_waiting(model, old)
     model.check_logs()

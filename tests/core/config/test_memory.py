@@ -28,7 +28,7 @@ UNCHANGED = {
         partial_bytes_per_s_min send_bytes_total""",
     "It bounds state, which stays when work waits. A node with too much of it reports `memory-short`.": """
         credentials_max tokens_max tokens_per_user producers_max producer_undos recent_batches fetch_sessions
-        replica_fetch_sessions fetch_session_partitions partitions_max brokers_max configs_per_resource acls_max
+        replica_fetch_sessions partitions_max brokers_max configs_per_resource acls_max
         quota_entities_max quota_allowances groups_per_shard group_members_max group_metadata_bytes_max group_bytes_max
         group_bytes_total group_senders_max offsets_per_group foreign_records_per_shard share_bytes_total
         share_partitions_max share_entries txn_bytes_total txn_open_bytes_total txn_senders_max raft_observers
@@ -40,7 +40,8 @@ UNCHANGED = {
         elections_per_balance auto_created_topics_per_request shard_work_per_step offsets_expired_per_step
         send_bytes_per_round accepts_per_round""",
     "It is the size of a buffer of which a node has only a few.": "receive_buffer_bytes recovery_read_bytes",
-    "Requests up to this size, such as heartbeats and votes, must never wait for memory.": "partial_bytes_first",
+    "Requests up to this size, such as heartbeats and votes, must never wait for memory.": """
+        partial_bytes_first connection_request_bytes""",
     "It concerns files or objects, and not memory.": """
         journal_bytes_max direct_sync_files indexed_segment_bytes_min resume_point_bytes checkpoint_bytes_max
         recovery_scan_bytes journal_repeat_distance_bytes journal_range_bytes_max disk_reserve_bytes fetch_bytes_max

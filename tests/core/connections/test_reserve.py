@@ -176,14 +176,15 @@ def test_clients_that_do_not_log_in_displace_each_other_and_no_node():
     assert (node.is_closed, client.is_closed) == (False, True)
 
 
-def test_a_node_is_read_after_its_greeting_although_requests_fill_the_memory():
+def test_a_node_is_read_after_its_greeting_and_claims_its_own_memory_although_requests_fill_that_of_clients():
     cluster = started({})
     lab = cluster.labs[1]
-    lab.node.broker.backlog.bytes += lab.node.broker.backlog.bytes_max
+    backlog = lab.node.broker.backlog
+    backlog.add(backlog.small, backlog.bytes_max)
     node, client = cluster.client(1), cluster.client(1)
     assert greets(node, NODE_SOFTWARE)
     assert greets(client)
-    assert lab.paused & {node.conn, client.conn} == {client.conn}
+    assert node.conn not in lab.paused
     claimants = {note.fields["conn"] for note in lab.notes if note.text == NODE_CLAIMED}
     assert claimants & {node.conn, client.conn} == {node.conn}
 

@@ -2,12 +2,14 @@
 
 from typing import Any
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from odradek.core.base.machine import Out
-from odradek.core.connections.session import Backlog, Call, HeldCall, Session, TimedCall
-from odradek.core.effects import Close, Pause, Resume, Send
+from odradek.core.connections.backlog import Backlog
+from odradek.core.connections.session import Call, HeldCall, Session, TimedCall
+from odradek.core.effects import Close, Pause, Send
 from odradek.core.types import ConnId
 
 
@@ -48,46 +50,40 @@ def test_a_connection_with_too_many_requests_in_flight_is_paused_once() -> None:
     assert kinds(out) == [Pause]
 
 
-def test_a_connection_that_drained_while_the_backlog_was_full_is_not_forgotten() -> None:
+def test_a_full_pool_pauses_only_a_connection_with_many_bytes_in_it_and_only_until_its_own_responses() -> None:
+    out, backlog = Out(), Backlog(100, connection_bytes=20)
+    holder, modest, greedy = (session(conn, backlog=backlog) for conn in (1, 2, 3))
+    begun(holder, 1, out, size=200)
+    begun(modest, 2, out)
+    first, *_ = begun(greedy, 3, out)
+    assert (holder.paused, modest.paused, greedy.paused) == (True, False, True)
+
+    greedy.finish(first, (b"",), out)
+    assert (holder.paused, greedy.paused) == (True, False)
+
+
+@pytest.mark.parametrize(("size", "is_paused"), [(24, False), (25, True)])
+def test_a_pool_has_a_quarter_of_the_bound_whatever_the_others_have(size: int, is_paused: bool) -> None:
     out, backlog = Out(), Backlog(100)
-    one, other = session(1, in_flight=2, backlog=backlog), session(2, backlog=backlog)
-    calls = begun(one, 2, out, size=1)
-    (big,) = begun(other, 1, out, size=200)
-    for mine in calls:
-        one.finish(mine, (b"",), out)
-    assert not any(isinstance(effect, Resume) for effect in out.effects)
-    other.finish(big, (b"",), out)
-    assert {effect.conn for effect in out.effects if isinstance(effect, Resume)} == {1, 2}
+    backlog.add(backlog.released, 1000)
+    one = session(backlog=backlog)
+    begun(one, 1, out, size)
+    assert one.paused is is_paused
 
 
-def test_connections_are_read_again_in_turn_while_a_fetch_keeps_more_than_half_of_the_backlog() -> None:
-    out, backlog = Out(), Backlog(100)
-    waiting, busy, first, second = (session(conn, backlog=backlog) for conn in (1, 2, 3, 4))
-    begun(waiting, 1, out, size=60)
-    (large,) = begun(busy, 1, out, size=40)
-    for one in (first, second):
-        one.finish(*begun(one, 1, out), (b"",), out)
-    assert (first.paused, second.paused) == (True, True)
-
-    busy.finish(large, (b"",), out)
-    assert (first.paused, second.paused) == (False, True)
-
-    busy.finish(*begun(busy, 1, out), (b"",), out)
-    assert not second.paused
+def test_a_call_whose_response_waits_for_an_earlier_one_counts_as_released() -> None:
+    out, one = Out(), session()
+    _, second = begun(one, 2, out)
+    one.finish(second, (b"",), out)
+    assert (one.backlog.small.bytes, one.backlog.released.bytes) == (10, 10)
 
 
-def test_a_full_backlog_lets_another_node_send_one_request_at_a_time() -> None:
-    out, backlog = Out(), Backlog(100)
-    producer, follower = (session(conn, backlog=backlog) for conn in (1, 2))
-    follower.is_from_node = True
-    begun(producer, 1, out, size=200)
-    first, second = begun(follower, 2, out)
-
-    follower.finish(first, (b"",), out)
-    assert follower.paused
-
-    follower.finish(second, (b"",), out)
-    assert (follower.paused, list(backlog.starved)) == (False, [producer.conn])
+def test_a_call_that_goes_on_after_its_connection_has_closed_counts_nowhere() -> None:
+    out, one = Out(), session()
+    (late,) = begun(one, 1, out)
+    one.closed()
+    one.move(late, one.backlog.released, 5, out)
+    assert (one.backlog.bytes, one.backlog.small.bytes, one.backlog.released.bytes) == (0, 0, 0)
 
 
 def test_a_timed_call_is_handed_over_when_its_answer_leaves() -> None:
@@ -104,7 +100,7 @@ def test_a_timed_call_is_handed_over_when_its_answer_leaves() -> None:
 def test_a_closed_connection_is_told_nothing_more() -> None:
     out, one = Out(), session()
     (late,) = begun(one, 1, out)
-    one.closed(out)
+    one.closed()
     one.finish(late, (b"x",), out)
     assert sent(out) == []
 
@@ -164,5 +160,5 @@ def test_whatever_order_answers_become_ready_in_they_leave_in_the_order_asked(or
     for number in order:
         one.finish(calls[number], (b"%d" % number,), out)
     assert sent(out) == [(b"%d" % number,) for number in range(len(order))]
-    assert one.backlog.bytes == 0
+    assert (one.backlog.bytes, one.backlog.small.bytes, one.backlog.released.bytes) == (0, 0, 0)
     assert not one.paused

@@ -440,7 +440,7 @@ class Node:
             if parked is not None:
                 self.broker.unpark(call)
                 parked.abandon(out)
-        session.closed(out)
+        session.closed()
 
     # The metadata ------------------------------------------------------------------------------------------------
 

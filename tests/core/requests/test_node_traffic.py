@@ -1,8 +1,11 @@
 """The requests of nodes need only CLUSTER_ACTION and pay no quota. The nearest requests of clients get no such help."""
 
+from unittest.mock import patch
+
 import pytest
 
 from odradek.core.cluster.links import versions_request
+from odradek.core.connections.session import Session
 from odradek.core.controller.image import TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.events import Spent
@@ -79,11 +82,13 @@ def like_a_node(lab):
 
 def treatment(client, request, version):
     """Send a request with a node's client id, and return what has happened to it."""
-    client.send(request, version, client_id="node-2")
+    with patch.object(Session, "begin", autospec=True, side_effect=Session.begin) as begin:
+        client.send(request, version, client_id="node-2")
+    _, call, _ = begin.call_args.args
     seen = {
         "denied": codes(client.take()) & DENIALS,
         "throttled": client.conn in client.lab.paused,
-        "from a node": client.lab.node.broker.sessions[client.conn].is_from_node,
+        "from a node": call.is_node_traffic,
     }
     return {name for name, holds in seen.items() if holds}
 

@@ -10,6 +10,7 @@ import pytest
 
 from odradek.core.effects import FileSlice
 from odradek.core.limits import KIB, MIB
+from odradek.io.base.system import system
 from odradek.io.broker.files import OpenFile
 from odradek.io.broker.outbox import READ_AT_ONCE_BYTES_MAX, NotCached, Outbox
 from odradek.io.broker.tls.stream import Engine, TlsStream
@@ -179,3 +180,23 @@ def test_each_byte_is_sent_once_although_pages_enter_and_leave_the_cache(shelf, 
 
     assert received == expected
     assert (outbox.size, outbox.memory, outbox.slices, shelf.pins) == (0, 0, 0, 0)
+
+
+def test_a_tls_stream_knows_how_much_it_has_taken_from_its_socket_and_not_returned(tmp_path):
+    random = Random(4)
+    server, client = tls_engines(tmp_path)
+    client.tls.write(DATA)
+    ciphertext = client.outgoing.read()
+    sending, receiving = socket.socketpair()
+    receiving.setblocking(False)
+    stream = TlsStream(receiving, server, 20 * KIB)
+    stream.on_unread = lambda unread: None
+    sent = returned = 0
+
+    with sending, receiving:
+        while returned < len(DATA):
+            sent += sending.send(ciphertext[sent:][: random.choice((1, 500, 9_000))])
+            with suppress(BlockingIOError):
+                returned += stream.recv_into(memoryview(bytearray(random.choice((100, 5_000, 30_000)))))
+            surplus = sent - returned - system.unread_bytes(receiving) - stream.buffered_bytes
+            assert 0 <= surplus <= len(ciphertext) - len(DATA)

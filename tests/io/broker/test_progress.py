@@ -1,6 +1,7 @@
 """A connection is judged by the bytes that it moves. The hub runs in the test's thread, and the test is its clock."""
 
 import socket
+from collections import deque
 from contextlib import ExitStack, closing, suppress
 from itertools import count
 
@@ -9,7 +10,7 @@ import pytest
 from odradek.core import effects as do
 from odradek.core import events as ev
 from odradek.core.base.notes import NODE_CLAIMED, NODE_CONNECTED
-from odradek.core.connections.session import Backlog
+from odradek.core.connections.backlog import Backlog
 from odradek.core.limits import KIB, MIB, Limits
 from odradek.core.types import MS
 from odradek.io.broker import driver
@@ -207,7 +208,7 @@ def test_slow_requests_give_their_memory_to_a_working_one(start, bytes_per_s):
     bench = start(partial_bytes_total=8 * MIB)
     steady = Peer(bench).send(framed("note", MIB)[:300_000])
     slow = [Peer(bench).send(framed("note", MIB)[:600_000]) for _ in range(12)]
-    working = Peer(bench).send(framed("note", 100_000))
+    working = Peer(bench).send(framed("note", MIB))
     assert not working.frames
 
     for _ in range(3):
@@ -216,7 +217,7 @@ def test_slow_requests_give_their_memory_to_a_working_one(start, bytes_per_s):
             peer.send(bytes(bytes_per_s))
         bench.wait()
 
-    assert working.frames == [100_000]
+    assert working.frames == [MIB]
     assert steady.is_open
     assert 0 < bench.notes.count(CLOSED_FOR_MEMORY) == sum(not peer.is_open for peer in slow) < len(slow)
 
@@ -265,7 +266,8 @@ def test_a_request_that_waits_for_memory_is_neither_slow_nor_silent(start):
     first = Peer(bench).send(frame[:20_000])
     second = Peer(bench).send(frame[:90_000])
     waiting = Peer(bench).send(frame)
-    bench.hub.net.receiver.budget.backlog.bytes = 1
+    backlog = bench.hub.net.receiver.budget.backlog
+    backlog.add(backlog.pool_of_frame(b"note", 200_000), 1)
 
     for _ in range(2 * STALL_S):
         first.send(b" ")
@@ -303,16 +305,105 @@ def test_a_request_is_not_slow_because_the_node_had_no_time_to_read_it(start):
     assert first.is_open
 
 
-def test_large_requests_of_clients_wait_while_the_node_has_too_many_in_progress(start):
+def test_large_requests_of_clients_wait_while_the_node_has_too_many_of_their_kind_in_progress(start):
     bench = start()
     backlog = bench.hub.net.receiver.budget.backlog = Backlog(MIB)
-    backlog.bytes = MIB
-    large, small = (Peer(bench).send(framed("note", size)) for size in (100_000, 10_000))
-    assert (large.frames, small.frames) == ([], [10_000])
+    pool = backlog.pool_of_frame(b"note", 100_000)
+    backlog.add(pool, MIB)
+    large, medium, small = (Peer(bench).send(framed("note", size)) for size in (100_000, 50_000, 10_000))
+    assert (large.frames, medium.frames, small.frames) == ([], [50_000], [10_000])
 
-    backlog.bytes = 0
+    backlog.add(pool, -MIB)
     bench.wait()
     assert large.frames == [100_000]
+
+
+def on_slow_lines(bench, count):
+    """Return peers that have begun requests of half a MiB."""
+    return [Peer(bench).send(framed("note", MIB // 2)[:150_000]) for _ in range(count)]
+
+
+def advance(bench, peers):
+    """Let a second pass, in which these peers send enough not to be slow."""
+    for peer in peers:
+        peer.send(bytes(50_000))
+    bench.wait()
+
+
+@pytest.mark.parametrize("first_bytes", [20_000, 50_004], ids=["in two parts", "at once"])
+def test_a_request_that_has_arrived_passes_those_that_have_not(start, first_bytes):
+    bench = start(partial_bytes_total=2 * MIB)
+    slow = on_slow_lines(bench, 8)
+    frame = framed("note", 50_000)
+    arrived, incomplete = (Peer(bench).send(frame[:first_bytes][:end]) for end in (None, -1))
+
+    arrived.send(frame[first_bytes:])
+    advance(bench, slow)
+
+    assert (arrived.frames, incomplete.frames) == ([50_000], [])
+    assert CLOSED_FOR_MEMORY not in bench.notes
+    assert bench.hub.net.by_id[incomplete.conn].inbox.body is None
+
+
+@pytest.mark.parametrize(("spare_bytes", "receiving"), [(0, 5), (-MIB, 5), (MIB, 7), (100 * MIB, 8)])
+def test_requests_on_slow_lines_get_the_memory_that_the_node_can_spare(start, spare_bytes, receiving):
+    """Four requests fit into the budget, and one has the overdraft. `spare_bytes` is what is left beyond the budget."""
+    bench = start(partial_bytes_total=2 * MIB)
+    bench.hub.net.spare_bytes = lambda: spare_bytes - bench.hub.net.receiver.partial_bytes + 2 * MIB
+    slow = on_slow_lines(bench, 8)
+
+    for _ in range(4):
+        advance(bench, slow)
+
+    assert len(slow) - len(bench.hub.net.starving) == receiving
+    assert CLOSED_FOR_MEMORY not in bench.notes
+
+
+def test_a_connection_counts_as_a_slow_line_until_a_request_arrives_quickly(start):
+    bench = start()
+    (peer,) = on_slow_lines(bench, 1)
+    inbox = bench.hub.net.by_id[peer.conn].inbox
+    for _ in range(2):
+        advance(bench, [peer])
+    peer.send(bytes(inbox.missing_bytes))
+    assert inbox.is_on_slow_line
+
+    peer.send(framed("note", MIB))
+    assert (len(peer.frames), inbox.is_on_slow_line) == (2, False)
+
+
+def test_senders_that_have_stopped_get_no_spare_memory(start):
+    bench = start(partial_bytes_total=2 * MIB)
+    bench.hub.net.spare_bytes = lambda: 100 * MIB
+    on_slow_lines(bench, 8)
+
+    bench.wait(2)
+
+    assert bench.hub.net.receiver.budget.extra_bytes == 0
+    assert CLOSED_FOR_MEMORY in bench.notes
+
+
+def test_appends_are_written_within_a_round_and_large_produces_wait_while_that_is_impossible(start):
+    bench = start()
+    hub, backlog = bench.hub, Backlog(MIB)
+    hub.net.receiver.budget.backlog = backlog
+    hub.disk.append(do.Append("free", (bytes(MIB),), None, False))
+    hub._bound_unwritten()
+    assert hub.disk.dirty
+
+    backlog.add(backlog.released, MIB)
+    hub._bound_unwritten()
+    assert not hub.disk.dirty
+
+    hub.disk.held["held"] = deque([do.Append("held", (bytes(MIB),), None, False)])
+    bench.wait()
+    produce, other = (Peer(bench).send(framed(verb, 100_000)) for verb in ("\0\0", "note"))
+    assert (produce.frames, other.frames, len(hub.net.starving)) == ([], [100_000], 1)
+
+    del hub.disk.held["held"]
+    hub.node.step = lambda event, now: hub.node.seen.append(event) or []
+    bench.wait()
+    assert produce.frames == [100_000]
 
 
 def test_requests_that_were_read_before_a_pause_count_until_the_node_gets_them(start):

@@ -7,7 +7,7 @@ from types import ModuleType, SimpleNamespace
 
 from toy_node import ToyNode
 
-from odradek.core.connections.session import Backlog
+from odradek.core.connections.backlog import Backlog
 from odradek.core.events import Stopping
 from odradek.io.broker.serve import main
 

@@ -55,6 +55,9 @@ from odradek.core.wire.membership import (
 LISTED_PER_WORK = 10
 """The number of listed groups that count as one unit of a shard's work budget."""
 
+WAITING_CALL_BYTES = 512
+"""The memory of a JoinGroup or SyncGroup that waits, apart from its names."""
+
 
 def join(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle a JoinGroup request (key 11). The response waits until the generation begins."""
@@ -68,6 +71,9 @@ def join(broker: Broker, call: Call, now: Now, out: Out) -> None:
         shard.join(body, call.version, client_of(call), ticket, now, step)
 
     run_in_shard(broker, body.group_id, ticket, refusal, run_on_shard, now, out)
+    body.protocols = ()
+    body.reason = None
+    _release(broker, call, out)
 
 
 def sync(broker: Broker, call: Call, now: Now, out: Out) -> None:
@@ -79,6 +85,19 @@ def sync(broker: Broker, call: Call, now: Now, out: Out) -> None:
         shard.sync(body, call.version, ticket, now, step)
 
     run_in_shard(broker, body.group_id, ticket, sync_error, run_on_shard, now, out)
+    body.assignments = ()
+    body.protocol_name = None
+    _release(broker, call, out)
+
+
+def _release(broker: Broker, call: Call, out: Out) -> None:
+    """Count only the names of a JoinGroup or SyncGroup that waits for other members. Its group has taken over the
+    subscription or the assignments, and counts them as its state. The names stay for the last check of the rights."""
+    if call.response is None:
+        body: JoinGroupRequest | SyncGroupRequest = call.body
+        names = (call.client_id, body.group_id, body.member_id, body.group_instance_id, body.protocol_type)
+        size = WAITING_CALL_BYTES + sum([len(name or "") for name in names])
+        call.session.move(call, broker.backlog.released, size, out)
 
 
 def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
