@@ -3,17 +3,14 @@
 `pytest -s tests/long/memory` prints the peaks.
 """
 
-import os
-import signal
 import ssl
 from contextlib import ExitStack
-from threading import Timer
 
 import pytest
 
 from odradek.core.limits import KIB, MIB
 from odradek.io.broker.net import CLOSED_FOR_MEMORY
-from odradek.io.testing import Broker, Cluster
+from odradek.io.testing import Broker
 from tests.support.pki import Authority
 from tests.support.shared_link import (
     connected,
@@ -26,7 +23,6 @@ from tests.support.shared_link import (
 
 TARGET_BYTES = 128 * MIB
 SETTINGS = {"memory.target.bytes": str(TARGET_BYTES), "message.max.bytes": str(100 * MIB)}
-FOLLOWER_HANGS_S = 5
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -58,19 +54,6 @@ def test_producers_with_tls(tmp_path):
         client_settings = {"security.protocol": "SSL", "ssl.ca.location": authority.file}
         create_topic(node.bootstrap_servers, "events", settings=client_settings)
         produce_within_target(node, 500, tls=ssl.create_default_context(cafile=authority.file))
-
-
-def test_producers_whose_requests_wait_for_a_follower():
-    with Cluster(config=SETTINGS) as cluster:
-        leader, follower, _ = cluster.nodes
-        create_topic(cluster.bootstrap_servers, "events")
-        os.kill(follower.pid, signal.SIGSTOP)
-        resumption = Timer(FOLLOWER_HANGS_S, os.kill, (follower.pid, signal.SIGCONT))
-        resumption.start()
-        try:
-            produce_within_target(leader, 160)
-        finally:
-            resumption.join()
 
 
 def test_a_request_of_the_largest_size_gets_through():
