@@ -483,7 +483,7 @@ class Client(AdminMethods):
     def renew_known_brokers(self) -> None:
         """Request the list of brokers again if it is old, and ignore a failure. Otherwise a client whose leaders and
         coordinators stay the same would not notice that all other brokers are replaced."""
-        if self.known_brokers.claim_renewal():
+        if self.known_brokers.start_refresh_if_due():
             with suppress(ClientError):
                 link = self.any()
                 if not link.throttled_s:

@@ -1,9 +1,10 @@
 """This module keeps the list of brokers that all clients of one program share for one cluster.
 
-A program may outlive every broker that its user has named. A client that it seldom uses would know only those, so each
+A program may outlive all its bootstrap servers. A client that is seldom used would know no other brokers. So each
 client records the brokers of each Metadata response here, and all clients look here for a broker to connect to.
 
-Invariant: the list has the brokers of one response, so it does not grow. It is replaced as a whole, and needs no lock.
+Invariant: the list has the brokers of one response, so it does not grow. It is replaced as a whole, and needs no lock:
+at worst, two threads refresh it at the same time.
 """
 
 from collections.abc import Callable, Iterable
@@ -25,7 +26,8 @@ class KnownBrokers:
     def __init__(self) -> None:
         self.addresses: tuple[Address, ...] = ()
         self._are_reachable = False
-        """Whether that response came from one of `addresses`. Behind a forwarded port, none of them may work."""
+        """Whether the latest Metadata response came from one of `addresses`. If it came through a forwarded port or an
+        alias, none of them may work, so they get no priority."""
         self._renewed_at = monotonic()
 
     def update(self, addresses: Iterable[Address], responder: Address) -> None:
@@ -36,12 +38,12 @@ class KnownBrokers:
             self._renewed_at = monotonic()
 
     def in_connection_order(self, candidates: Iterable[Address]) -> list[Address]:
-        """Put the live brokers first. An attempt to connect to a machine that no longer exists may take its whole
-        timeout."""
+        """Sort a client's addresses, which include its bootstrap servers, so that the live brokers come first. An
+        attempt to connect to a machine that no longer exists may take its whole timeout."""
         live = self.addresses if self._are_reachable else ()
         return sorted(candidates, key=lambda address: address not in live)
 
-    def claim_renewal(self) -> bool:
+    def start_refresh_if_due(self) -> bool:
         """Return whether the caller should request the list again. That is true at most once in `MAX_AGE_S`."""
         if monotonic() - self._renewed_at < MAX_AGE_S:
             return False

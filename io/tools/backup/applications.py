@@ -28,35 +28,37 @@ class CopiedTopics(NamedTuple):
     """What a backup has copied."""
 
     topics: Mapping[str, SavedTopic]
-    planned: Mapping[TopicPartition, SavedLog]
-    """The start and the end that each available partition had before the copying began."""
+    before_copying: Mapping[TopicPartition, SavedLog]
+    """The start and the end that each partition with a leader had before the copying began."""
     not_transactional: Collection[TopicPartition]
     """The partitions whose last saved batch is not part of a transaction."""
 
 
 def inconsistent_applications(
-    connected: Client, groups: Mapping[str, Offsets], all_topics: Iterable[str], copied: CopiedTopics
+    client: Client, groups: Mapping[str, Offsets], all_topics: Iterable[str], copied: CopiedTopics
 ) -> dict[str, str]:
-    """Return the group of each such application, with the reason. `groups` has the offsets that were read before the
-    records, and `all_topics` the topics of the cluster, whether they are saved or not."""
+    """Return the group of each application whose saved state may not match its saved offsets, with the reason.
+    `groups` has the offsets that were read before the records, and `all_topics` the topics of the cluster, whether they
+    are saved or not."""
     changelogs: dict[str, list[str]] = {}
     for topic in sorted(all_topics):
+        # The cleanup policy of a topic that is not saved is unknown.
         could_be_changelog = topic not in copied.topics or copied.topics[topic].is_compacted
         if could_be_changelog and (group := _owner(topic, groups)) is not None:
             changelogs.setdefault(group, []).append(topic)
     reasons = {}
-    complete = []
+    fully_saved = []
     for group, own_changelogs in changelogs.items():
         needed = {*own_changelogs, *(partition.topic for partition in groups[group])}
         missing = needed - copied.topics.keys()
         if not missing:
-            complete.append(group)
+            fully_saved.append(group)
         elif not missing.issuperset(own_changelogs):  # A backup of input topics alone does not claim to have state.
             reasons[group] = f"the backup has only some of its topics, and lacks {listed(sorted(missing))}"
-    for group, state in together(complete, connected.group_state).items():
+    for group, state in together(fully_saved, client.group_state).items():
         if isinstance(state, ClientError):
             reasons[group] = f"it may have run during the backup, which could not check that: {state}"
-        elif _has_worked(state, groups[group], changelogs[group], copied):
+        elif _may_have_processed_records(state, groups[group], changelogs[group], copied):
             reasons[group] = "it processed records during the backup"
     return dict(sorted(reasons.items()))
 
@@ -84,18 +86,24 @@ def _owner(topic: str, groups: Mapping[str, Offsets]) -> str | None:
     )
 
 
-def _has_worked(now: GroupState, offsets: Offsets, changelogs: list[str], copied: CopiedTopics) -> bool:
-    """Whether the saved changelogs may have changes that are newer than the saved `offsets`."""
-    before = {partition: committed.offset for partition, committed in offsets.items()}
-    if before != {partition: position.offset for partition, position in now.positions.items()}:
+def _may_have_processed_records(
+    current: GroupState, offsets: Offsets, changelogs: list[str], copied: CopiedTopics
+) -> bool:
+    """Whether the saved changelogs may have changes that are newer than the saved `offsets`. `current` is the state of
+    the group after the copying."""
+    saved = {partition: committed.offset for partition, committed in offsets.items()}
+    if saved != {partition: committed.offset for partition, committed in current.positions.items()}:
         return True
     logs = {
         TopicPartition(topic, number): log
         for topic in changelogs
         for number, log in enumerate(copied.topics[topic].logs)
     }
-    if any(at in copied.planned and log.last_offset >= copied.planned[at].end for at, log in logs.items()):
+    # The copy of a compacted log follows it to its present end, so it shows whether a changelog has grown meanwhile.
+    first_ends = {partition: log.end for partition, log in copied.before_copying.items()}
+    if any(partition in first_ends and log.last_offset >= first_ends[partition] for partition, log in logs.items()):
         return True
-    # Without transactions, a member changes its state at once, and by default commits only every 30 s.
-    has_lag = not before or any(at in copied.planned and before[at] < copied.planned[at].end for at in before)
-    return bool(now.group.members) and has_lag and any(at in copied.not_transactional for at in logs)
+    # Without transactions, a member changes its state at once, and by default commits only every 30 s. So it may have
+    # processed any input that it has not committed, also before its first commit.
+    has_lag = not saved or any(offset < first_ends.get(partition, offset) for partition, offset in saved.items())
+    return bool(current.group.members) and has_lag and any(partition in copied.not_transactional for partition in logs)

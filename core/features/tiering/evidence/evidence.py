@@ -299,7 +299,7 @@ class ReplicaEvidence:
                 self.audit_soon()
         if self.losses.ranges:
             return
-        self.checks.reports.withdraw(self.partition)
+        self.checks.reports.cancel(self.partition)
         if self._has_logged_loss:
             self._has_logged_loss = False
             out.note(FOUND, level="warning", **self.log_fields)
@@ -486,7 +486,7 @@ class BucketChecks:
 
     def forget(self, partition: TopicPartition) -> None:
         """Drop what is known about the uploaded records of a partition."""
-        self.reports.withdraw(partition)
+        self.reports.cancel(partition)
         if (evidence := self.replicas.pop(partition, None)) is not None:
             for read_back in evidence.read_backs.values():
                 read_back.withdraw()

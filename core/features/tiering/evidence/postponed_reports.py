@@ -1,11 +1,12 @@
 """This module postpones the report of a missing object until the broker knows that its metadata is current.
 
-The janitor deletes the objects that the metadata no longer names. A broker that resumes from a hang, or that is cut off
-from the controller, still has older metadata, and rightly misses those objects. So a missing object is reported only
-when the broker has heard from the controller since it missed the object, has applied all committed metadata, and finds
-that this still names the object. The sole voter of a cluster needs no confirmation, and reports at once.
+The cluster itself deletes the objects in the bucket that the metadata no longer names. A broker that resumes from a
+hang, or that is cut off from the controller, still has older metadata, and looks for those objects in vain. So it
+reports a missing object only after it has heard from the controller since the failed download, and has applied all
+committed metadata. The sole voter of a cluster always has current metadata, and reports at once.
 
-Only the report waits. The records count as lost at once, so that no local copy of them is deleted meanwhile.
+Only the report waits. The caller (`evidence.py`) counts the records as lost at once, so that no local copy of them is
+deleted meanwhile. It forgets the loss if newer metadata does not name the object.
 """
 
 from collections.abc import Callable, Hashable
@@ -28,12 +29,14 @@ Report = Callable[[Now, Out], None]
 
 
 class PostponedReports:
-    """The reports of one broker that wait for the controller's confirmation, at most one for each subject."""
+    """The reports of one broker that wait for the controller's confirmation, at most one for each subject. A subject
+    is a partition, or the text of a warning."""
 
     def __init__(self, broker: TieringServices) -> None:
         self._broker = broker
         self._waiting: dict[Hashable, tuple[Instant, Report]] = {}
-        """For each subject, the time at which its object was missed, and its report. The oldest comes first."""
+        """For each subject, the time at which a download found its object missing, and its report. The oldest
+        comes first."""
 
     def add(self, subject: Hashable, report: Report, now: Now, out: Out) -> None:
         """Call `report` as soon as the metadata is known to be at least as new as `now`. If a report about this subject
@@ -45,7 +48,7 @@ class PostponedReports:
             self._broker.timers.set(self, now.mono + CHECK_MS * MS)
         self._waiting.setdefault(subject, (now.mono, report))
 
-    def withdraw(self, subject: Hashable) -> None:
+    def cancel(self, subject: Hashable) -> None:
         """Drop the report about this subject, if one waits."""
         self._waiting.pop(subject, None)
 
@@ -62,10 +65,10 @@ class PostponedReports:
         """Return whether this broker has applied the metadata that was committed at the time `since`."""
         session, metadata = self._broker.replicas.leadership.session, self._broker.metadata
         if session is None or metadata.raft is None or not session.in_session(since, now):
-            return False
+            return False  # No heartbeat has succeeded since then. For a sole voter, `in_session` needs none.
         role = metadata.raft.role
         if not isinstance(role, RaftFollower):
-            return metadata.controller is not None
+            return metadata.controller is not None  # Whether this node is the active controller.
         # Heartbeats also succeed while the metadata log lags, for example because its disk hangs.
         last_response_at = role.deadline - metadata.raft.config.fetch_timeout_ms * MS
         return role.leader_responded and last_response_at >= since and metadata.applied >= role.leader_high_watermark
