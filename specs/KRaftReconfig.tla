@@ -30,7 +30,8 @@
    vote does not campaign); J. Vanlightly's TLA+ of KIP-853 in kafka-tlaplus.
 
    Not modelled.  That a replica must have caught up, and must report its features, before it becomes a voter: both
-   concern progress.  Pre-votes.  Addresses: a change of address is a set with the same members, under the same rules.  A
+   concern progress.  Pre-votes.  Addresses: a change of address is a set with the same members, under the same rules.
+   The code also refuses an addition or a conversion whose addresses are untested, which only leaves steps out.  A
    disk that is replaced before the conversion: fixed voters are known by their node ids alone, which KRaft describes. *)
 EXTENDS Integers, Sequences, FiniteSets, TLC
 

@@ -44,9 +44,14 @@ class Introduction:
     """In a request: the sender only wants the receiver's introduction, and will send nothing else."""
     verdict: int = int8()
     """In a response: the `NodeVerdict` on the sender of the request."""
-    probed_address: str = string(tag=0, default="")
-    """In a probe: the address to which the sender has connected, as HOST:PORT."""
+    dialled_address: str = string(tag=0, default="")
+    """In a request: the address to which the sender has connected, as HOST:PORT. Releases before 0.10.0 send it only
+    in a probe."""
     # The tags 1 and 2 must stay unused: a sole voter of release 0.9.0 halts if they describe a larger quorum.
+    fixed_voters: tuple[str, ...] = array(string, tag=3)
+    """In a request, while the voters are fixed: the sender's `controller.quorum.voters`, each as ID@HOST:PORT."""
+    is_broker_listener: bool = boolean(tag=4)
+    """In a response: the request has arrived at a listener that does not serve the quorum."""
 
 
 def read_introduction(data: Buffer) -> Introduction | None:

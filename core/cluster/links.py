@@ -105,10 +105,10 @@ class Greeter(Protocol):
     generation: int
     """This number grows when the introduction changes."""
 
-    def introduction(self, lane: str) -> bytes:
-        """Return the encoded introduction for a connection of this lane."""
+    def introduction(self, link: "LinkKey") -> bytes:
+        """Return the encoded introduction for a connection of this link."""
 
-    def accepts(self, response: bytes, out: Out) -> bool:
+    def accepts(self, link: "LinkKey", response: bytes, out: Out) -> bool:
         """Return whether requests may be sent to the node that has responded with this introduction."""
 
 
@@ -504,7 +504,7 @@ class Links:
         link.api_versions_version, link.correlation_id = version, self._next_id()
         introduction = b""
         if self.greeter is not None:
-            introduction = self.greeter.introduction(link.address.lane)
+            introduction = self.greeter.introduction(link.address)
             link.greeted_generation = self.greeter.generation
         hello = versions_request(introduction)
         frame = encode_request(API_VERSIONS, version, link.correlation_id, self._client_id, hello)
@@ -560,7 +560,7 @@ class Links:
             # The response may be older than this node's era, and have the provisional id of the era's founder.
             self._greet(link, now, out)
             return
-        if self.greeter is not None and not self.greeter.accepts(body.introduction, out):
+        if self.greeter is not None and not self.greeter.accepts(link.address, body.introduction, out):
             self._drop(link, None, RequestFailure.BROKEN, now, out)
             return
 

@@ -1,4 +1,4 @@
-"""This module probes the addresses that voters report for themselves, on behalf of Raft (`raft/addresses.py`).
+"""This module probes the addresses of voters, and of future voters, on behalf of Raft (`raft/addresses.py`).
 
 Invariant: at most one probe for each node is in flight.
 """
@@ -20,7 +20,7 @@ from odradek.core.types import NodeId, Now
 
 WRONG_VOTER_ADDRESS: Final = FaultKind(
     "wrong-voter-address",
-    "The quorum keeps the address that it has. Correct the controller listener in that node's advertised.listeners, "
+    "The quorum does not store that address. Correct the controller listener in that node's advertised.listeners, "
     "or the name's entry in DNS.",
 )
 REPORTED_PROBES: Final = 3
@@ -41,19 +41,28 @@ class AddressProbes:
         """Probe the one of the voter's endpoints to which this node would connect."""
         if voter.key.id not in self._in_flight:
             self._in_flight.add(voter.key.id)
-            address = address_of(voter.key.id, voter.endpoints, self._raft.voters, config)._replace(name="")
+            address = address_of(voter.key.id, voter.endpoints, self._raft.voters, config)
+            if address not in voter.endpoints and voter.endpoints[0].name:
+                address = voter.endpoints[0]  # A response at an address that was known before would prove nothing.
+            address = address._replace(name="")
             self._admission.probe(address, MOVE_PROBE_MS, partial(self._probed, voter, address), now, out)
 
     def _probed(self, voter: Voter, address: Endpoint, found: Introduction | None, now: Now, out: Out) -> None:
         node = voter.key.id
         self._in_flight.remove(node)
-        if found is not None and _is_voter(found, voter):
+        if found is not None and is_voter(found, voter):
             out.emit(Observed(node, WRONG_VOTER_ADDRESS, "", 0))
             self._raft.address_confirmed(voter, now, out)
-        elif self._is_known_to_run(node):
-            responder = "no node of this cluster" if found is None else f"another process, of node {found.node_id},"
-            detail = f"advertises the controller address {address_text(address)}, but {responder} responds there"
-            out.emit(Observed(node, WRONG_VOTER_ADDRESS, detail, REPORTED_PROBES * self._raft.config.update_voter_ms))
+            return
+        failure = f"the controller address {address_text(address)}, but {_responder(found, voter)} responds there"
+        is_other_node = found is not None and found.node_id != node
+        # An operator may request the addition of a node that does not run yet, and reads the reason in the response.
+        is_being_added = isinstance(self._raft.role, RaftLeader) and node not in self._raft.voters.ids
+        if self._is_known_to_run(node) and (is_other_node or not is_being_added):
+            lasts_ms = REPORTED_PROBES * self._raft.config.update_voter_ms
+            out.emit(Observed(node, WRONG_VOTER_ADDRESS, f"advertises {failure}", lasts_ms))
+        why = f"node {node} has {failure}: start the node, or correct its advertised.listeners"
+        self._raft.address_failed(voter, why, now, out)
 
     def _is_known_to_run(self, node: NodeId) -> bool:
         """Whether the node has just reported its address to this leader, or is the leader and responds elsewhere. The
@@ -64,6 +73,16 @@ class AddressProbes:
         return isinstance(role, RaftLeader) and node != self._raft.key.id
 
 
-def _is_voter(found: Introduction, voter: Voter) -> bool:
+def _responder(found: Introduction | None, voter: Voter) -> str:
+    """Describe what has responded in place of the voter."""
+    if found is None:
+        return "no node of this cluster"
+    if found.node_id == voter.key.id and found.is_broker_listener:
+        return "its listener for brokers or clients"
+    return f"another process, of node {found.node_id},"
+
+
+def is_voter(found: Introduction, voter: Voter) -> bool:
+    """Return whether this response to an introduction has come from a controller listener of that very voter."""
     replica = ReplicaKey(NodeId(found.node_id), bytes(found.directory_id))
-    return matches(voter.key, replica) and found.verdict == NodeVerdict.ADMITTED
+    return matches(voter.key, replica) and found.verdict == NodeVerdict.ADMITTED and not found.is_broker_listener

@@ -25,8 +25,15 @@ from typing import TYPE_CHECKING, Final, Protocol
 from odradek.core.base.machine import Out
 from odradek.core.base.observations import FaultKind, Observed
 from odradek.core.cluster.identity_probe import IdentityProbe, ProbeDone
-from odradek.core.cluster.introduction import Introduction, NodeVerdict, may_meet, read_introduction, shown_address
-from odradek.core.cluster.links import versions_request
+from odradek.core.cluster.introduction import (
+    INTRODUCTION_BYTES_MAX,
+    Introduction,
+    NodeVerdict,
+    may_meet,
+    read_introduction,
+    shown_address,
+)
+from odradek.core.cluster.links import LinkKey, versions_request
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.connections.session import Session
 from odradek.core.controller import records as r
@@ -51,6 +58,8 @@ MOVE_PROBE_MS: Final = 4_000
 """The timeout of the probe for a process at another address. It is below `Limits.dial_ms_max`."""
 REPORTED_MS: Final = 60_000
 """For how long health reports a node after it was last refused."""
+FIXED_VOTERS_CHARS_MAX: Final = INTRODUCTION_BYTES_MAX // 2
+"""An introduction leaves out a longer list of fixed voters, because it would be ignored if it became too large."""
 
 OTHER_HISTORY: Final = FaultKind(
     "other-history",
@@ -88,9 +97,11 @@ class NodeAdmission:
         "_last_addresses",
         "_metadata",
         "_own",
+        "_probed_voters",
         "_probes_sent",
         "_waiting",
         "generation",
+        "reached_voters",
     )
 
     def __init__(
@@ -108,6 +119,10 @@ class NodeAdmission:
         self._probes_sent = 0
         self._waiting = 0
         """The number of connections that wait for a probe."""
+        self.reached_voters: dict[NodeId, Introduction] = {}
+        """By voter: the process that has last responded as that node, at the address which this node has for it."""
+        self._probed_voters: set[NodeId] = set()
+        """The fixed voters with a probe in flight for `reached_voters`."""
         self.generation = 0
         """Counts the changes of this node's history."""
         # After a restart, most of the metadata is not yet known to be committed. `certain` leaves out the part of
@@ -140,12 +155,17 @@ class NodeAdmission:
             endpoints.append(Endpoint(listener.name, listener.host, listener.port))
         return tuple(map(address_text, endpoints))
 
-    def _encoded(self, verdict: NodeVerdict = NodeVerdict.ADMITTED, probed: Endpoint | None = None) -> bytes:
+    def _request(self, address: Endpoint, is_probe: bool = False) -> bytes:
+        """Return the encoded introduction for a request to this address."""
+        assert self._metadata.raft is not None
         introduction = copy(self._own)
-        introduction.verdict = int(verdict)
-        if probed is not None:
-            introduction.is_probe = True
-            introduction.probed_address = address_text(probed)
+        introduction.is_probe = is_probe
+        introduction.dialled_address = address_text(address)
+        if self._metadata.raft.history.level == 0 and not is_probe:
+            voters = self._broker.config.controller_quorum_voters
+            named = tuple(f"{voter.id}@{address_text(Endpoint('', voter.host, voter.port))}" for voter in voters)
+            if sum(map(len, named)) <= FIXED_VOTERS_CHARS_MAX:
+                introduction.fixed_voters = named
         return encode_struct(introduction, 0)
 
     def image_changed(self, out: Out) -> None:
@@ -185,16 +205,16 @@ class NodeAdmission:
         """Request the introduction of the process that listens at `address`."""
         self._probes_sent += 1
         probe = IdentityProbe(self._broker.links, f"{PROBE_LANE}{self._probes_sent}", address, done)
-        probe.send(versions_request(self._encoded(probed=address)), timeout_ms, now, out)
+        probe.send(versions_request(self._request(address, is_probe=True)), timeout_ms, now, out)
 
     # Connections to other nodes ----------------------------------------------------------------------------------
 
-    def introduction(self, lane: str) -> bytes:
-        """Return the introduction with which a connection of this lane begins. A probe must not wait to be admitted,
+    def introduction(self, link: LinkKey) -> bytes:
+        """Return the introduction with which a connection of this link begins. A probe must not wait to be admitted,
         because two nodes may be probing each other."""
-        return b"" if lane.startswith(PROBE_LANE) else self._encoded()
+        return b"" if link.lane.startswith(PROBE_LANE) else self._request(Endpoint("", link.host, link.port))
 
-    def accepts(self, response: Buffer, out: Out) -> bool:
+    def accepts(self, link: LinkKey, response: Buffer, out: Out) -> bool:
         """Return whether requests may be sent to the node that has responded with this introduction."""
         peer = read_introduction(response)
         if peer is None:
@@ -207,7 +227,16 @@ class NodeAdmission:
         self._foreign_voters.discard(peer.node_id)
         if peer.verdict != NodeVerdict.ADMITTED:
             self._refused_as_second_process(peer, out)
-        return peer.verdict == NodeVerdict.ADMITTED
+            return False
+        self._remember_voter(link, peer)
+        return True
+
+    def _remember_voter(self, link: LinkKey, peer: Introduction) -> None:
+        assert self._metadata.raft is not None
+        node = NodeId(peer.node_id)
+        listed = [(endpoint.host, endpoint.port) for endpoint in self._metadata.raft.voters.endpoints_of(node)]
+        if (link.host, link.port) in listed:
+            self.reached_voters[node] = peer
 
     def _refused_by_other_history(self, peer: Introduction, out: Out) -> None:
         assert self._metadata.raft is not None
@@ -239,11 +268,13 @@ class NodeAdmission:
         """Decide on a node that has introduced itself, and call `respond`: at once, or after a probe."""
         if peer.cluster_id != self._own.cluster_id:
             # The quorum's requests have Kafka's error for this. A stranger gets no information about this node.
-            is_quorum = session.listener in self._broker.config.controller_listener_names
+            is_quorum = self._is_at_controller_listener(session)
             refusal = Introduction(era=EraRecord(), verdict=int(NodeVerdict.OTHER_HISTORY))
             respond(b"" if is_quorum or peer.is_probe else encode_struct(refusal, 0), out)
             return
-        self._confirm_own_address(peer.probed_address, now, out)
+        if self._is_at_controller_listener(session):
+            self._confirm_own_address(peer, now, out)
+            self._reach_fixed_voter(peer, now, out)
         address = self._address_to_probe(peer)
         if address is None:
             self._decide(session, peer, self._own, respond, out)
@@ -254,13 +285,36 @@ class NodeAdmission:
             timeout_ms = RESTART_PROBE_MS if address_text(address) in peer.addresses else MOVE_PROBE_MS
             self.probe(address, timeout_ms, partial(self._probed, session, peer, respond), now, out)
 
-    def _confirm_own_address(self, probed_address: str, now: Now, out: Out) -> None:
-        """Notify Raft if a probe has reached this node at one of its addresses that the voter set lacks."""
+    def _is_at_controller_listener(self, session: Session) -> bool:
+        return session.listener in self._broker.config.controller_listener_names
+
+    def _confirm_own_address(self, peer: Introduction, now: Now, out: Out) -> None:
+        """Notify Raft if a peer has reached this node at one of its addresses that the voter set lacks. That a node
+        reaches itself proves nothing, and counts only if it is the sole voter."""
         raft = self._metadata.raft
         assert raft is not None
-        is_listed = probed_address in map(address_text, raft.voters.endpoints_of(raft.key.id))
-        if probed_address in map(address_text, raft.me.endpoints) and not is_listed:
+        is_witness = may_meet(self._own, peer) and (peer.node_id != raft.key.id or len(raft.voters.voters) == 1)
+        is_listed = peer.dialled_address in map(address_text, raft.voters.endpoints_of(raft.key.id))
+        if is_witness and peer.dialled_address in map(address_text, raft.me.endpoints) and not is_listed:
             raft.address_confirmed(raft.me, now, out)
+
+    def _reach_fixed_voter(self, peer: Introduction, now: Now, out: Out) -> None:
+        """As the leader of fixed voters, probe one whose new process has connected. The other links to it may be in
+        their backoff for some seconds, during which a conversion would be refused (see `converted_addresses`)."""
+        raft, node = self._metadata.raft, NodeId(peer.node_id)
+        assert raft is not None
+        if raft.history.level > 0 or raft.leader != raft.key.id or node == raft.key.id or peer.is_probe:
+            return
+        reached = self.reached_voters.get(node)
+        is_known = reached is not None and reached.incarnation_id == peer.incarnation_id
+        if not is_known and node not in self._probed_voters and (endpoints := raft.voters.endpoints_of(node)):
+            self._probed_voters.add(node)
+            self.probe(endpoints[0], RESTART_PROBE_MS, partial(self._voter_probed, node), now, out)
+
+    def _voter_probed(self, node: NodeId, found: Introduction | None, now: Now, out: Out) -> None:
+        self._probed_voters.remove(node)
+        if found is not None and found.node_id == node:
+            self.reached_voters[node] = found
 
     def _address_to_probe(self, peer: Introduction) -> Endpoint | None:
         """Return the known address of the peer's node, if there is a sign that another process may run there."""
@@ -310,13 +364,24 @@ class NodeAdmission:
             out.emit(Observed(peer.node_id, SECOND_PROCESS, f"{detail} (from {session.peer[0]})", REPORTED_MS))
         elif not peer.is_probe:
             self._admitted[session.conn] = peer
-        respond(self._encoded(verdict), out)
+        response = copy(self._own)
+        response.verdict = int(verdict)
+        response.is_broker_listener = not self._is_at_controller_listener(session)
+        respond(encode_struct(response, 0), out)
         return verdict
 
     def _disconnect(self, is_unwanted: Callable[[Introduction], bool], out: Out) -> None:
         for conn in [conn for conn, peer in self._admitted.items() if is_unwanted(peer)]:
             del self._admitted[conn]
             self._broker.sessions[conn].close(out)
+
+    def quorum_clients(self) -> list[Introduction]:
+        """Return the introduction on each connection of another node to a controller listener of this one."""
+        return [
+            peer
+            for conn, peer in self._admitted.items()
+            if peer.node_id != self._own.node_id and self._is_at_controller_listener(self._broker.sessions[conn])
+        ]
 
     def incarnations_of(self, node: NodeId) -> dict[ConnId, bytes]:
         """Return the admitted connections of a node, each with the incarnation id of the process that has opened it."""

@@ -10,7 +10,10 @@ address until that very node has responded to the probe.  There are three kinds 
 * The leader writes its own address into the voter set when it responds to such a probe at that address.  The only voter
   of a quorum sends that probe itself.
 
-Invariant: an address replaces a known one only after the node has responded there (KAFKA-20380, KAFKA-20661).
+The address of a voter that is being added is probed too (`reconfig`).  Of several listeners, a probe tests the one that
+its sender uses, because a node has the credentials only for that one.
+
+Invariant: an address enters the voter set only after that voter has responded there (KAFKA-20380, KAFKA-20661).
 """
 
 from __future__ import annotations

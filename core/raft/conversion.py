@@ -25,10 +25,11 @@ if TYPE_CHECKING:
     from odradek.core.raft.raft import Raft
 
 
-def convert(raft: Raft, now: Now, out: Out) -> None:
-    """Append the records of the conversion. Raises `Refused` like `converted_voters`, or with an error of the log."""
-    voters = converted_voters(raft, now)
+def convert(raft: Raft, voters: VoterSet, now: Now, out: Out) -> None:
+    """Append the records of the conversion. `voters` is the result of `converted_voters` in this step, with tested
+    addresses (`metadata/converted_addresses.py`). Raises `Refused` with an error of the log."""
     assert isinstance(raft.role, RaftLeader)
+    assert voters.ids == raft.voters.ids
     records = (KRaftVersionRecord(k_raft_version=DYNAMIC_VOTERS), voters_record(voters))
     reconfig.append_control(raft, raft.role, records, now, out)
     out.label(QUORUM, "Convert")

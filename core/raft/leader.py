@@ -80,7 +80,7 @@ class ParkedFetch(NamedTuple):
 class VoterChange:
     """This is an AddRaftVoter or RemoveRaftVoter request in progress."""
 
-    __slots__ = ("adds", "endpoints", "expires", "key", "responds_before_commit", "ticket", "upto")
+    __slots__ = ("adds", "endpoints", "expires", "has_responded", "key", "responds_before_commit", "ticket", "upto")
 
     def __init__(
         self,
@@ -95,6 +95,8 @@ class VoterChange:
         """True if the voter is being added, False if it is being removed."""
         self.key = key
         self.endpoints = endpoints
+        self.has_responded = False
+        """Whether the replica that is being added has responded to a probe at `endpoints`."""
         self.ticket = ticket
         """The opaque handle of the AddRaftVoter or RemoveRaftVoter request. It is passed back with the response, so
         that the response reaches the right requester."""

@@ -226,15 +226,20 @@ def serve_parked(raft: Raft, leader: RaftLeader, now: Now, out: Out) -> None:
 
 
 def _serve(raft: Raft, parked: ParkedFetch, now: Now, out: Out) -> bool:
-    """Respond to a fetch if there are records, a higher high watermark, or a timeout. Returns False if it must wait."""
+    """Respond to a fetch if there are records, a higher high watermark, or a timeout. Returns False if it must wait.
+
+    A replica that lags waits until the log has located its records. It cannot use the high watermark without them, and
+    would only repeat its fetch at once.
+    """
     offset = parked.part.fetch_offset
-    if offset < raft.log.written:
+    is_lagging = offset < raft.log.written
+    if is_lagging:
         records_read = raft.log.read(offset, parked.size, now, out)
         if records_read is not None:
             part = _data(high_watermark=raft.high_watermark, log_start_offset=raft.log.start, records=records_read[0])
             raft.ballot.send(SendResponse(parked.ticket, m.fetch_response(raft.known_leader, part)), out)
             return True
-    if raft.high_watermark > parked.high_watermark or parked.expires <= now.mono:
+    if (raft.high_watermark > parked.high_watermark and not is_lagging) or parked.expires <= now.mono:
         _respond_empty(raft, parked, out)
         return True
     return False

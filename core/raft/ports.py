@@ -167,7 +167,7 @@ class ResponseDropped(NamedTuple):
 
 
 class ProbeAddress(NamedTuple):
-    """Find out whether `voter` responds at its endpoints, and call `Raft.address_confirmed` if it does."""
+    """Find out whether `voter` responds at its endpoints, and call `Raft.address_confirmed` or `address_failed`."""
 
     voter: Voter
 

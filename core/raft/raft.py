@@ -380,7 +380,13 @@ class Raft:
 
     def address_confirmed(self, voter: Voter, now: Now, out: Out) -> None:
         """Handle the evidence that `voter`, which may be this replica, has responded at its endpoints."""
-        addresses.on_confirmed(self, voter, now, out)
+        if not reconfig.address_tested(self, voter, None, now, out):
+            addresses.on_confirmed(self, voter, now, out)
+        self._drive(now, out)
+
+    def address_failed(self, voter: Voter, why: str, now: Now, out: Out) -> None:
+        """Handle a probe at the endpoints of `voter` to which it has not responded. `why` says what has happened."""
+        reconfig.address_tested(self, voter, why, now, out)
         self._drive(now, out)
 
     # The controller ----------------------------------------------------------------------------------------------
@@ -397,9 +403,9 @@ class Raft:
         self._drive(now, out)
         return end
 
-    def convert(self, now: Now, out: Out) -> None:
+    def convert(self, voters: VoterSet, now: Now, out: Out) -> None:
         """Turn fixed voters into a dynamic quorum, as their leader. Raises `Refused` (see `conversion`)."""
-        conversion.convert(self, now, out)
+        conversion.convert(self, voters, now, out)
         self._drive(now, out)
 
     def resign(self, epoch: int, now: Now, out: Out) -> None:

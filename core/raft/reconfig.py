@@ -1,7 +1,8 @@
 """These functions let the leader add, remove and update voters while the quorum runs (KIP-853).
 
 A change is one record with the whole new voter set, which is in force as soon as it is appended.  Before it adds a
-voter, the leader checks that the node supports the `kraft.version` and has caught up with the log.
+voter, the leader checks that this very replica responds at the given address, supports the `kraft.version`, and has
+caught up with the log.
 
 Invariant: at most one voter set in the log is not committed, and none is written before a record of the leader's own
 epoch is committed (the bug of single-server changes: Ongaro, raft-dev 2015).  So the majorities of two sets in force
@@ -84,7 +85,7 @@ def append_control(raft: Raft, leader: RaftLeader, bodies: tuple[Control, ...], 
 
 
 def add(raft: Raft, request: q.AddRaftVoterRequest, ticket: Any, now: Now, out: Out) -> None:
-    """Begin to add a voter, by requesting its supported versions (KIP-853).
+    """Begin to add a voter, with a probe of its address.
 
     The response is sent when the change ends, or at once if the request is rejected.
     """
@@ -95,15 +96,33 @@ def add(raft: Raft, request: q.AddRaftVoterRequest, ticket: Any, now: Now, out: 
         leader = leader_ready_for_change(raft)
         if raft.voters.of(key.id) is not None:
             raise Refused(ErrorCode.DUPLICATE_VOTER, f"node {key.id} is a voter already; remove it first")
-        if not raft.peers.idle(key.id, now.mono):
-            raise Refused(ErrorCode.REQUEST_TIMED_OUT, f"node {key.id} has another request in flight, try again")
     except Refused as refused:
         _respond(raft, ticket, True, refused.code, refused.message, out)
         return
 
     wait = request.timeout_ms if request.timeout_ms > 0 else raft.config.request_timeout_ms
     leader.change = VoterChange(True, key, endpoints, ticket, now.mono + wait * MS, not request.ack_when_committed)
-    raft.send_request(key.id, endpoints, VERSIONS_REQUEST, now, out)
+    out.emit(ProbeAddress(Voter(key, endpoints)))
+
+
+def address_tested(raft: Raft, voter: Voter, failure: str | None, now: Now, out: Out) -> bool:
+    """Handle the result of a probe, and return whether an addition was waiting for it. If the future voter has
+    responded, its supported versions are requested next (KIP-853)."""
+    leader = raft.role
+    if not isinstance(leader, RaftLeader) or leader.change is None:
+        return False
+    change = leader.change
+    if not change.adds or change.has_responded or (change.key, change.endpoints) != (voter.key, voter.endpoints):
+        return False
+    if failure is not None:
+        finish(raft, leader, ErrorCode.REQUEST_TIMED_OUT, failure, out)
+    elif not raft.peers.idle(voter.key.id, now.mono):
+        why = f"node {voter.key.id} has another request in flight, try again"
+        finish(raft, leader, ErrorCode.REQUEST_TIMED_OUT, why, out)
+    else:
+        change.has_responded = True
+        raft.send_request(voter.key.id, voter.endpoints, VERSIONS_REQUEST, now, out)
+    return True
 
 
 def versions_known(raft: Raft, token: Token, response: ApiVersionsResponse, now: Now, out: Out) -> None:
@@ -115,7 +134,7 @@ def versions_known(raft: Raft, token: Token, response: ApiVersionsResponse, now:
     if not isinstance(leader, RaftLeader) or leader.change is None or not leader.change.adds:
         return
     change = leader.change
-    if change.upto != NO_OFFSET or token.to != change.key.id:
+    if change.upto != NO_OFFSET or token.to != change.key.id or not change.has_responded:
         return
     ranges = [
         (feature.min_version, feature.max_version) for feature in response.supported_features if feature.name == FEATURE
@@ -256,7 +275,9 @@ def expire(raft: Raft, leader: RaftLeader, now: Now, out: Out) -> Instant | None
     """
     change = leader.change
     if change is not None and change.expires <= now.mono:
-        finish(raft, leader, ErrorCode.REQUEST_TIMED_OUT, "the change of the voters is not committed yet", out)
+        is_written = change.upto != NO_OFFSET
+        why = "the change of the voters is not committed yet" if is_written else "it has not responded at its address"
+        finish(raft, leader, ErrorCode.REQUEST_TIMED_OUT, why, out)
     return leader.change.expires if leader.change is not None else None
 
 

@@ -13,6 +13,7 @@ from odradek.core.controller.controller import Controller
 from odradek.core.controller.view import Decision
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
+from odradek.core.metadata.converted_addresses import with_tested_addresses
 from odradek.core.metadata.elections import Callback
 from odradek.core.raft.conversion import converted_voters
 from odradek.core.raft.reconfig import FEATURE as QUORUM_FEATURE
@@ -132,10 +133,10 @@ def update_features(broker: Broker, call: Call, now: Now, out: Out) -> None:
         decision = controller.update_features(call.body, {QUORUM_FEATURE: raft.history.level})
         wanted = {update.feature: update.max_version_level for update in call.body.feature_updates}
         if wanted.get(QUORUM_FEATURE, 0) > raft.history.level:
-            if call.body.validate_only:
-                converted_voters(raft, now)
-            else:
-                raft.convert(now, out)
+            assert broker.metadata.admission is not None
+            voters = with_tested_addresses(converted_voters(raft, now), raft.me, broker.metadata.admission)
+            if not call.body.validate_only:
+                raft.convert(voters, now, out)
         return decision
 
     respond(broker, call, decide, now, out, SPREAD_MS)

@@ -154,6 +154,13 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "sole-voter-advertises-its-host-name": _without(
         "core.kernel.advertised", " and entries[0].host in OPEN_HERE", "", "NodeServes", "EveryoneFinishes"
     ),
+    "voter-added-at-another-node": _without(
+        "core.raft.reconfig", "if failure is not None:", "if 'no node' in str(failure):", "VotersChangeOneAtATime"
+    ),
+    "conversion-stores-localhost": _without(
+        "core.metadata.converted_addresses", "return voter_set(*tested)", "return fixed", "VotersChangeOneAtATime"
+    ),
+    "lagging-voter-spins": _without("core.raft.leading", " and not is_lagging", "", "VoterClaimsOnlyWhatItHas"),
     "untested-address-of-a-voter": _without(
         "core.raft.reconfig",
         "if has_new_address(endpoints, raft.voters.endpoints_of(key.id)):",

@@ -114,16 +114,16 @@ class RealNode(SandboxCluster):
 class Caller:
     """A connection to one port of the real node, which is opened when needed. It implements `ChannelOwner`."""
 
-    def __init__(self, node: RealNode, port: int = QUORUM_PORT) -> None:
+    def __init__(self, node: SandboxCluster, port: int = QUORUM_PORT, name: str = HOST) -> None:
         self.name = self.client_id = "caller"
         self.sandbox = node.sandbox
         self.responses: list[Any] = []
         """The responses that have arrived, and that `receive` has not returned yet."""
-        self._host = node.host
+        self._host = node.hosts[name]
         self._port = port
         self._life = 0
         """The number of the process to which the connection leads."""
-        self._channel = Channel(self, HOST, ignores_responses=False)
+        self._channel = Channel(self, self._host.name, ignores_responses=False)
 
     @property
     def is_connected(self) -> bool:
@@ -134,11 +134,11 @@ class Caller:
         if not self.is_connected:
             self.sandbox.run_until(lambda: self._host.accepts(self._port))
             self._life = self._host.lives
-            self._channel = Channel(self, HOST, ignores_responses=False)
+            self._channel = Channel(self, self._host.name, ignores_responses=False)
             dialled: list[Conn | None] = []
-            self.sandbox.net.dial(self.name, HOST, self._port, self._channel, dialled.append)
+            self.sandbox.net.dial(self.name, self._host.name, self._port, self._channel, dialled.append)
             self.sandbox.run_until(lambda: dialled)
-            self.sandbox.require(any(dialled), f"{HOST} accepts no connection at port {self._port}")
+            self.sandbox.require(any(dialled), f"{self._host.name} accepts no connection at port {self._port}")
             self._channel.conn = dialled[0]
         self._channel.send_request(0, body, version, True)
 

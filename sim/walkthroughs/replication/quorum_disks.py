@@ -6,6 +6,7 @@ from typing import Final
 from odradek.core.base.disk_faults import METADATA_CONFLICT
 from odradek.core.controller import level, records
 from odradek.core.errors import ErrorCode
+from odradek.core.limits import Limits
 from odradek.core.metadata import snapshots
 from odradek.core.metadata.admission import OTHER_HISTORY
 from odradek.core.raft.ballot import ELECTION_FILE
@@ -20,6 +21,7 @@ from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.replication.disk_faults import delay_file, make_unreadable
 from odradek.sim.walkthroughs.replication.peers import HOST, NODE, ONLY_CONTROLLER, SOON_MS, Caller, RealNode, in_turn
 from odradek.sim.walkthroughs.replication.quorum_follower import FETCH_MS, LEADER, OTHERS, ModelledFollower
+from odradek.sim.walkthroughs.replication.quorum_leader import ModelledLeader
 from odradek.sim.walkthroughs.replication.scripted_quorum import (
     BACKOFF_MS,
     ELECTION_TIMEOUT,
@@ -227,6 +229,20 @@ def _leader_loses_its_first_record(sandbox: Sandbox) -> None:
     voter.expect_role("Resigned", "the loss of its first record")
 
 
+def _lagging_fetch_waits_for_its_records(sandbox: Sandbox) -> None:
+    """A leader must first read old records from its disk to check them. A fetch of those waits meanwhile, although its
+    high watermark is outdated: an empty response would only make the voter fetch again at once."""
+    leader = ModelledLeader(sandbox, OTHERS)
+    leader.catch_up(0)
+    leader.crash()
+    leader.begin_epoch()
+    leader.catch_up(0)
+    sandbox.sleep(2 * Limits().fetch_trust_ms)
+    delay_file(leader.node.host, _log_file(leader), SLOW_MS)
+    response = leader.caller.expect(leader.fetch_at(2, 0, max_wait_ms=2 * SLOW_MS, high_watermark=0))
+    sandbox.require(result_of(response).records, "a lagging voter gets no records before its fetch has timed out")
+
+
 def _committed_records_stay(sandbox: Sandbox) -> None:
     """A follower refuses a feature level that it does not know, and skips such control records. If its leader
     lacks committed records, it keeps them and reports that."""
@@ -333,6 +349,7 @@ def voter_claims_only_what_it_has(sandbox: Sandbox) -> None:
         sandbox,
         _candidate_loses_its_records,
         _leader_loses_its_first_record,
+        _lagging_fetch_waits_for_its_records,
         _committed_records_stay,
         _truncation_takes_back_the_version,
         _unreadable_files_stop_the_start,

@@ -11,6 +11,7 @@ from odradek.core.wire.features import UpdateFeaturesRequest
 from odradek.core.wire.structs import encode_struct
 from odradek.core.wire.versions import ApiVersionsRequest, SupportedFeatureKey
 from odradek.sim.plans.plan import QUORUM_PORT
+from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.replication.peers import (
     CLUSTER_ID,
     NODE,
@@ -57,11 +58,16 @@ class Newcomer(Peer):
         super().__init__(sandbox, node)
         self.versions = api_versions()
         self.supports(0, 1)
+        self.responds_as(node)
         self.handlers[ApiVersionsRequest] = self._report_versions
         self.handlers[quorum.BeginQuorumEpochRequest] = acknowledge
 
     def supports(self, lowest: int, highest: int, feature: str = "kraft.version") -> None:
         self.versions.supported_features = (SupportedFeatureKey(name=feature, min_version=lowest, max_version=highest),)
+
+    def responds_as(self, node: int, **changes: Any) -> None:
+        fields: dict[str, Any] = {"cluster_id": CLUSTER_ID, "node_id": node, "directory_id": directory_of(node)}
+        self.versions.introduction = encode_struct(Introduction(era=EraRecord(), **fields | changes), 0)
 
     def _report_versions(self, request: Incoming) -> None:
         request.respond(self.versions)
@@ -103,7 +109,11 @@ def _refuse_unfit_newcomer(leader: ModelledLeader, newcomer: Newcomer, addition:
     expect(addition, ErrorCode.REQUEST_TIMED_OUT)
     newcomer.versions.error_code = ErrorCode.NONE
     expect(_voter_change(quorum.AddRaftVoterRequest, 2, host="nowhere"), ErrorCode.REQUEST_TIMED_OUT)
-    expect(addition, ErrorCode.REQUEST_TIMED_OUT)  # The leader backs off from a node that it could not reach.
+    for impostor in ({"node_id": 0}, {"directory_id": directory_of(9)}, {"is_broker_listener": True}):
+        newcomer.responds_as(2, **impostor)
+        expect(addition, ErrorCode.REQUEST_TIMED_OUT)
+        leader.compare()
+    newcomer.responds_as(2)
     leader.sandbox.sleep(BACKOFF_MS)
     leader.compare()
 
@@ -114,10 +124,7 @@ def _follow_a_moved_voter(leader: ModelledLeader, admin: Caller, node: int) -> N
     new_machine = Newcomer(sandbox, 9)
     update = _voter_change(quorum.UpdateRaftVoterRequest, node, current_leader_epoch=leader.epoch, host=host_of(9))
     for responder, expected_host in ((0, host_of(node)), (node, host_of(9))):
-        introduction = Introduction(
-            cluster_id=CLUSTER_ID, node_id=responder, directory_id=directory_of(responder), era=EraRecord()
-        )
-        new_machine.versions.introduction = encode_struct(introduction, 0)
+        new_machine.responds_as(responder)
         response = admin.expect(update, ErrorCode.REQUEST_TIMED_OUT)
         sandbox.expect("the leader's host in an UpdateRaftVoter response", response.current_leader.host, host_of(NODE))
         sandbox.sleep(SOON_MS)
@@ -128,9 +135,9 @@ def _follow_a_moved_voter(leader: ModelledLeader, admin: Caller, node: int) -> N
 
 
 def _voters_come_and_go(sandbox: Sandbox) -> None:
-    """A controller becomes a voter only if it responds, supports the quorum's version and has caught up. A new voter
-    set counts at once, and no other change begins before it is committed. A leader that removes itself leads until
-    then, without counting itself (KIP-853)."""
+    """A controller becomes a voter only if it responds at its address, supports the quorum's version and has caught
+    up. A new voter set counts at once, and no other change begins before it is committed. A leader that removes itself
+    leads until then, without counting itself (KIP-853)."""
     leader = ModelledLeader(sandbox, (0,))
     admin = Caller(leader.node)
     removal = _voter_change(quorum.RemoveRaftVoterRequest, 0)
@@ -203,8 +210,8 @@ def _voter_changes_fail_cleanly(sandbox: Sandbox) -> None:
     leader.catch_up(2)
     usual = newcomer.handlers.pop(ApiVersionsRequest)
     admin.expect(addition, ErrorCode.REQUEST_TIMED_OUT)
-    usual(newcomer.take(ApiVersionsRequest))
     newcomer.handlers[ApiVersionsRequest] = usual
+    usual(newcomer.take(ApiVersionsRequest))
     sandbox.sleep(SOON_MS)
     leader.compare()
 
@@ -277,6 +284,33 @@ def _static_voters_stay(sandbox: Sandbox) -> None:
     leader.expect_role("Follower", "a response that names a later leader")
 
 
+def _conversion_stores_tested_addresses(sandbox: Sandbox) -> None:
+    """Each fixed voter has its own name as `localhost` in its list. The conversion stores the names that the other
+    nodes use, so that they can still reach the leader of that time."""
+    cluster = SandboxCluster(sandbox, name="fixed", nodes=3)
+    cluster.stop()
+    for own in cluster.hosts:
+        names = ["localhost" if name == own else name for name in cluster.hosts]
+        voters = ",".join(f"{node}@{name}:{QUORUM_PORT}" for node, name in enumerate(names, 1))
+        cluster.reconfigure({"controller.quorum.voters": voters}, own)
+    cluster.start()
+    metadata = {name: node.broker.metadata for name, node in cluster.running.items()}
+    leader = next(name for name in metadata if metadata[name].controller is not None)
+    conversion = message(UpdateFeaturesRequest, feature="kraft.version", max_version_level=1)
+    Caller(cluster, name=leader).expect(conversion)
+    raft = metadata[leader].raft
+    assert raft is not None
+    stored = [voter.endpoints[0].host for voter in raft.voters.voters]
+    sandbox.expect("the addresses of the converted voters", stored, list(cluster.hosts))
+
+
 def voters_change_one_at_a_time(sandbox: Sandbox) -> None:
     """The voters change only by one committed step after another, and only in a quorum that can change."""
-    in_turn(sandbox, _voters_come_and_go, _voter_changes_fail_cleanly, _removed_leader_runs_again, _static_voters_stay)
+    in_turn(
+        sandbox,
+        _voters_come_and_go,
+        _voter_changes_fail_cleanly,
+        _removed_leader_runs_again,
+        _static_voters_stay,
+        _conversion_stores_tested_addresses,
+    )

@@ -3,6 +3,7 @@
 import pytest
 
 from odradek.core.cluster.introduction import Introduction, NodeVerdict
+from odradek.core.cluster.links import LinkKey
 from odradek.core.controller.era import EraRecord
 from odradek.core.errors import ErrorCode
 from odradek.core.raft import messages
@@ -66,7 +67,9 @@ def test_a_controller_whose_registration_has_gone_is_not_taken_for_a_starting_on
     del metadata.image.controllers[standby]
     refusal = Introduction(cluster_id="town", node_id=BROKER, era=EraRecord(), verdict=int(NodeVerdict.CLONE))
 
-    act(cluster, standby, lambda now, out: metadata.admission.accepts(encode_struct(refusal, 0), out))
+    link = LinkKey("quorum", "127.0.0.1", 1)
+
+    act(cluster, standby, lambda now, out: metadata.admission.accepts(link, encode_struct(refusal, 0), out))
 
     assert cluster.labs[standby].halted is None
     assert (standby, "second-process") in node_of(cluster, standby).broker.observations.current

@@ -1,13 +1,19 @@
-"""A voter's address replaces a known one only after that very node has responded there."""
+"""An address enters the set of voters only after that very voter has responded to another node there."""
 
 from unittest.mock import patch
 
 import pytest
 
 from odradek.core import events as ev
+from odradek.core.cluster.introduction import Introduction
+from odradek.core.cluster.links import versions_request
+from odradek.core.controller.era import EraRecord
+from odradek.core.errors import ErrorCode
 from odradek.core.metadata.address_probes import WRONG_VOTER_ADDRESS
 from odradek.core.raft.raft import Raft
 from odradek.core.wire.features import FeatureUpdateKey, UpdateFeaturesRequest
+from odradek.core.wire.quorum import AddRaftVoterRequest, AddRaftVoterRequestListener
+from odradek.core.wire.structs import encode_struct
 from tests.support.exchanges import creation
 from tests.support.lab_cluster import BROKERS, CONTROLLERS, LabCluster
 
@@ -77,6 +83,26 @@ def dynamic_cluster(count=3):
     return cluster
 
 
+def convert(cluster, validate_only=False):
+    update = FeatureUpdateKey(feature="kraft.version", max_version_level=1)
+    return cluster.request(1, UpdateFeaturesRequest(feature_updates=(update,), validate_only=validate_only))
+
+
+def knowing_voters_as(*hosts):
+    voters = (f"{node}@{host}:{CONTROLLERS + node}" for node, host in zip(NODES, hosts, strict=True))
+    return {"controller.quorum.voters": ",".join(voters)}
+
+
+def fixed_cluster(own, unresolved=lambda node, host, port: False):
+    """Node 1 leads three fixed voters, and node 4 is a broker."""
+    cluster = NamingCluster(4, {4: "broker"}, own=own)
+    cluster.unresolved = unresolved
+    cluster.let_lead(1)
+    assert cluster.run(20_000, lambda: cluster.ready)
+    cluster.run(3_000)
+    return cluster
+
+
 def test_a_follower_that_has_moved_is_followed():
     cluster = dynamic_cluster()
     cluster.unresolved = lambda node, host, port: (host, port) == (FIRST_HOST, CONTROLLERS + 2)
@@ -87,7 +113,11 @@ def test_a_follower_that_has_moved_is_followed():
     assert cluster.wrong_addresses() == set()
 
 
-@pytest.mark.parametrize(("host", "port"), [("typo", None), (FIRST_HOST, CONTROLLERS + 3)], ids=["none", "another"])
+@pytest.mark.parametrize(
+    ("host", "port"),
+    [("typo", None), (FIRST_HOST, CONTROLLERS + 3), ("alias", BROKERS + 2)],
+    ids=["none", "another node", "another listener"],
+)
 def test_an_address_at_which_the_follower_does_not_respond_is_reported_and_not_stored(host, port):
     cluster = dynamic_cluster()
     cluster.unresolved = lambda node, host, port: host == "typo"
@@ -181,8 +211,7 @@ def test_nodes_with_two_controller_listeners_use_their_configured_voters_only_un
     cluster.run(1_000)
     follower = next(node for node in NODES if node != cluster.controller)
     if is_converted:
-        update = FeatureUpdateKey(feature="kraft.version", max_version_level=1)
-        assert cluster.request(follower, UpdateFeaturesRequest(feature_updates=(update,))).error_code == 0
+        assert convert(cluster).error_code == 0
         cluster.unresolved = lambda node, host, port: (host, port) == (FIRST_HOST, CONTROLLERS + follower)
 
     cluster.node_settings[follower] = with_spare_listener(follower, "moved")
@@ -193,3 +222,127 @@ def test_nodes_with_two_controller_listeners_use_their_configured_voters_only_un
     assert cluster.stored_hosts(follower) == {"moved" if is_converted else FIRST_HOST}
     assert ((cluster.controller, "moved") in cluster.dialled) == is_converted
     assert cluster.wrong_addresses() == set()
+
+
+def test_a_leader_that_reaches_only_itself_at_its_new_address_does_not_store_it():
+    cluster = dynamic_cluster()
+    cluster.unresolved = lambda node, host, port: host == "vm-1" and node != 1
+    cluster.restart_at(1, "vm-1")
+    cluster.let_lead(1)
+    admission = cluster.labs[1].node.broker.metadata.admission
+
+    cluster.request(1, versions_request(admission._request(cluster.raft(1).me.endpoints[0])), 4, among_nodes=True)
+
+    cluster.run(1_000)
+    assert cluster.stored_hosts(1) == {FIRST_HOST}
+
+
+# Adding a voter -------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("port", "responder"),
+    [
+        (CONTROLLERS + 1, "another process, of node 1,"),
+        (BROKERS + 2, "its listener for brokers or clients"),
+        (CONTROLLERS + 9, "no node of this cluster"),
+    ],
+)
+def test_a_voter_is_added_only_at_an_address_where_it_responds(port, responder):
+    cluster = NamingCluster(2, dynamic=True)
+    assert cluster.run(20_000, lambda: cluster.ready)
+
+    def add(port):
+        listeners = (AddRaftVoterRequestListener(name="CONTROLLER", host=FIRST_HOST, port=port),)
+        disk = cluster.directory_id(2)
+        request = AddRaftVoterRequest(timeout_ms=5_000, voter_id=2, voter_directory_id=disk, listeners=listeners)
+        return cluster.request(1, request)
+
+    assert f"{FIRST_HOST}:{port}, but {responder} responds there" in add(port).error_message
+    assert cluster.raft(1).voters.ids == (1,)
+    assert add(CONTROLLERS + 2).error_code == 0
+
+
+def test_a_controller_that_advertises_another_node_does_not_join_by_itself_and_is_reported():
+    servers = {"controller.quorum.bootstrap.servers": f"first:{CONTROLLERS + 1}"}
+    own = {2: advertising(2, FIRST_HOST, CONTROLLERS + 1) | servers}
+    cluster = NamingCluster(2, dynamic=True, own=own, controller_quorum_auto_join_enable="true")
+
+    cluster.run(UPDATED_MS)
+    assert (cluster.raft(1).voters.ids, cluster.wrong_addresses()) == ((1,), {2})
+
+    cluster.restart_at(2, FIRST_HOST)
+    assert cluster.run(UPDATED_MS, lambda: cluster.raft(1).voters.ids == (1, 2))
+    assert cluster.wrong_addresses() == set()
+
+
+# Converting fixed voters ----------------------------------------------------------------------------------------------
+
+OWN_NAME_IS_LOCAL = {
+    node: knowing_voters_as(*("localhost" if voter == node else FIRST_HOST for voter in NODES)) for node in NODES
+}
+
+
+def test_the_conversion_stores_the_listener_of_a_leader_that_knows_itself_by_a_local_name():
+    cluster = fixed_cluster(OWN_NAME_IS_LOCAL)
+
+    assert convert(cluster).error_code == 0
+
+    assert [cluster.stored_hosts(voter) for voter in NODES] == [{FIRST_HOST}] * 3
+
+
+def test_the_conversion_keeps_the_names_of_the_settings_if_the_voters_advertise_unusable_ones():
+    cluster = NamingCluster(own={node: advertising(node, f"vm-{node}") for node in NODES})
+    cluster.unresolved = lambda node, host, port: host.startswith("vm-")
+    assert cluster.run(20_000, lambda: cluster.ready)
+    cluster.run(3_000)
+
+    assert convert(cluster).error_code == 0
+
+    cluster.run(UPDATED_MS)
+    assert [cluster.stored_hosts(voter) for voter in NODES] == [{FIRST_HOST}] * 3
+
+
+@pytest.mark.parametrize("validate_only", [False, True])
+@pytest.mark.parametrize(
+    ("own", "reason"),
+    [
+        ({1: OWN_NAME_IS_LOCAL[1] | advertising(1, "vm-1")}, "no other node has reached voter 1 at localhost"),
+        ({1: knowing_voters_as(FIRST_HOST, FIRST_HOST, "typo")}, "voter 3 has not responded to node 1 at typo"),
+        ({2: knowing_voters_as(FIRST_HOST, FIRST_HOST, "outer")}, "node 2 knows voter 3 as outer"),
+        ({4: knowing_voters_as("outer", "outer", "outer")}, "node 4 knows voter 1 as outer"),
+        ({2: advertising(2, "inner")}, "but that voter advertises inner"),
+    ],
+)
+def test_the_conversion_is_refused_until_the_setting_that_it_names_is_corrected(own, reason, validate_only):
+    cluster = fixed_cluster(dict(own), lambda node, host, port: host == "typo")
+
+    response = convert(cluster, validate_only)
+
+    assert (response.error_code, cluster.raft(1).history.level) == (ErrorCode.INVALID_UPDATE_VERSION, 0)
+    assert reason in response.error_message
+    assert "controller.quorum.voters" in response.error_message or "advertised.listeners" in response.error_message
+    (wrong,) = own
+    del cluster.node_settings[wrong]
+    cluster.kill(wrong)
+    cluster.up(wrong)
+    cluster.run(UPDATED_MS)
+    assert convert(cluster).error_code == 0
+
+
+def test_the_conversion_is_possible_as_soon_as_a_restarted_voter_is_ready():
+    cluster = fixed_cluster({})
+    cluster.kill(3)
+    cluster.run(UPDATED_MS)
+    cluster.up(3)
+    assert cluster.run(20_000, lambda: cluster.ready)
+
+    assert convert(cluster).error_code == 0
+
+
+def test_the_conversion_waits_for_a_node_whose_release_does_not_report_its_addresses():
+    cluster = fixed_cluster({})
+    older = Introduction(cluster_id="town", node_id=5, era=EraRecord())
+    cluster.request(1, versions_request(encode_struct(older, 0)), 4, among_nodes=True)
+
+    assert "node 5 does not report its addresses" in convert(cluster).error_message

@@ -28,6 +28,7 @@ from odradek.core.raft.ports import (
     LeaderKnown,
     Leading,
     LeadingEnded,
+    ProbeAddress,
     RaftConfig,
     SendRequest,
     SendResponse,
@@ -928,8 +929,19 @@ class World(Timed):
                 node.leading = epoch
             case LeadingEnded():
                 node.leading = None
+            case ProbeAddress(voter):
+                self.later(self.rng.choice(self.plan.delay_ms), node, self._probed, node, voter)
             case LeaderKnown():
                 pass
+
+    def _probed(self, node: Node, voter: Voter) -> None:
+        """End a probe, which succeeds if that very replica runs at the address and can be reached."""
+        found = self.nodes.get(voter.key.id)
+        is_reached = found is not None and found.up and (node.id, found.id) not in self.blocked
+        if is_reached and true_matches(voter.key, found.disk.key) and voter.endpoints[0].port == found.port:
+            node.feed(node.raft.address_confirmed, voter)
+        else:
+            node.feed(node.raft.address_failed, voter, "it does not respond")
 
     def _committed(self, node: Node, high: Offset) -> None:
         raft = node.raft
