@@ -36,6 +36,10 @@ from odradek.sim.testing.scenarios.http_stand_in import address_of
 from odradek.sim.testing.services.faults import KINDS, OUTAGE, SETS, Fault, kinds_named
 
 BAD_INPUT: Final = "bad-input"
+BAD_INPUT_AND_KILL: Final = "bad-input-and-kill"
+OUTAGE_AND_KILL: Final = "node-outage-and-kill"
+WITH_KILL: Final = {BAD_INPUT: BAD_INPUT_AND_KILL, OUTAGE: OUTAGE_AND_KILL}
+"""These two faults run once more together with a kill. They also run without one, since a restart hides other bugs."""
 AIMED_KINDS: Final = {
     "kill": "a kill at",
     "stop": "SIGTERM at",
@@ -45,6 +49,8 @@ AIMED_KINDS: Final = {
     CALL_SLOW: "a slow reply to",
     BAD_INPUT: "an input that cannot be parsed",
     OUTAGE: "an outage of the cluster",
+    BAD_INPUT_AND_KILL: "an input that cannot be parsed, with a kill",
+    OUTAGE_AND_KILL: "an outage of the cluster, with a kill",
 }
 """The kinds of aimed faults, each with the words that describe it before the name of a moment."""
 ENDINGS: Final = ("kill", "stop")
@@ -148,6 +154,8 @@ def kinds_chosen(faults: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
             raise ValueError(f"no fault is called {name!r}: use {', '.join(known)}")
     drawn = kinds_named([name for name in names if name in SETS or name in KINDS])
     aimed = {*drawn, *(kind for name in names for kind in AIMED_SETS.get(name, ()))}
+    if "kill" in aimed:
+        aimed.update(with_kill for kind, with_kill in WITH_KILL.items() if kind in aimed)
     return drawn, tuple(kind for kind in AIMED_KINDS if kind in aimed)
 
 
@@ -219,12 +227,13 @@ def aims_of(profile: Profile, test: ServiceTest, kinds: tuple[str, ...], overwri
     first.append(Fault(int(test.seconds * 400), BAD_INPUT, EVERY_INSTANCE, 0, 0))
     if any(site.is_kafka for site in profile.sites.values()):
         first.append(Fault(int(test.seconds * 400), OUTAGE, EVERY_INSTANCE, 0, OUTAGE_MS))
+    first += [cell._replace(kind=WITH_KILL[cell.kind]) for cell in first if cell.kind in WITH_KILL]
     singles = {seed: cell for seed, cell in (kills | dict(enumerate(first, CELL_SEEDS))).items() if cell.kind in kinds}
 
     def needs_own_run(cell: Fault) -> bool:
         if cell.kind == BAD_INPUT:  # After a stall nothing can be compared that depends on the inputs behind it.
             return overwrites or len({record.topic for record in test.inputs}) > 1
-        return cell.kind == OUTAGE or cell.at_ms == end_ms or needs_rush(cell, profile)
+        return cell.kind in (OUTAGE, *WITH_KILL.values()) or cell.at_ms == end_ms or needs_rush(cell, profile)
 
     swept = {seed: cell for seed, cell in singles.items() if not needs_own_run(cell)}
     # The cells that end a process go together, because a loss after them is certain without a long wait.

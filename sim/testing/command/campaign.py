@@ -27,7 +27,8 @@ from odradek.sim.testing.command.sizes import Size
 from odradek.sim.testing.command.survival import UNCHECKED, Survival
 from odradek.sim.testing.command.trial import scenario
 from odradek.sim.testing.command.verdict import failure_without_faults, verdict_of
-from odradek.sim.testing.judging.model import SETUP, ServiceTest, TrialResult, Verb
+from odradek.sim.testing.judging.judge import Judge
+from odradek.sim.testing.judging.model import SETUP, Role, ServiceTest, Target, TrialResult, Verb
 from odradek.sim.testing.observing.observed import CRASH, NO_COMMIT
 from odradek.sim.testing.reporting.report import headline
 from odradek.sim.testing.running.search import ClusterRunner, Findings, Search, repeated_and_shrunk
@@ -175,7 +176,8 @@ class _Campaign:
         if len(size.test.inputs) not in self._learned:
             checks = "; ".join(self._coverage.checked) or "stalls, skips"
             self._show(f"groups: {', '.join(profile.groups) or 'none'}; checks: {checks}")
-            self._show(f"roles: {'; '.join(self._coverage.roles) or 'the service writes nothing'}")
+            written = ", ".join(judge.unseen) or "nothing"
+            self._show(f"roles: {'; '.join(self._coverage.roles) or f'the service writes {written}'}")
         self._learned[len(size.test.inputs)] = learned
         return Findings([], summary=self._coverage) if failure_without_faults(judge) else None
 
@@ -377,7 +379,17 @@ def _may_need_more_inputs(learned: Learned | Run) -> bool:
     lacks_total = any(
         detail.fact.verb == Verb.ADDS and not own.possible for detail, own in judge.details.changed.items()
     )
+    if any(has_unconfirmed_ids(judge, target) for target in judge.roles.targets(Role.OUTPUT)):
+        return True
     return not judge.checked or lacks_total or bool(judge.vanished or Coverage(judge, {}).obstacle)
+
+
+def has_unconfirmed_ids(judge: Judge, target: Target) -> bool:
+    """Return whether effects have the ids of inputs, but the references could not confirm which each input must have.
+    Another check makes up for that, unless a reference has written nothing there."""
+    origins = judge.usual.origins
+    has_ids = any(map(origins.inputs_of, origins.uncovered(target, origins.references.plain)))
+    return has_ids and (target in judge.unchecked or not all(run.effects.get(target) for run in origins.recorded))
 
 
 def _real_s() -> float:

@@ -1,9 +1,10 @@
 """This module says what a campaign checks, in the words of the verdict."""
 
 from collections.abc import Sequence
+from itertools import filterfalse
 from typing import Final, NamedTuple
 
-from odradek.sim.testing.judging.fields import name_of
+from odradek.sim.testing.judging.fields import WHOLE, field_label, name_of
 from odradek.sim.testing.judging.judge import Judge
 from odradek.sim.testing.judging.model import Assignment, Role, Target, TrialResult
 from odradek.sim.testing.judging.roles import NAMED
@@ -13,6 +14,9 @@ VARIES: Final = "its effects differ between runs without faults, or do not depen
 NEVER_COMPARED: Final = "no run could compare it, since it depends on inputs that failed or still waited"
 UNDECIDED: Final = "timing or chance decides which input gets which, and how many do"
 CLEANED: Final = "the service removes its rows after a while, also without faults"
+OF_WHOLE_BATCH: Final = "that may describe a whole batch, and only its items are compared"
+UNSPLIT: Final = "one effect has several inputs, and cannot be split into lines or list items"
+FIELDS_NAMED_MAX: Final = 8
 INDENT: Final = " " * 13
 """The width of the labels in the verdict."""
 ROLE_PHRASES: Final = {
@@ -67,7 +71,13 @@ class Coverage(NamedTuple):
     def unchecked(self) -> dict[str, str]:
         """Why something could not be compared, by its name. A table with a race is reported as that instead."""
         judge = self.judge
-        reasons = judge.unseen | {target.name: NEVER_COMPARED for target in self.uncompared}
+        reasons = {name: unseen.reason for name, unseen in judge.unseen.items()}
+        reasons |= {target.name: NEVER_COMPARED for target in self.uncompared}
+        for target in filter(self._is_judged, judge.checked):
+            reasons |= _named_fields(judge.batches.left_out.get(target, set()), target, OF_WHOLE_BATCH)
+            if target not in judge.per_key:
+                ids = {check.selector.path for check in judge.per_input.get(target, ()) if check.selector.part == WHOLE}
+                reasons |= _named_fields(judge.usual.unsplit.get(target, set()) - ids, target, UNSPLIT)
         reasons |= {target.name: CLEANED for target in filter(self._is_judged, judge.usual.cleaned)}
         for target in filter(self._is_judged, judge.unchecked):
             if (WRONG_STATE, target) not in judge.flaws:
@@ -87,8 +97,9 @@ class Coverage(NamedTuple):
             f"{target.name} {ROLE_PHRASES[role]}" + f", {reason}" * bool(reason)
             for target, (role, reason) in (roles.assignments | self.guesses).items()
         ]
+        ignored_files = {unseen.ignored_as for unseen in self.judge.unseen.values()}
         for role in Role:
-            for name in roles.unused_names(role):
+            for name in filterfalse(ignored_files.__contains__, roles.unused_names(role)):
                 sentences.append(f"{name} {ROLE_PHRASES[role]}, {NAMED}, but nothing reaches it without faults")
         return sentences
 
@@ -107,7 +118,7 @@ class Coverage(NamedTuple):
             return ""
         if outputs:
             return "No output could be checked."
-        if judge.unseen:
+        if any(unseen.may_hold_results for unseen in judge.unseen.values()):
             return "The service keeps its results where the test cannot see them."
         if judge.roles.assignments:
             return "The service writes no output. If a target above is one, name it with --output."
@@ -116,6 +127,13 @@ class Coverage(NamedTuple):
     def _is_judged(self, target: Target) -> bool:
         is_bookkeeping = self.judge.has_role(target, Role.BOOKKEEPING)
         return not (is_bookkeeping or target in self.judge.failed or target in self.uncompared)
+
+
+def _named_fields(paths: set[str], target: Target, reason: str) -> dict[str, str]:
+    """Return the entry of `Coverage.unchecked` for some fields of a target; none if there are no fields."""
+    labels = sorted({field_label(path.partition(".word ")[0]) for path in paths})
+    more = f" and {len(labels) - FIELDS_NAMED_MAX} more" * (len(labels) > FIELDS_NAMED_MAX)
+    return {f"{', '.join(labels[:FIELDS_NAMED_MAX])}{more} in {target.name}": reason} if labels else {}
 
 
 def counted(number: int, noun: str) -> str:

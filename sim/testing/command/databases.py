@@ -12,7 +12,7 @@ from typing import Final
 
 from odradek.sim.testing.command.written_files import WrittenFiles
 from odradek.sim.testing.judging.fields import IDENTIFIER, STATE_VALUE, Fields, flattened
-from odradek.sim.testing.judging.model import SETUP, ServiceTest, Target
+from odradek.sim.testing.judging.model import SETUP, ServiceTest, Target, Unseen
 from odradek.sim.testing.observing.observed import DATABASE_COMMIT
 from odradek.sim.testing.real.databases import RealPostgres, RealRedis
 from odradek.sim.testing.real.relayed_stage import RelayedStage
@@ -169,11 +169,11 @@ class Databases:
                 self.changed.add(name)
         return effects
 
-    def unseen(self) -> dict[str, str]:
-        """Return what the services have written and no check can read, each with the reason."""
-        used = {f"the store {server.name}": NO_DUMP for server in self._unseen_servers if server.clients}
+    def unseen(self) -> dict[str, Unseen]:
+        """Return what the services have written and no check can read, by its name."""
+        used = {f"the store {server.name}": Unseen(NO_DUMP) for server in self._unseen_servers if server.clients}
         has_file_store = any(isinstance(store, FileStore) for store in self._dumped)
-        return used | self._files.unread(is_home_read=has_file_store)
+        return used | self._files.unread(self._test, is_home_read=has_file_store)
 
     def stored_words(self) -> frozenset[str]:
         """Return the `Observation.stored_words` of all changes that the stores have committed so far."""

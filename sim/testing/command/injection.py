@@ -5,7 +5,7 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, NamedTuple
 
-from odradek.sim.testing.command.aiming import ENDINGS, inputs_needed
+from odradek.sim.testing.command.aiming import ENDINGS, OUTAGE_AND_KILL, inputs_needed
 from odradek.sim.testing.command.call_faults import CallFault, RunContext
 from odradek.sim.testing.command.pacing import POLL_S, Pacer
 from odradek.sim.testing.command.profile import DELAYED_SENDS, ErrorPath
@@ -46,10 +46,9 @@ class Injector:
 
     async def inject(self, fault: Fault, share: Sequence[int]) -> Strike:
         """Play these inputs with one fault."""
-        if fault.kind == OUTAGE:
-            await asyncio.gather(
-                shut_out(self._stage, self._run.world.services, fault.ms / 1000), self._pacer.play(share, ())
-            )
+        if fault.kind in (OUTAGE, OUTAGE_AND_KILL):
+            outage = shut_out(self._stage, self._run.world.services, fault.ms / 1000, kills=fault.kind != OUTAGE)
+            await asyncio.gather(outage, self._pacer.play(share, ()))
             return Strike(True)
         if fault.kind in ENDINGS:
             first = len(self._events)

@@ -23,7 +23,7 @@ from odradek.sim.testing.command.profile import (
 from odradek.sim.testing.command.requests import Requests
 from odradek.sim.testing.judging.model import Release, ServiceTest
 from odradek.sim.testing.observing.following import Location
-from odradek.sim.testing.observing.observed import ACK, COMMIT_SENT, FAULT, SOURCE, Event, Partition, spans
+from odradek.sim.testing.observing.observed import ACK, COMMIT, COMMIT_SENT, FAULT, SOURCE, Event, Partition, spans
 from odradek.sim.testing.scenarios.world import Controls, World, batches_of
 from odradek.sim.testing.services.faults import OF_SERVICES, Fault
 from odradek.sim.testing.services.service import Service
@@ -71,6 +71,8 @@ class Pacer:
         self._standing: list[tuple[Fault, Sequence[Service]]] = []
         """Like `_armed`, but this outlasts `play`."""
         self._has_standing_fault = False
+        self._kills_at_commit: list[tuple[Fault, Location]] = []
+        """The kills that wait for a commit past a certain record."""
         self.requests = Requests(controls.stage, test.inputs, profile.patience_s, self.fault_releases)
         self._is_stalled = False
         self._loop = asyncio.get_running_loop()
@@ -153,6 +155,13 @@ class Pacer:
                 await asyncio.sleep(2 * BURST_S / len(steps))
             await self._wait_for_service()
 
+    async def write_at_once(self, indexes: Sequence[int]) -> None:
+        """Write these inputs, and return as soon as they are acknowledged, without waiting for the service."""
+        await self.play((), ())
+        for index in indexes:
+            self._release(index)
+        await self._finish()
+
     async def write_unjudged(self, partition: Partition, key: bytes | None, value: bytes) -> Location:
         """Write a record that is no input, while no input is being written."""
         await self.play((), ())
@@ -164,6 +173,10 @@ class Pacer:
             self._observed.add(SOURCE, ACK, f"wrote {spans({partition: offsets})}", {partition: offsets})
         self.has_unjudged_record = True
         return partition, offsets.start
+
+    def kill_at_commit_past(self, location: Location, down_ms: int) -> None:
+        """Kill the first instance that commits an offset behind this record, before it can do anything else."""
+        self._kills_at_commit.append((Fault(0, "kill", EVERY_INSTANCE, 0, down_ms), location))
 
     def arm_until_further_notice(self, fault: Fault) -> None:
         """Let a fault strike the first instance that reaches its moment before `disarm`."""
@@ -269,6 +282,12 @@ class Pacer:
 
     def _strike_if_armed(self, event: Event) -> None:
         """This runs in the thread that has caused the event, so it leaves the fault itself to the scenario's loop."""
+        for fault, (partition, offset) in self._kills_at_commit:
+            if event.kind in (COMMIT_SENT, COMMIT) and event.offsets.get(partition, range(0)).start > offset:
+                self._kills_at_commit.remove((fault, (partition, offset)))
+                for service in (own for own in self._world.services if own.life == event.who):
+                    self._loop.call_soon_threadsafe(self._strike, fault, service)
+                break
         for armed in (self._armed, self._standing):
             for position, (fault, services) in enumerate(armed):
                 for service in services:

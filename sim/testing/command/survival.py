@@ -8,8 +8,8 @@ from collections.abc import Iterable
 from itertools import chain
 from typing import Final
 
-from odradek.sim.testing.command.aiming import BAD_INPUT, Aims, kinds_at
-from odradek.sim.testing.command.coverage import INDENT
+from odradek.sim.testing.command.aiming import BAD_INPUT, BAD_INPUT_AND_KILL, WITH_KILL, Aims, kinds_at
+from odradek.sim.testing.command.coverage import INDENT, labelled_line
 from odradek.sim.testing.command.error_paths import AFTER
 from odradek.sim.testing.command.profile import DELAYED_SENDS, Site
 from odradek.sim.testing.judging.judge import Judge
@@ -90,7 +90,7 @@ class Survival:
             return False
         outputs = self._judge.checked_outputs
         uncompared = [target for target in outputs if not result.compared.get(target)]
-        if uncompared == outputs or kind == BAD_INPUT:
+        if uncompared == outputs or kind in (BAD_INPUT, BAD_INPUT_AND_KILL):
             return uncompared != outputs
         for target in uncompared:
             writers = {site.service for site in self._sites.values() if _writes(site, target)}
@@ -105,11 +105,16 @@ class Survival:
         lines = [f"killed at:   {', '.join(kills)}"] if kills else []
         if any(moment for moment, _ in self._results):
             lines += self._table()
-        if ("", OUTAGE) in self._results:
-            lines.append(f"outage:      {self._result('', OUTAGE)}, with a cluster that was down for a minute")
-        if ("", BAD_INPUT) in self._results and not self._stall:
-            lines.append(f"bad input:   {self._result('', BAD_INPUT)}, with an input that cannot be parsed")
-        return lines + [f"warning:     {self._stall}"] * bool(self._stall)
+        lines += self._line_with_kill("outage", OUTAGE, "a cluster that was down for a minute")
+        if self._stall:
+            return [*lines, labelled_line("warning", self._stall)]
+        return lines + self._line_with_kill("bad input", BAD_INPUT, "an input that cannot be parsed")
+
+    def _line_with_kill(self, label: str, kind: str, description: str) -> list[str]:
+        """Return the line of a fault that runs alone, and once more with a kill; none if neither run has passed."""
+        alone, with_kill = self._result("", kind), self._result("", WITH_KILL[kind])
+        text = f"{alone}, with {description}" + f"; {with_kill}, with a kill too" * (with_kill != NOT_TRIED)
+        return [] if alone == with_kill == NOT_TRIED else [labelled_line(label, text)]
 
     def _table(self) -> list[str]:
         """The rows of the error paths stand below the others, under a line that names their cause."""

@@ -14,7 +14,16 @@ from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Final
 
-from odradek.sim.testing.command.aiming import BAD_INPUT, ENDINGS, describe, inputs_needed, needs_rush
+from odradek.sim.testing.command.aiming import (
+    BAD_INPUT,
+    BAD_INPUT_AND_KILL,
+    DOWN_MS,
+    ENDINGS,
+    WITH_KILL,
+    describe,
+    inputs_needed,
+    needs_rush,
+)
 from odradek.sim.testing.command.call_faults import Backlog, RunContext
 from odradek.sim.testing.command.error_paths import revealed_by
 from odradek.sim.testing.command.injection import RESTART_S_MAX, Injector, Strike
@@ -24,7 +33,7 @@ from odradek.sim.testing.command.progress import Progress
 from odradek.sim.testing.command.recovery import PROBING, Prober, Recovery, is_unusual, probes_among
 from odradek.sim.testing.command.survival import STILL_RETRYING, UNCHECKED, tolerated_rules
 from odradek.sim.testing.judging.judge import Judge, is_missing
-from odradek.sim.testing.judging.model import RELEASE_0_8, RELEASE_0_9, Assessment, Judged, ServiceTest
+from odradek.sim.testing.judging.model import RELEASE_0_8, RELEASE_0_9, RELEASE_0_10, Assessment, Judged, ServiceTest
 from odradek.sim.testing.observing import observed
 from odradek.sim.testing.observing.following import Location
 from odradek.sim.testing.observing.observed import FAULT, SEND, Event, Partition, located
@@ -34,6 +43,8 @@ from odradek.sim.testing.services.faults import OUTAGE, Fault
 
 UNPARSABLE: Final = b"\xff\xfe{unparsable"
 """This is no UTF-8, JSON or number, and does not begin like a record with a schema."""
+INPUTS_BEFORE_BAD_INPUT: Final = 3
+"""So many inputs arrive just before the bad input that a kill follows, so that they may still be in a buffer."""
 CRASHES_MAX: Final = 2
 DELIVERIES_MAX: Final = 30
 EVENTS_MAX: Final = 5000
@@ -108,9 +119,13 @@ class Sweep:
                 share = share[1:]
             self._warm_lives = self._lives()
             self._first_events.append((fault, len(self._events)))
-            if fault.kind == BAD_INPUT:
-                self.struck[fault.trigger, fault.kind] = set()
+            if fault.kind in WITH_KILL.values():
+                self._pacer.fault_releases |= dict.fromkeys(range(total), RELEASE_0_10)
+            if fault.kind in (BAD_INPUT, BAD_INPUT_AND_KILL):
+                first = len(self._events)
                 await self._strike_with_bad_input(fault, share)
+                if fault.kind == BAD_INPUT or self._has_killed_since(first):
+                    self.struck[fault.trigger, fault.kind] = set()
             elif not await self._strike(injector, fault, share):
                 break
         if self._unsent and not self.stall:
@@ -270,7 +285,8 @@ class Sweep:
             topic: index for topic, index in written if (topic, index) in read and topic not in self._test.topics
         }
         half = (len(share) + 1) // 2 if between else len(share)
-        await self._write_unparsable(share[:half])
+        kills = fault.kind == BAD_INPUT_AND_KILL
+        await self._write_unparsable(share[:half], kills)
         if self.stall or not share[half:]:
             return
         assessment = await self._catch_up(fault)
@@ -278,34 +294,54 @@ class Sweep:
             await self._pacer.play(share[half:], ())
             return
         self.assessment = assessment
-        await self._play_behind_unparsable(list(between.items()), b"unjudged", share[half:])
+        rest = share[half:]
+        if kills:  # They need this time to get as far as the topics between the services.
+            await self._pacer.play(rest[:INPUTS_BEFORE_BAD_INPUT], ())
+            rest = rest[INPUTS_BEFORE_BAD_INPUT:]
+        await self._play_behind_unparsable(list(between.items()), b"unjudged", rest, kills)
 
-    async def _write_unparsable(self, share: Sequence[int]) -> None:
-        """Write an input that cannot be parsed in front of these inputs, and note if the service gets stuck at it."""
-        following = self._test.inputs[share[0]]
-        if following.url:
-            await self._play_behind_unparsable_request(following.topic, share)
+    async def _write_unparsable(self, share: Sequence[int], kills: bool) -> None:
+        """Write an input that cannot be parsed in front of these inputs, and note if the service gets stuck at it. If a
+        kill follows, the first few inputs go before it."""
+        neighbour = self._test.inputs[share[0]]
+        if kills:
+            await self._pacer.write_at_once(share[:INPUTS_BEFORE_BAD_INPUT])
+            share = share[INPUTS_BEFORE_BAD_INPUT:]
+        if neighbour.url:
+            await self._play_behind_unparsable_request(neighbour.topic, share, kills)
             return
-        key = None if following.key is None else b"unjudged"
-        await self._play_behind_unparsable([(following.topic, following.partition)], key, share)
+        key = None if neighbour.key is None else b"unjudged"
+        await self._play_behind_unparsable([(neighbour.topic, neighbour.partition)], key, share, kills)
+
+    def _has_killed_since(self, first: int) -> bool:
+        return any((event.kind, event.detail) == (FAULT, "kill") for event in self._events[first:])
+
+    async def _kill_all(self) -> None:
+        """Kill each instance once it has had time for the bad input. This is for those that commit no offsets."""
+        await asyncio.sleep(POLL_S)
+        for service in self._world.services:
+            service.kill(DOWN_MS / 1000)
 
     async def _note_stall(self, first: int, locations: list[Location], is_written: Callable[[], bool]) -> None:
         """Wait until the service is past these records, or is stuck at one since the event with the index `first`."""
         wait_s = self._test.seconds + max(self._test.quiet_s, 2 * self._profile.quiet_s)
         deadline = time.monotonic() + wait_s + self._profile.session_ms / 1000
         while locations and not (is_written() and await self._compare() is not None):
-            if time.monotonic() >= deadline or any(_is_stuck(self._events[first:], at) for at in locations):
+            is_late = time.monotonic() >= deadline + self._profile.patience_s * self._has_killed_since(first)
+            if is_late or any(_is_stuck(self._events[first:], at) for at in locations):
                 self.stall = _stall_warning(self._events[first:], locations)
                 return
             await asyncio.sleep(POLL_S)
 
-    async def _play_behind_unparsable_request(self, route: str, share: Sequence[int]) -> None:
+    async def _play_behind_unparsable_request(self, route: str, share: Sequence[int], kills: bool) -> None:
         """A service may pass such a request on as a record, at which its consumer then gets stuck."""
         spare = next(spare for spare in reversed(self._test.spare_requests) if spare.topic == route)
         first = len(self._events)
         self._stage.observed.add(observed.SOURCE, FAULT, "sent a request that cannot be parsed", detail=BAD_INPUT)
         self._pacer.has_unjudged_record = True
         await self._pacer.requests.send_unjudged(spare, UNPARSABLE)
+        if kills:
+            await self._kill_all()
         await asyncio.sleep(self._profile.quiet_s)  # Whatever is written until then stems from that request.
         acks = [event for event in self._events[first:] if event.kind == observed.ACK]
         locations = [(partition, offsets.start) for ack in acks for partition, offsets in ack.offsets.items()]
@@ -313,13 +349,19 @@ class Sweep:
         await self._note_stall(first, locations, lambda: True)
 
     async def _play_behind_unparsable(
-        self, partitions: list[Partition], key: bytes | None, share: Sequence[int]
+        self, partitions: list[Partition], key: bytes | None, share: Sequence[int], kills: bool
     ) -> None:
         first = len(self._events)
-        locations = [await self._pacer.write_unjudged(partition, key, UNPARSABLE) for partition in partitions]
-        for location in locations:
+        locations = []
+        for partition in partitions:
+            location = await self._pacer.write_unjudged(partition, key, UNPARSABLE)
+            locations.append(location)
+            if kills:
+                self._pacer.kill_at_commit_past(location, DOWN_MS)
             text = f"wrote a record that cannot be parsed, as {located(*location)}"
             self._stage.observed.add(observed.SOURCE, FAULT, text, detail=BAD_INPUT)
+        if kills and not self._profile.groups:
+            await self._kill_all()
         playing = asyncio.create_task(self._pacer.play(share, ()))
         await self._note_stall(first, locations, playing.done)
         if self.stall:

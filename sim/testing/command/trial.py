@@ -113,6 +113,8 @@ class Trial:
         lag = await self._wait_until_quiet()
         events = self._observed.events[first_event:]
         observation = await self._observation(lag)
+        if reference is Reference.PLAIN:
+            observation = observation._replace(unseen=self._surroundings.databases.unseen())
         self._world.result = Recording(observation, self._observed.clients, events)
         if reference is Reference.PLAIN:
             check_versions(events)
@@ -326,7 +328,6 @@ class Trial:
             | self._pacer.requests.repeated(),
             queues=self._surroundings.queues(list(effects)),
             unconfirmed=self._pacer.unconfirmed,
-            unseen=self._surroundings.databases.unseen(),
             stored_words=self._surroundings.databases.stored_words(),
             responses=dict(self._pacer.requests.journeys),
             fault_releases=dict(self._pacer.fault_releases),

@@ -49,10 +49,27 @@ class Selector(NamedTuple):
         return [run.lstrip("0") or "0" for text in texts for run in DIGITS.findall(text)[self.part : self.part + 1]]
 
 
+class Flattened(Fields):
+    """These are the fields of some named values. `batches.py` needs those `parts` to split a batch."""
+
+    parts: dict[str, object]
+
+
 def flattened(**parts: object) -> Fields:
     """Return the fields of some named values. Bytes are read as JSON if possible, and otherwise as text."""
     values = grouped(leaf for name, part in parts.items() for leaf in _leaves(name, part, 0))
-    return {path: tuple(texts) for path, texts in values.items()}
+    fields = Flattened((path, tuple(texts)) for path, texts in values.items())
+    fields.parts = parts
+    return fields
+
+
+def parsed(raw: object) -> object:
+    """Return the value of a text of JSON. Anything else is returned as it is."""
+    try:
+        text = raw.decode(errors="surrogateescape") if isinstance(raw, bytes) else raw
+        return json.loads(text) if isinstance(text, str) else raw
+    except (ValueError, RecursionError):
+        return raw
 
 
 def grouped(pairs: Iterable[tuple[Key, Item]]) -> dict[Key, list[Item]]:
@@ -110,13 +127,10 @@ def _leaves(path: str, value: object, depth: int) -> Iterator[tuple[str, str]]:
 def _leaves_of_bytes(path: str, data: bytes, depth: int) -> Iterator[tuple[str, str]]:
     if len(data) in (4, 8) and data.startswith(b"\0\0"):  # This is how Kafka's serializers write a small integer.
         yield path, str(int.from_bytes(data))
-        return
-    text = data.decode(errors="surrogateescape")
-    try:
-        parsed = json.loads(text)
-    except (ValueError, RecursionError):
+    elif (value := parsed(data)) is not data:
+        yield from _leaves(path, value, depth + 1)
+    else:
+        text = data.decode(errors="surrogateescape").rstrip("\r\n")
         yield path, text
         if 1 < len(words := TEXT_FIELD.findall(text)) <= TEXT_FIELDS_MAX:
             yield from ((f"{path}.word {number}", word) for number, word in enumerate(words, 1))
-    else:
-        yield from _leaves(path, parsed, depth + 1)

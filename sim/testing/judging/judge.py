@@ -4,8 +4,9 @@ An *input* is a record or a request that the test sends. An *effect* is a record
 produces, and its *target* is the topic, table or route that gets it. The *references* are three runs without faults:
 a plain one, a retimed one with the same inputs at other times, and a thinned one that lacks a third of them.
 
-1. The judge *learns* from the references. It labels each effect with the inputs that have caused it (`origins.py`),
-   and chooses the checks of each target. What no check covers is reported as not checked.
+1. The judge *learns* from the references. It splits each batch into its items (`batches.py`), labels each effect with
+   the inputs that have caused it (`origins.py`), and chooses the checks of each target. What no check covers is
+   reported as not checked.
 2. It *assesses* each run with faults, which gives a list of differences. All effects of one input together are its
    *outcome* (`outcomes.py`). Effects that belong to no single input, such as totals, are compared by their final state.
 3. It *decides* which differences fail the run, by the options, the approved file, and the roles of the targets.
@@ -17,15 +18,18 @@ Invariant: the judge reads only observations. It knows nothing of the service's 
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from functools import cached_property, partial
 from itertools import filterfalse
 from typing import Final
 
+from odradek.sim.testing.judging.batches import Batches
 from odradek.sim.testing.judging.details import Details
 from odradek.sim.testing.judging.fields import Fields, field_label, grouped
 from odradek.sim.testing.judging.model import (
     RELEASE_0_7,
     RELEASE_0_8,
     RELEASE_0_9,
+    RELEASE_0_10,
     Assessment,
     Demands,
     Difference,
@@ -45,7 +49,7 @@ from odradek.sim.testing.judging.outcomes import RunOutcomes
 from odradek.sim.testing.judging.per_input import PerInput, uncovered
 from odradek.sim.testing.judging.per_key import PerKey, learn_per_key
 from odradek.sim.testing.judging.races import derived_fields
-from odradek.sim.testing.judging.roles import Roles, is_log_line
+from odradek.sim.testing.judging.roles import is_log_line
 from odradek.sim.testing.judging.summaries import Summary
 from odradek.sim.testing.judging.usual import Usual
 from odradek.sim.testing.judging.values import Values
@@ -68,13 +72,16 @@ class Judge:
         references: References,
         demands: Demands = NO_DEMANDS,
         abandoned: Observation | None = None,
+        splits_batches: bool = True,
     ) -> None:
         self.demands = demands
-        self.roles = Roles(demands.roles, inputs, references.plain)
-        origins = Origins(inputs, self.roles, references)
-        self.usual = Usual(origins, abandoned, demands.redact)
+        self.batches = Batches(Origins(inputs, demands.roles, references), splits_batches)
+        origins = self.batches.origins
+        self.roles = origins.roles
+        self.usual = Usual(origins, abandoned and self.batches.split(abandoned), demands.redact)
+        self._new_judge = partial(Judge, inputs, references, demands, abandoned)
         self.unseen = references.plain.unseen
-        """The stores and files that the service writes and no check can read, each with the reason."""
+        """The stores and files that the service writes and no check can read."""
         self.per_input = dict(origins.checks)
         """The checks of the number and the values of each input's effects."""
         self.per_key: dict[Target, PerKey] = {}
@@ -141,6 +148,11 @@ class Judge:
         """Return whether a target has this role in the runs without faults."""
         return target in self.roles.assignments and self.roles.assignments[target].role is role
 
+    @cached_property
+    def without_splitting(self) -> "Judge":
+        """A judge that takes a batch for one effect, as the releases before 0.10.0 did in their approved files."""
+        return self._new_judge(splits_batches=False)
+
     @property
     def undecided(self) -> list[str]:
         """The names of the outcomes and fields that timing decides, and whose numbers vary too."""
@@ -186,7 +198,39 @@ class Judge:
     def assess(self, observation: Observation, has_unjudged_input: bool = False) -> Assessment:
         """Compare a run with the references. It `has_unjudged_input` if a fault has added a record that cannot be
         parsed. Any effect without a known input may stem from that record, so only single inputs are then compared."""
-        run = self.usual.origins.labelled(observation)
+        split = self.batches.split(observation)
+        assessment = self._assess(self.usual.origins.labelled(split), has_unjudged_input)
+        has_batches = self.batches.paths or split != observation
+        if (
+            has_batches
+            and self.demands.is_file_older_than(RELEASE_0_10)
+            and any(map(self.fails, assessment.differences))
+        ):
+            return self._spared(assessment, self.without_splitting.assess(observation, has_unjudged_input))
+        return assessment
+
+    def _spared(self, assessment: Assessment, unsplit: Assessment) -> Assessment:
+        """Spare the outcomes and facts that the approved file lacks only because it describes whole batches. A loss
+        that only splitting reveals is not spared, and neither is what `--strict` forbids without any file."""
+        failing = {own.input for own in unsplit.differences if is_provisional(own) and self.fails(own)}
+        accepted = {own.input for own in unsplit.differences if own.judged and own.judged.is_approved}
+        differences = []
+        for difference in assessment.differences:
+            index, judged = difference.input, difference.judged
+            if index not in failing and judged is None and difference.rule == NEW_OUTCOME:  # It is a broken fact.
+                continue
+            if index not in failing and judged is not None and self.forbids(judged):
+                was_lost = index is not None and unsplit.outcomes[index].kind is Kind.LOSS
+                if index in accepted and (was_lost or judged.kind is not Kind.LOSS):
+                    judged = judged._replace(is_approved=True, is_spared=True)
+                else:
+                    judged = self._with_approval(judged, RELEASE_0_10)
+                if index is not None:
+                    assessment.outcomes[index] = judged
+            differences.append(difference._replace(judged=judged))
+        return assessment._replace(differences=differences)
+
+    def _assess(self, run: Observation, has_unjudged_input: bool) -> Assessment:
         allowed = self.demands.approvals.allowed if self.demands.approvals else ()
         outcomes = RunOutcomes(self.usual, run, allowed)
         # From here on, `written` has the inputs that must have all their effects, whatever their response was.
@@ -392,6 +436,8 @@ class Judge:
         self.usual_counts += earlier.usual_counts
         self.usual.reliable &= earlier.usual.reliable
         self._also_usual |= earlier._also_usual
+        if self.batches.paths and self.demands.is_file_older_than(RELEASE_0_10):
+            self.without_splitting.inherit(earlier.without_splitting)
 
 
 def is_missing(difference: Difference) -> bool:

@@ -23,6 +23,7 @@ Release = tuple[int, ...]
 RELEASE_0_7: Final = (0, 7, 0)
 RELEASE_0_8: Final = (0, 8, 0)
 RELEASE_0_9: Final = (0, 9, 0)
+RELEASE_0_10: Final = (0, 10, 0)
 
 Headers = tuple[tuple[bytes, bytes | None], ...]
 
@@ -417,6 +418,16 @@ class Target(NamedTuple):
     """Whether the store removes the entries by itself after some time."""
 
 
+class Unseen(NamedTuple):
+    """This describes a store or a file that the service writes, and that no check can read."""
+
+    reason: str
+    may_hold_results: bool = True
+    """Whether there is no verdict if nothing else is checked."""
+    ignored_as: str = ""
+    """The value of `--ignore` that accepts it."""
+
+
 class Observation(NamedTuple):
     """An observation is what a service has done in one run."""
 
@@ -432,8 +443,8 @@ class Observation(NamedTuple):
     """The targets from which the service takes items again, such as an outbox or a topic for retries."""
     unconfirmed: dict[int, Location] = {}  # noqa: RUF012 - it is never changed
     """The requests that got no response, or one with an error. Each must have all of its effects, or none."""
-    unseen: dict[str, str] = {}  # noqa: RUF012 - it is never changed
-    """The stores and the files that were written and cannot be read, each with the reason."""
+    unseen: dict[str, Unseen] = {}  # noqa: RUF012 - it is never changed
+    """The stores and the files that were written and cannot be read, by name. Only the plain reference has them."""
     responses: dict[int, tuple[Response, ...]] = {}  # noqa: RUF012 - it is never changed
     """For each journey that has ended, the result of each step that it has taken."""
     stored_words: frozenset[str] = frozenset()

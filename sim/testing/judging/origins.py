@@ -5,7 +5,7 @@ An effect belongs to an input if it repeats an id of that input, or has an id th
 effects or responses it occurs. An effect with that id may in turn introduce further ids, such as that of a payment.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import product
 from typing import Final
 
@@ -26,13 +26,17 @@ Orphans = list[tuple[Target, Fields]]
 
 
 class Origins:
-    """This class attributes the effects of one test: first by the ids of inputs, and then by made ids."""
+    """This class attributes the effects of one test: first by the ids of inputs, and then by made ids. `named` has
+    the roles that the user has assigned."""
 
-    def __init__(self, inputs: Sequence[Input], roles: Roles, references: References) -> None:
+    def __init__(self, inputs: Sequence[Input], named: Mapping[str, Role], references: References) -> None:
         self._ids: Ids = {_label(index): index for index in range(len(inputs))}
         """The input that each value of `ORIGIN` names."""
         self.inputs = inputs
-        self.roles = roles
+        self._named = named
+        self.roles = roles = Roles(named, inputs, references.plain)
+        self.recorded = references
+        """The references as they were given. In `references`, each effect is labelled with its inputs."""
         self.checks: dict[Target, list[PerInput]] = {}
         unique = unique_fields(inputs)
         for target in roles.compared:
@@ -54,6 +58,10 @@ class Origins:
         for target in roles.compared:
             if all(ORIGIN in effect for run in self.references for effect in self.uncovered(target, run)):
                 self._add_checks(target, self.references, [(Selector(ORIGIN, WHOLE), self._ids)])
+
+    def of(self, references: Iterable[Observation]) -> "Origins":
+        """Return what other references show about the same inputs."""
+        return Origins(self.inputs, self._named, References(*references))
 
     def _add_checks(self, target: Target, references: References, id_fields: list[tuple[Selector, Ids]]) -> None:
         for _ in range(ID_FIELDS_MAX):
@@ -116,10 +124,11 @@ class Origins:
                 owned.setdefault(target, []).append(Owned(response.fields, {index}))
         for target, effects in observation.effects.items():
             if self.roles.of(target, observation).role is not Role.IGNORED:
-                owned[target] = [Owned(effect, self._named_inputs(target, effect)) for effect in effects]
+                owned[target] = [Owned(effect, self.named_inputs(target, effect)) for effect in effects]
         return owned
 
-    def _named_inputs(self, target: Target, effect: Fields) -> set[int]:
+    def named_inputs(self, target: Target, effect: Fields) -> set[int]:
+        """Return the inputs whose own ids an effect has. A number counts only in a field that a check has confirmed."""
         for check in self.checks.get(target, ()):
             if inputs := check.inputs_of(effect):
                 return set(inputs)

@@ -10,18 +10,21 @@ chance fails this test, and so does a service that samples its input.
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from itertools import chain
 from typing import Final, NamedTuple
 
 from odradek.sim.testing.judging.fields import (
     NUMBER,
     ORIGIN,
     PARTS,
+    WHOLE,
     Fields,
     Selector,
     grouped,
     name_of,
     number_of,
     paths_of,
+    words_of,
 )
 from odradek.sim.testing.judging.model import Difference, Input, Observation, References, Target
 from odradek.sim.testing.observing.observed import DUPLICATE, LOSS
@@ -32,8 +35,14 @@ ByInput = dict[int, list[Fields]]
 Content = tuple[tuple[str, ...], ...]
 """The values of some fields of one effect."""
 
-DIAGNOSTIC: Final = re.compile(r"error|exception|reason|attempt|retry|retries|redeliver", re.IGNORECASE)
-"""A field with such a name may describe the processing, which a fault rightly changes. See `_is_result`."""
+DIAGNOSTIC: Final = re.compile(
+    r"\b(errors?|exceptions?|reasons?|attempt(s|ed)?|retry(able)?|retrie[sd]|redeliver(ed|y|ies))\b"
+    r"([^.]*(?<! fee)(?<! cents)(?<! amount)(?<! price)|\.(status|state))$"
+    r"|(\berrors?|\bexceptions?|\.(reason|attempt|retry|retries))"
+    r"\.(code|message|msg|text|type|class|name|kind|cause|details?|description|stack( ?trace)?|count|number)$"
+)
+"""This fits the words of a path such as `last_error`, `error.code` or `attempts`, but not `payment_attempt.cents`. Such
+a field may describe the processing, which a fault rightly changes. See `_is_result`."""
 VALUES_MAX: Final = 12
 """A field with more values than this holds data, and no state or code."""
 CANDIDATES_MAX: Final = 200
@@ -132,13 +141,18 @@ def learn_per_input(
     target: Target, effects: list[list[Fields]], references: References, unique: list[tuple[Selector, Ids]]
 ) -> PerInput | None:
     """Return the best check that the references confirm, if any. `effects` has a list for each reference."""
-    for selector, ids, is_numeric in _candidates(effects[0], unique)[:CANDIDATES_MAX]:
+    candidates = _candidates(effects[0], unique)[:CANDIDATES_MAX]
+    whole_ids = [(own.selector, own.ids) for own in candidates if not (own.is_numeric or own.is_run_of_digits)]
+    for selector, ids, is_numeric, is_run_of_digits in candidates:
         runs = [_attributed(of_run, selector, ids) for of_run in effects]
         plain, retimed, thinned = runs
+        # Where a whole id names the input, digits that name another one do so by chance, as `c-4` does `order-4`.
+        if is_run_of_digits and any(_attributed(list(chain(*plain.values())), *whole) for whole in whole_ids):
+            continue
         kept = references.thinned.written.keys()
         # An input that was left out must have no effect. Numbers agree by chance, so for them it must also be seen that
-        # an effect disappears with its input.
-        if not retimed or not thinned.keys() <= kept or (is_numeric and plain.keys() <= kept):
+        # an effect disappears with its input, and that others stay.
+        if not retimed or not thinned.keys() <= kept or (is_numeric and (plain.keys() <= kept or not thinned)):
             continue
         known = thinned | retimed | plain
         # The runs may differ only in their last inputs, which can wait for a batch to fill.
@@ -153,22 +167,39 @@ def learn_per_input(
     return None
 
 
-def _candidates(effects: list[Fields], unique: list[tuple[Selector, Ids]]) -> list[tuple[Selector, Ids, bool]]:
-    """Return the parts of effects that have ids of inputs, the most convincing first, and whether these are numbers."""
+class _Candidate(NamedTuple):
+    selector: Selector
+    ids: Ids
+    is_numeric: bool
+    is_run_of_digits: bool
+    """Whether the effect or the input has the id only as some digits within a field."""
+
+
+def _candidates(effects: list[Fields], unique: list[tuple[Selector, Ids]]) -> list[_Candidate]:
+    """Return the parts of effects that have ids of inputs, the most convincing first."""
     ranked = []
-    for selector in (Selector(path, part) for path in paths_of(effects) for part in PARTS):
+    # Below an id, as in a map from ids, a field has only one input, and says nothing about the rest of its effect.
+    text_ids = {
+        text
+        for source, ids in unique
+        if source.part == WHOLE
+        for text in ids
+        if not (text.isalpha() or text.isdecimal())
+    }
+    paths = [path for path in paths_of(effects) if text_ids.isdisjoint(path.lower().split("."))]
+    for selector in (Selector(path, part) for path in paths for part in PARTS):
         values = {value for effect in effects for value in selector.values(effect)}
         for source, ids in unique:
             if shared := values & ids.keys():
                 is_numeric = all(map(NUMBER.fullmatch, shared))
                 if not is_numeric or 2 * len(shared) > len(values):
                     rank = is_numeric, -len(shared), name_of(selector.path) != name_of(source.path), selector.part
-                    ranked.append((rank, (selector, ids, is_numeric)))
+                    ranked.append((rank, _Candidate(selector, ids, is_numeric, max(selector.part, source.part) >= 0)))
     return [candidate for _, candidate in sorted(ranked, key=lambda entry: entry[0])]
 
 
 def _attributed(effects: list[Fields], selector: Selector, ids: Ids) -> ByInput:
-    """Return the effects of each input. An effect with several ids, such as a batch, belongs to each of them."""
+    """Return the effects of each input. An effect with several ids, such as a key's list, belongs to each of them."""
     return grouped((ids[value], effect) for effect in effects for value in selector.values(effect) if value in ids)
 
 
@@ -189,7 +220,8 @@ def _is_result(path: str, target: Target, is_rare: bool, runs: list[ByInput], re
         return False
     # Only the name distinguishes `attempts = 2` from a quantity that was added twice. The name does not count for data,
     # such as amounts, nor for the state of a row, which passes through more words than it ends with.
-    if DIAGNOSTIC.search(path) and (len(values) <= VALUES_MAX or has_sentences):
+    path_in_words = ".".join(" ".join(words_of(name)) for name in path.partition(".word ")[0].split("."))
+    if DIAGNOSTIC.search(path_in_words) and (len(values) <= VALUES_MAX or has_sentences):
         words = {word for word in references.plain.stored_values(path) if not word.isdecimal()}
         if target.is_log or len(words) <= len(values):
             return False

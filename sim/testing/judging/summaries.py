@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 from odradek.sim.testing.judging.fields import Fields, grouped, name_of, words_of
 from odradek.sim.testing.judging.model import Input, Target
-from odradek.sim.testing.judging.per_input import DIAGNOSTIC, VALUES_MAX
+from odradek.sim.testing.judging.per_input import VALUES_MAX
 from odradek.sim.testing.judging.roles import is_log_line
 from odradek.sim.testing.reporting.redaction import is_secret_field
 
@@ -25,7 +25,7 @@ STATE_NAME: Final = re.compile(
 )
 NUMBERED_STATES: Final = ("status", "state")
 """Fields with these names may hold the position of a value in an enumeration."""
-NO_STATE: Final = re.compile(r"content.?type|media.?type", re.IGNORECASE)
+NOT_SHOWN: Final = re.compile(r"error|exception|reason|attempt|retry|retries|redeliver|(content|media).?type", re.I)
 WORD_VALUE: Final = re.compile(r"[^\W\d](?:[^\W\d]|[ .-](?=\w)){0,59}(?:(?<=[vV])\d)?")
 UNDER_WAY: Final = re.compile(r"retry|pending|processing|progress|waiting|queued", re.IGNORECASE)
 """A state with such a word says that the work is still to be done."""
@@ -133,7 +133,7 @@ def _is_named_as_state(path: str) -> bool:
 
 def _may_be_shown(path: str) -> bool:
     """Return whether the approved file may have the value of a field. It is compared in any case."""
-    return not (DIAGNOSTIC.search(path) or NO_STATE.search(path) or is_secret_field(name_of(path)))
+    return not (NOT_SHOWN.search(path) or is_secret_field(name_of(path)))
 
 
 def _is_copied(path: str, value: str, source: Input) -> bool:

@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Callable, Hashable, Iterator
 from typing import Final, NamedTuple, TypeVar
 
-from odradek.sim.testing.judging.fields import STATE_VALUE, Fields, grouped, name_of, paths_of
+from odradek.sim.testing.judging.fields import ORIGIN, STATE_VALUE, Fields, grouped, name_of, paths_of
 from odradek.sim.testing.judging.model import Difference, Observation, Outcome, Role, Target
 from odradek.sim.testing.judging.origins import Origins
 from odradek.sim.testing.judging.per_input import VALUES_MAX
@@ -68,6 +68,8 @@ class Usual:
         self.repetitions = {summary: set(map(len, lists)) for summary, lists in alike.items()}
         """How many effects with each summary an input has had."""
         self.passed_states = {own: self._passed_states(own, alike[own]) for own in alike if not own.target.is_log}
+        self.unsplit = {target: paths for target in self.targets if (paths := self._unsplit_fields(target))}
+        """The fields that vary among effects of several inputs that cannot be split. Their values are not compared."""
         self._learn_results()
         self._after_steps: dict[tuple[str, int], set[frozenset[Summary]]] = {}
         if abandoned is not None:
@@ -110,6 +112,14 @@ class Usual:
     def compared_fields(self, target: Target) -> set[str]:
         """Return the fields of a target that `per_input.py` compares. They depend only on the input."""
         return {path for check in self.origins.checks.get(target, ()) for path in check.paths}
+
+    def _unsplit_fields(self, target: Target) -> set[str]:
+        effects = [effect for run in self.references for effect in run.effects.get(target, ())]
+        sources = ([self.inputs[index].topic for index in self.origins.inputs_of(effect)] for effect in effects)
+        if all(len(topics) == len(set(topics)) for topics in sources):  # A join has one input of each topic.
+            return set()
+        varying = {path for path in paths_of(effects) if len({frozenset(own.get(path, ())) for own in effects}) > 1}
+        return varying - self.compared_fields(target) - {ORIGIN}
 
     def _passed_states(self, summary: Summary, lists: list[list[Fields]]) -> dict[str, set[str]]:
         """Return the fields of a row that are states whatever their names, each with the values that it only passes

@@ -95,7 +95,8 @@ class Values:
         for summary, alike in effects.items():
             usual = summary.without_departures
             constants = self._constants.get((usual, index)) or self._constants.get((usual, None))
-            if constants is not None and (paths := constants.changed_in(alike)):
+            unsplit = self._usual.unsplit.get(summary.target, set())
+            if constants is not None and (paths := constants.changed_in(alike) - unsplit):
                 yield summary, paths
 
     def exceeded(self, judged: Mapping[int, Judged], effects: Mapping[int, Effects]) -> Iterator[tuple[Decision, str]]:
@@ -122,9 +123,8 @@ class Values:
             constants.varying.update(varying, compared)
             if index is not None or sum(map(len, samples)) >= SAMPLES_MIN:
                 self._constants[summary, index] = constants
-        if all(len(effect.get(ORIGIN, ())) <= 1 for effect in chain(*samples)):  # A batch's fields vary with its size.
-            for path in sorted(varying - compared - {ORIGIN}):
-                self._add(Decision(f"{field_label(path)} in {label_of(summary.target.name)}", summary, path))
+        for path in sorted(varying - compared - {ORIGIN, *self._usual.unsplit.get(summary.target, ())}):
+            self._add(Decision(f"{field_label(path)} in {label_of(summary.target.name)}", summary, path))
 
     def _add(self, decision: Decision) -> None:
         plain, retimed, _ = map(decision.counts, self._usual.outcomes, self._runs)

@@ -194,14 +194,17 @@ class Service:
             self._process.kill()
 
 
-async def shut_out(stage: Stage, instances: Sequence[Service], seconds: float) -> None:
+async def shut_out(stage: Stage, instances: Sequence[Service], seconds: float, kills: bool = False) -> None:
     """Let the whole cluster refuse the connections of the services for this time. An instance that exits meanwhile is
-    restarted after half of that time, as after an orchestrator's back-off, so it starts once without a cluster."""
+    restarted after half of that time, as after an orchestrator's back-off, so it starts once without a cluster. If
+    it `kills`, each instance is made to do so."""
     text = f"refused all connections for {seconds:.1f} s"
     stage.observed.add("the cluster", FAULT, text, detail=OUTAGE, seconds=seconds)
     stage.shut_out_services(seconds)
     for instance in instances:
         instance.restart_s = seconds / 2
+        if kills:
+            instance.kill(seconds / 2)
     await asyncio.sleep(seconds)
     for instance in instances:
         instance.restart_s = RESTART_S

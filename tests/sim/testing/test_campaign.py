@@ -45,14 +45,32 @@ def test_the_first_round_is_small_unless_the_options_say_otherwise(options, expe
     assert [(nodes, test.services[0].instances, len(test.inputs)) for test, nodes in sizes(options)] == expected
 
 
-def test_two_sweeps_and_the_outage_strike_all_cells_and_the_kills_keep_their_seeds():
+def test_two_sweeps_and_three_single_runs_strike_all_cells_and_the_kills_keep_their_seeds():
     aims = aims_of(PROFILE, sizes()[0].test, tuple(AIMED_KINDS), overwrites=False, is_real=False)
 
-    *sweeps, last = aims.first_seeds()
-    assert (sweeps, aims.names()[last]) == ([2_000_000, 2_000_001], "an outage of the cluster")
-    assert {seed for cells in aims.sweeps.values() for seed in cells} == aims.singles.keys() - {last}
+    sweeps, singles = aims.first_seeds()[:2], aims.first_seeds()[2:]
+    assert sweeps == [2_000_000, 2_000_001]
+    assert [aims.names()[seed] for seed in singles] == [
+        "an outage of the cluster",
+        "an input that cannot be parsed, with a kill",
+        "an outage of the cluster, with a kill",
+    ]
+    assert {seed for cells in aims.sweeps.values() for seed in cells} == aims.singles.keys() - set(singles)
     kills = [aims.singles[seed].trigger for seed in range(1_000_000, 1_000_004)]
     assert kills == ["commit sent", "send (invoices)", "delivery", "delayed sends"]
+
+
+@pytest.mark.parametrize(
+    ("faults", "with_kill"),
+    [
+        ("nodes,bad-input", []),
+        ("kill", []),
+        ("kill,bad-input", ["bad-input-and-kill"]),
+        ("services,nodes", ["node-outage-and-kill"]),
+    ],
+)
+def test_a_fault_meets_a_kill_only_if_both_are_chosen(faults, with_kill):
+    assert [kind for kind in kinds_chosen(faults)[1] if kind.endswith("-and-kill")] == with_kill
 
 
 @pytest.mark.parametrize("faults", ["kill", "services", "calls", "call-slow,bad-input", "nodes"])

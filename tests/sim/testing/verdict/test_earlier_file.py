@@ -1,4 +1,4 @@
-"""A correct service passes with the approved files that releases 0.7.0 and 0.8.0 have written for it."""
+"""A correct service passes with the approved files that releases 0.7.0 to 0.9.0 have written for it."""
 
 import json
 import shutil
@@ -33,8 +33,9 @@ def test_the_file_of_release_0_7_0_passes_with_a_hint(tmp_path, capsys):
     assert (code, "Run the command with --approve" in (report := capsys.readouterr().out)) == (0, True), report
 
 
-def test_the_file_of_release_0_8_0_passes_even_under_strict(tmp_path, capsys):
-    shutil.copy(RELEASED / "format-8" / "billing.outcomes", tmp_path)
+@pytest.mark.parametrize("folder", ["format-8", "format-9"])
+def test_the_file_of_a_later_release_passes_even_under_strict(folder, tmp_path, capsys):
+    shutil.copy(RELEASED / folder / "billing.outcomes", tmp_path)
 
     code = sim(tmp_path, "call-refused,node-outage", "--strict")
 

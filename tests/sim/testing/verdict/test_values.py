@@ -11,7 +11,7 @@ import pytest
 from odradek.sim.testing.command.approvals import read_approvals
 from odradek.sim.testing.command.recovery import is_unusual
 from odradek.sim.testing.judging.fields import flattened
-from odradek.sim.testing.judging.model import RELEASE_0_8, RELEASE_0_9, Kind, Response, Role, Target
+from odradek.sim.testing.judging.model import RELEASE_0_8, RELEASE_0_9, RELEASE_0_10, Kind, Response, Role, Target
 from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, NEW_OUTCOME
 from tests.sim.testing.verdict import test_rules
 from tests.sim.testing.verdict.test_details import approve, judge_with_stored, numbered
@@ -102,6 +102,25 @@ def test_the_name_of_a_column_excuses_no_unfinished_work(field, first, last, see
     judge = judge_with_stored([f"{field}={first}", f"{field}={last}"], numbered(field, last))
 
     assert failing_rules(judge, observe(numbered(field, last), numbered(field, seen))) == rules
+
+
+def nested(path, value):
+    name, _, rest = path.partition(".")
+    return {name: nested(rest, value) if rest else value}
+
+
+DIAGNOSTIC_PATHS = ["attempts", "lastError", "retry_count", "error.code", "card_error.message", "card.retry.count"]
+OTHER_PATHS = ["payment_attempt.cents", "payment_attempt.number", "retry.cents", "retry_fee", "reasonable", "terror"]
+
+
+@pytest.mark.parametrize("path", DIAGNOSTIC_PATHS + OTHER_PATHS)
+def test_a_mere_part_of_a_path_does_not_make_a_wrong_value_a_remark(path):
+    def system(order, serial):
+        return writes(PAID, **nested(path, 1000 + order["amount"]))(order, serial)
+
+    rules = failing_rules(judge_of(system, strict=True), observe(system, writes(PAID, **nested(path, 0))))
+
+    assert rules == {NEW_OUTCOME if path in DIAGNOSTIC_PATHS else LOSS}
 
 
 def test_another_error_code_is_a_new_outcome_and_no_loss():
@@ -269,6 +288,7 @@ def judge_with(text, tmp_path, **demands):
         (CANCELS, None, [], False),
         (CANCELS, RELEASE_0_8, [7], False),
         (CANCELS, RELEASE_0_9, [7, 8], False),
+        (CANCELS, RELEASE_0_10, [7, 8, 9], False),
         (DEAD_LETTER, RELEASE_0_9, [7, 8], True),
         (CHARGED, RELEASE_0_9, [], False),
         (all_of(CHARGED, writes(PAID, currency="DE00")), None, [7, 8], False),
