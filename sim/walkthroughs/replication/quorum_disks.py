@@ -9,6 +9,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.metadata import snapshots
 from odradek.core.metadata.admission import OTHER_HISTORY
+from odradek.core.metadata.first_snapshot import first_snapshot
 from odradek.core.raft.ballot import ELECTION_FILE
 from odradek.core.raft.control import KRaftVersionRecord, build_control
 from odradek.core.raft.ports import FETCH_WAIT_MS, SnapshotId
@@ -323,6 +324,16 @@ def _empty_node_is_no_static_voter(sandbox: Sandbox) -> None:
     sandbox.require(result_of(response).vote_granted, "a new node refuses a candidate that names its directory")
 
 
+def _new_disk_is_no_copy(sandbox: Sandbox) -> None:
+    """A node with a new disk and a new address has fetched an old snapshot, which lists its former disk at its former
+    address. That is no sign of a copied disk, so the node starts."""
+    former_voters = voters_with(directory_of(NODE), OTHERS, QUORUM_PORT + 1)
+    servers = f"{HOST}:{QUORUM_PORT},another-name-of-a-voter:{QUORUM_PORT}"
+    settings = {"controller.quorum.voters": None, "controller.quorum.bootstrap.servers": servers}
+    node = RealNode(sandbox, ONLY_CONTROLLER | settings, files=lambda _: dict([first_snapshot(former_voters)]))
+    sandbox.require(node.host.running, "a node takes the entry of its former disk for its own")
+
+
 def _two_histories_keep_serving(sandbox: Sandbox) -> None:
     """The first voter of three gets an empty disk, and settings that name no other node, so it founds a cluster. When
     the others reach it, each side reports the other, and neither stops."""
@@ -354,5 +365,6 @@ def voter_claims_only_what_it_has(sandbox: Sandbox) -> None:
         _truncation_takes_back_the_version,
         _unreadable_files_stop_the_start,
         _empty_node_is_no_static_voter,
+        _new_disk_is_no_copy,
         _two_histories_keep_serving,
     )
