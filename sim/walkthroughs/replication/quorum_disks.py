@@ -330,7 +330,7 @@ def _new_disk_is_no_copy(sandbox: Sandbox) -> None:
     former_voters = voters_with(directory_of(NODE), OTHERS, QUORUM_PORT + 1)
     servers = f"{HOST}:{QUORUM_PORT},another-name-of-a-voter:{QUORUM_PORT}"
     settings = {"controller.quorum.voters": None, "controller.quorum.bootstrap.servers": servers}
-    node = RealNode(sandbox, ONLY_CONTROLLER | settings, files=lambda _: dict([first_snapshot(former_voters)]))
+    node = RealNode(sandbox, {**ONLY_CONTROLLER, **settings}, files=lambda _: dict([first_snapshot(former_voters)]))
     sandbox.require(node.host.running, "a node takes the entry of its former disk for its own")
 
 
