@@ -1,4 +1,5 @@
-"""This module counts the bytes of a node's requests in progress, and decides which clients their bound slows.
+"""This module counts the bytes of a node's requests in progress, and decides which clients are slowed when the sum
+exceeds its bound, `queued.max.request.bytes`.
 
 Many requests wait for other requests: a Produce for the fetches of followers, a Fetch for a Produce, a JoinGroup for
 the last member. A bound that stopped all clients would let them freeze the node until they time out. So each request
@@ -7,12 +8,14 @@ counts in the `RequestPool` of its kind, and there is one rule:
     While all pools together exceed the bound, each pool that has a quarter of the bound is *full*.
     A full pool slows only the clients that add to it.
 
-It slows them in three ways. None concerns a connection whose requests take at most `Limits.connection_request_bytes`.
+It slows them in three ways. None concerns a connection whose requests take at most `Limits.connection_request_bytes`
+(16 KiB). A frame of at most that size is *small*, and is read without a buffer of its own.
 
 * A connection with more than that in full pools is not read until its own requests have their responses (`Session`).
   That is how Kafka treats every connection.
-* A large frame that would count in a full pool gets no buffer (`io/broker/frame_budget.py`).
-* A large Fetch that would wait in a full pool gets its response at once, and its connection waits in its place.
+* Any other frame that would count in a full pool gets no buffer (`io/broker/frame_budget.py`).
+* A Fetch that is not small, and would wait for records in a full pool, gets its response at once. Its connection is
+  then not read for a moment, so that the consumer does not spin.
 
 Invariant: the node reads the next small request of a connection that has no request in progress, whatever other
 connections have sent.
@@ -92,16 +95,19 @@ class Backlog:
         """The requests of clients whose frames have needed no buffer of their own."""
         self._medium = {kind: RequestPool() for kind in RequestKind}
         self._large = {kind: RequestPool() for kind in RequestKind}
+        """The pools of the other frames of clients: up to `MEDIUM_FRAME_BYTES_MAX`, and above it."""
         self.large_produces = (self._large[RequestKind.PRODUCE], self._large[RequestKind.TRANSACTIONAL_PRODUCE])
+        """The pools whose frames the driver also leaves unread while too many records wait for the disk."""
         self.nodes = RequestPool()
         """The requests of other nodes."""
         self.fetches = RequestPool()
-        """The fetches of consumers that wait for records."""
+        """The fetches of consumers that wait for records. Until then, they are small or of the kind `FETCH`."""
         self.released = RequestPool()
-        """The requests that have given their buffers back, and wait for others. No frame waits for this pool.
+        """The requests that have given their buffers back, and wait for followers or for the members of a group. No
+        frame waits for this pool.
 
         A Produce counts here with its whole size, although it keeps only its response. That limits by how much
-        producers can run ahead of the followers and the disk: by the bound, and by one request for each connection.
+        producers can run ahead of the followers and the disk: by the bound plus one request for each connection.
         """
         self.timed: deque[tuple[str, Instant]] = deque(maxlen=TIMED_MAX)
         """The metric name and the arrival time of each completed request that was sampled for the latency metrics. The

@@ -17,12 +17,13 @@ go on to shut down or to give way, because no clean election can lose those reco
 records with acks=1 or acks=0, it skips steps 1 to 3, and drains at once. At its time limit a leader is released anyway,
 and the hand-over is *forced*. `specs/HandOver.tla` specifies these rules.
 
-A release holds only for the replicas that the leader has counted (see `safe_end`). Any other replica joins the ISR of a
-released leader only when it has those records too. A leader does not count a replica whose broker has stopped in order,
-because the whole cluster may be stopping. If that replica is elected later, it may lack the last records with acks=1.
+Before its release, a leader waits for the replicas that could be elected next (see `safe_end`). Any other replica may
+lack acknowledged records, so a released leader adds it to the ISR only when it has copied them. There is one exception:
+a leader does not wait for a replica whose broker has stopped cleanly, because the whole cluster may be stopping. If
+that replica is elected after the leader has gone, it may lack the last records with acks=1.
 
-Invariant: unless a hand-over is reported as forced, the successor that the leader learns of has every record that the
-leader has acknowledged.
+Invariant: unless a hand-over is reported as forced, the next leader that this one sees in the metadata has every record
+that this one has acknowledged.
 """
 
 from __future__ import annotations
@@ -40,19 +41,20 @@ if TYPE_CHECKING:
     from odradek.core.replica.leader import Leader
 
 CLOSE_MS: Final = 1_000
-"""A successor is close if it has completed a round within this time."""
+"""A successor has nearly caught up (is *close*) if it has completed a round within this time."""
 PAUSE_MS = 2_000
 """The longest pause of a leader."""
 COMMIT_WAIT_MS: Final = 250
 """For this long a paused leader also waits for the rest of the ISR, so that no producer with acks=all must retry."""
 DRAIN_MS: Final = 2_000
-"""A leader that stops begins to drain this long before its time limit, also if it has not had its turn to pause."""
+"""A leader that stops begins to drain this long before its time limit, even if it has not reached step 2."""
 REPEAT_MS: Final = 1_000
 """The interval at which an open request is sent again."""
 RETRY_MS: Final = 10_000
 """After a failed attempt, a reassignment is put off for this long."""
 CHECK_MS_MIN: Final = 2
 CHECK_MS_MAX: Final = 200
+"""The bounds of the interval at which a hand-over looks at the progress of the followers."""
 
 HAND_OVER: Final = "hand-over"
 """The subject of the labels for `specs/HandOver.tla`. Each label carries values, its *witnesses*. The first two are the
@@ -81,7 +83,8 @@ class HandOverGoal(NamedTuple):
     successors: tuple[NodeId, ...]
     """The replicas that may take over once they are in the ISR, the best one first."""
     due: Instant | None
-    """When the hand-over is forced or put off; None if it is tried until it succeeds."""
+    """When the attempts end: an urgent hand-over is then forced, and any other is dropped until it is requested again.
+    None if it is tried until it succeeds."""
 
 
 class HandOverPhase(Enum):
@@ -147,8 +150,9 @@ class HandOver:
         self._since = min(self._since, now.mono)
         if cause is Cause.REQUEST and self.request is not None:
             self._follow_request(self.request, now, out)
-            self._refused.clear()  # The new partition epoch has carried this cause, and was no refusal.
-        if cause in URGENT_CAUSES and not self.leader.acked_end:
+            # The controller both requests and refuses a hand-over with a new partition epoch. This one is a request.
+            self._refused.clear()
+        if cause in URGENT_CAUSES and not self.leader.acked_end:  # It has taken no record with acks=1 or acks=0.
             self.drain(cause, now, out)
 
     def check(self, now: Now, out: Out) -> None:
@@ -285,7 +289,8 @@ class HandOver:
 
 
 def copied_end(leader: Leader, node: NodeId | None) -> Offset:
-    """Return the offset below which the replica on `node` has all records, provided that it can be elected."""
+    """Return the offset below which the replica on `node` has all records, provided that it can be elected. Such a
+    replica has at least the records below the high watermark."""
     progress = None if leader.followers is None or node is None else leader.followers.by_node.get(node)
     return leader.high_watermark if progress is None else max(leader.high_watermark, progress.end)
 
