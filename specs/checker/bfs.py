@@ -76,7 +76,7 @@ class Checker:
         self.state_predicates = Predicates(spec, [operator for _, operator in self.invariants])
         self.first = [p for p in properties if p.kind == "first"]
         self.pairs = [(p, callable_of(p.operator)) for p in properties if p.kind == "step"]
-        self.step_predicates = Predicates(spec, [spec.named(p.boxed.args[0], p.name) for p in properties if p.boxed])
+        self.step_predicates = Predicates(spec, [p.action for p in properties if p.action is not None])
         """The action A of each property [][A]_v in `pairs`. It usually reads fewer variables than v does."""
         self.constraints = [spec.check(name) for name in config.constraints]
         self.action_constraints = [spec.check(name) for name in config.action_constraints]

@@ -28,7 +28,12 @@ def counterexample(spec: Spec, found: Found) -> str:
     shown, marked with *."""
     if found.error is not None and not found.path:
         return found.error
-    where = f"is violated in {len(found.path)} states" if found.path else "does not hold of the constants"
+    if found.path:
+        where = f"is violated in {len(found.path)} states"
+    elif found.why is not None and found.why.error:
+        where = "cannot be evaluated"
+    else:
+        where = "does not hold of the constants"
     lines = [f"{found.what} {where}:", "", *table(spec, found.path, "initial")]
     if found.why is not None:
         lines += ["", str(found.why)]

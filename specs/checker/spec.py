@@ -11,11 +11,12 @@ the reason why a step is not allowed.
 Invariant: a state is an immutable tuple with one TLA+ value for each variable, in the order of `variables`.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, TypeAlias
 
 from odradek.specs.checker.config import Config, read_config
+from odradek.specs.checker.formulas import Formula
 from odradek.specs.checker.refusal import Explainer, Refusal
 from odradek.specs.tla import syntax as tla
 from odradek.specs.tla.facts import ACTION
@@ -48,7 +49,7 @@ class Spec:
         self.operators: dict[str, Operator] = {}
         self.generators: dict[str | None, tuple[Operator, Callable[..., Any]]] = {}
         self.marks: dict[str, int] = {}
-        self.init, self.next, self.subscript = self.behaviour()
+        self.init, self.next = self.behaviour()
 
     @classmethod
     def load(
@@ -70,58 +71,31 @@ class Spec:
 
     # -- what the configuration names
 
-    def behaviour(self) -> tuple[Operator | None, Operator | None, Expr | None]:
-        """Return the initial predicate, the next-state action, and the subscript v of [][Next]_v. They come from the
-        configuration's INIT and NEXT, which give no subscript, or from the conjuncts of its SPECIFICATION."""
+    def behaviour(self) -> tuple[Operator | None, Operator | None]:
+        """Return the initial predicate and the next-state action. They come from the configuration's INIT and NEXT, or
+        from the conjuncts of its SPECIFICATION. Conditions of fairness are left out, since they exclude no state."""
         if self.config.specification is None:
-            init, following = self.config.init or "Init", self.config.next or "Next"
-            return self.optional(init), self.optional(following), None
-        formula = self.operator(self.config.specification)
-        init_expr: Expr | None = None
-        step: tla.Temporal | None = None
-        for part in self.conjuncts(formula.definition.body):
-            boxed = self.box(part)
-            if boxed is not None:
-                step = boxed
-            elif not isinstance(part, tla.Temporal) and init_expr is None:
-                init_expr = part
-        if init_expr is None or step is None:
-            raise SpecError(formula.definition.at, f"{formula.label} must have the form Init /\\ [][Next]_vars")
-        return self.named(init_expr, "Init"), self.named(step.args[0], "Next"), step.args[1]
+            return self.optional(self.config.init or "Init"), self.optional(self.config.next or "Next")
+        operator = self.operator(self.config.specification)
+        parts = list(self.formula(self.config.specification).conjuncts())
+        initial = [part for part in parts if not part.is_temporal()]
+        steps = [part.step for part in parts if part.step is not None]
+        has_invariant = any(part.always is not None and not part.always.is_temporal() for part in parts)
+        if len({part.scope for part in initial}) != 1 or len(steps) != 1 or has_invariant:
+            raise SpecError(operator.definition.at, f"{operator.label} must have the form Init /\\ [][Next]_vars")
+        init = initial[0]
+        if len(initial) > 1:
+            init = init.part(tla.Junction(at=init.node.at, op="and", items=tuple(part.node for part in initial)))
+        return init.as_operator("Init"), steps[0][0].as_operator("Next")
 
-    def conjuncts(self, node: Expr) -> Iterator[Expr]:
-        if isinstance(node, tla.Junction) and node.is_and:
-            for item in node.items:
-                yield from self.conjuncts(item)
-        elif isinstance(node, tla.Name) and not node.args and self.is_formula(node):
-            entity = self.modules.root.names[node.name]
-            assert isinstance(entity, Operator)
-            yield from self.conjuncts(entity.definition.body)
-        else:
-            yield node
-
-    def is_formula(self, node: tla.Name) -> bool:
-        entity = self.modules.root.names.get(node.name)
-        return isinstance(entity, Operator) and contains_temporal(entity.definition.body)
-
-    def box(self, node: Expr) -> tla.Temporal | None:
-        """Returns the part [A]_v of a formula [][A]_v, or None if the formula has another form."""
-        if isinstance(node, tla.Temporal) and node.op == "always":
-            inner = node.args[0]
-            if isinstance(inner, tla.Temporal) and inner.op == "box step":
-                return inner
-        return None
+    def formula(self, name: str) -> Formula:
+        """Return the body of the definition with that name."""
+        return Formula.of(self.modules, self.operator(name))
 
     def named(self, node: Expr, name: str) -> Operator:
-        """Returns the operator that an expression names. Any other expression is wrapped in a new operator called
-        `name`."""
-        if isinstance(node, tla.Name) and not node.args:
-            scope, entity = self.modules.resolve(self.modules.root, node.path, node.name, node.at)
-            if isinstance(entity, Operator):
-                return entity
-            del scope
-        definition = tla.Definition(name=name, at=node.at, body=node)
-        return Operator(self.modules.root, definition, name)
+        """Returns the operator that an expression of the root module names. Any other expression is wrapped in a new
+        operator called `name`."""
+        return Formula(self.modules, self.modules.root, node).as_operator(name)
 
     def operator(self, name: str) -> Operator:
         """The definition with that name; `Inst!Op` reaches into an instance."""
@@ -308,24 +282,17 @@ class Spec:
         checkable: list[Property] = []
         unchecked: list[str] = []
         for name in self.config.properties:
-            for part in self.conjuncts(self.operator(name).definition.body):
-                boxed = self.box(part)
-                if boxed is not None:
-                    checkable.append(Property(name, self.step_or_stutter(boxed, name), "step", boxed))
-                elif isinstance(part, tla.Temporal) and part.op == "always" and not contains_temporal(part.args[0]):
-                    checkable.append(Property(name, self.named(part.args[0], name), "always"))
-                elif not contains_temporal(part):
-                    checkable.append(Property(name, self.named(part, name), "first"))
+            for part in self.formula(name).conjuncts():
+                if part.step is not None:
+                    action = part.step[0].as_operator(name)
+                    checkable.append(Property(name, part.step_or_stutter(name), "step", action))
+                elif part.always is not None and not part.always.is_temporal():
+                    checkable.append(Property(name, part.always.as_operator(name), "always"))
+                elif not part.is_temporal():
+                    checkable.append(Property(name, part.as_operator(name), "first"))
                 elif name not in unchecked:
                     unchecked.append(name)
         return checkable, unchecked
-
-    def step_or_stutter(self, boxed: tla.Temporal, name: str) -> Operator:
-        action, subscript = boxed.args
-        still = tla.Builtin(at=boxed.at, op="unchanged", args=(subscript,))
-        moved = tla.Builtin(at=boxed.at, op="lnot", args=(still,))
-        judged = tla.Builtin(at=boxed.at, op="implies", args=(moved, action))
-        return Operator(self.modules.root, tla.Definition(name=name, at=boxed.at, body=judged), name)
 
     def failed_assumptions(self) -> list[Refusal]:
         """The ASSUMEs of the module and of what it extends that are not true of the configuration's constants."""
@@ -377,17 +344,9 @@ class Property:
     """This is one conjunct of a PROPERTY. The kind "step" is checked on pairs of states, "always" on every state, and
     "first" on initial states."""
 
-    __slots__ = ("boxed", "kind", "name", "operator")
+    __slots__ = ("action", "kind", "name", "operator")
 
-    def __init__(self, name: str, operator: Operator, kind: str, boxed: tla.Temporal | None = None) -> None:
+    def __init__(self, name: str, operator: Operator, kind: str, action: Operator | None = None) -> None:
         self.name, self.operator, self.kind = name, operator, kind
-        self.boxed = boxed
-        """The formula [A]_v of a property of the kind "step"."""
-
-
-def contains_temporal(node: Expr) -> bool:
-    if isinstance(node, tla.Temporal):
-        return True
-    if isinstance(node, tla.Name):
-        return any(contains_temporal(arg) for arg in node.args)
-    return any(contains_temporal(part.expr) for part in tla.parts(node))
+        self.action = action
+        """The action A of a property [][A]_v, which has the kind "step"."""

@@ -232,8 +232,8 @@ def _action_names(labels: Iterable[Label]) -> str:
 
 def _step_of(spec: Spec, name: str) -> str:
     """Returns the name of the action A of a property that is defined as [][A]_vars."""
-    boxed = spec.box(spec.operator(name).definition.body)
-    assert boxed is not None, name
-    action = boxed.args[0]
+    step = spec.formula(name).step
+    assert step is not None, name
+    action = step[0].node
     assert isinstance(action, tla.Name), name
     return action.name
