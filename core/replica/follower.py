@@ -329,6 +329,11 @@ class Follower:
                 return False
         # An empty log may have got its start offset from an earlier leader, which had deleted more than this one.
         is_all_deleted = log.end <= data.log_start_offset or (log.start == log.end and log.tier is None)
+        if is_all_deleted and log.size and log.latest_epoch == NO_EPOCH and self.unclean_epoch != NO_EPOCH:
+            # The files still have deleted batches, whose epoch may be later than that of the leader's next batch.
+            # Recovery would take such a batch for a torn tail.
+            self._begin_at(log.end, now, out)
+            return False
         try:
             if is_all_deleted and len(buffer) >= HEADER_BYTES:
                 first = parse(buffer).base_offset

@@ -383,3 +383,34 @@ def test_a_failed_read_for_a_truncation_is_ignored_in_a_later_leader_epoch() -> 
     bench.follower.fail(ErrorCode.NOT_LEADER_OR_FOLLOWER, Out())
     bench.follower.read_failed(0, "EIO", bench.now, Out())
     assert (bench.log.quarantined, bench.log.end) == ("", 40)
+
+
+def truncated_to_its_start(unclean_epoch: int) -> FollowerBench:
+    """Return a follower whose only segment has a deleted batch of epoch 3, and whose other batch has diverged."""
+    bench = FollowerBench()
+    bench.follower.unclean_epoch = unclean_epoch
+    bench.answer(records=records(0, epoch=3) + records(2, epoch=3), log_start_offset=2)
+    bench.run()
+    bench.answer(diverging_epoch=EpochEndOffset(epoch=1, end_offset=6))
+    bench.run()
+    assert (bench.at, bench.log.size > 0) == ((2, -1), True)
+    return bench
+
+
+def test_after_an_unclean_election_a_batch_of_an_earlier_epoch_than_a_deleted_one_survives_a_restart() -> None:
+    bench = truncated_to_its_start(unclean_epoch=4)
+
+    for _ in range(2):  # The first response only empties the files.
+        bench.answer(records=records(2, epoch=1), log_start_offset=2)
+        bench.run()
+
+    again = bench.world.kill().log("t")
+    assert (again.start, again.end, again.quarantined) == (2, 4, "")
+
+
+def test_without_an_unclean_election_a_log_that_is_truncated_to_its_start_keeps_its_files() -> None:
+    bench = truncated_to_its_start(unclean_epoch=-1)
+
+    bench.answer(records=records(2, epoch=4), log_start_offset=2)
+
+    assert (bench.log.end, bench.log.segments[0].base) == (4, 0)
