@@ -8,12 +8,19 @@
    describes the protocol.
 
    Brokers learn of the controller's decisions late, so any number of deposed leaders may still append and commit.  Any
-   number of Fetch and AlterPartition requests may be in flight for any time, and any replica may crash at any time.
+   number of Fetch and AlterPartition requests may be in flight for any time.  Any replica may crash, lose its disk, or
+   find its log damaged, at any time and any number of times.
+
+   Lost and damaged disks.  The controller learns of a lost disk only when its broker registers, so the theorem excepts
+   the replica until then; it cannot lead meanwhile.  A replica that finds damage stops as in a crash, and its records
+   count as kept.  It empties its log without registering again (Recopy).  If no other candidate is left, the theorem
+   still holds, but the partition then needs an election that is not clean.
 
    Assumptions.  Elections are clean, and choose a member of the ISR or the ELR (Decide).  A disk keeps what was synced
-   (Crash), and only synced records are reported (Fetch).  The controller never loses a decision.  When the ISR is empty,
-   the code may also elect a replica outside of the ELR whose log continues that of the only eligible one.  That step is
-   not covered here; RestoredReplica describes it.
+   (Crash) or is replaced by an empty one (Wipe), and only synced records are reported (Fetch).  Damage is detected.  The
+   controller never loses a decision.  When the ISR is empty, the code may also elect a replica outside of the ELR whose
+   log continues that of the only eligible one.  That step is not covered here, and neither is a disk that returns from
+   a snapshot; RestoredReplica describes both.
 
    Not modelled.  A log is a set of records here, without offsets.  That a comparison of offsets and leader epochs finds
    the right sets for Fetch and Truncate is a part of the refinement, and not of the proof. *)
@@ -29,7 +36,10 @@ VARIABLES
     elr,            \* controller: the eligible replicas outside of the ISR (KIP-966)
     requests,       \* in flight: <<v, r>> if an AlterPartition that is based on version v names r as a member
     reported,       \* in flight or received: <<f, e, x>> if a Fetch of f in epoch e has reported record x as synced
-    restarted,      \* the replicas that have crashed, and have not registered again
+    outdated,       \* like reported, but from logs that were lost or emptied since; a leader may still count these
+    stale,          \* the versions whose request names a member by a broker epoch that has ended
+    restarted,      \* the replicas that have crashed and have not registered again, or whose logs are damaged
+    blank,          \* those of them whose disks were replaced
     seenEpoch,      \* the leader epoch that each replica knows, or 0 after a crash
     leading,        \* the replicas that act as leaders, each in its seenEpoch
     underMinIsr,    \* the leaders whose seenIsr is smaller than min.insync.replicas
@@ -46,13 +56,16 @@ VARIABLES
 controller == <<elected, epoch, version, isr, elr>>
 view       == <<seenEpoch, leading, underMinIsr, seenVersion, seenIsr, inherited>>
 storage    == <<log, synced, produced>>
-vars       == <<controller, requests, reported, restarted, view, proposed, belowHw, storage, committed>>
+messages   == <<requests, stale, reported, outdated>>
+stopped    == <<restarted, blank>>
+vars       == <<controller, messages, stopped, view, proposed, belowHw, storage, committed>>
 
 TypeOK ==
     /\ elected \in SUBSET Replicas /\ isr \in SUBSET Replicas /\ elr \in SUBSET Replicas
     /\ epoch \in Int /\ version \in Int
     /\ requests \in SUBSET (Int \X Replicas)
-    /\ reported \in SUBSET (Replicas \X Int \X Records)
+    /\ reported \in SUBSET (Replicas \X Int \X Records) /\ outdated \in SUBSET (Replicas \X Int \X Records)
+    /\ stale \in SUBSET Int /\ blank \in SUBSET Replicas
     /\ restarted \in SUBSET Replicas /\ leading \in SUBSET Replicas /\ underMinIsr \in SUBSET Replicas
     /\ seenEpoch \in [Replicas -> Int] /\ seenVersion \in [Replicas -> Int]
     /\ seenIsr \in [Replicas -> SUBSET Replicas] /\ proposed \in [Replicas -> SUBSET Replicas]
@@ -65,12 +78,12 @@ Requested(v) == {r \in Replicas : <<v, r>> \in requests}
 Empty        == [r \in Replicas |-> {}]
 
 (* The records that the leader l may count as synced on r. *)
-Confirmed(l, r) == IF r = l THEN synced[l] ELSE {x \in Records : <<r, seenEpoch[l], x>> \in reported}
+Confirmed(l, r) == IF r = l THEN synced[l] ELSE {x \in Records : <<r, seenEpoch[l], x>> \in reported \union outdated}
 
 Init ==
     /\ \E l \in Replicas : elected = {l}
     /\ epoch = 1 /\ version = 1 /\ isr = Replicas /\ elr = {}
-    /\ requests = {} /\ reported = {} /\ restarted = {}
+    /\ requests = {} /\ stale = {} /\ reported = {} /\ outdated = {} /\ restarted = {} /\ blank = {}
     /\ seenEpoch = [r \in Replicas |-> 1]
     /\ leading = elected /\ underMinIsr = {}
     /\ seenVersion = [r \in Replicas |-> IF r \in elected THEN 1 ELSE 0]
@@ -94,6 +107,21 @@ ReachedEpochStart(l, f) == inherited[l] \subseteq Confirmed(l, f)
    its log.  So the records S below it were committed before. *)
 InheritsOnlyCommitted(S) == S \subseteq committed
 
+(* KIP-903: the controller refuses a request that names a member by a broker epoch that has ended. *)
+NamesNoOldProcess == version \notin stale
+
+(* KIP-966: a replica that registers with a new disk is no longer a candidate. *)
+NewDiskIsNoCandidate(r) == r \in blank => r \notin Candidates'
+
+(* A damaged log is emptied only when its replica is no candidate. *)
+EmptiesNoCandidate(r) == r \notin Candidates
+
+(* The leader responds to a report of damage only when no request of its own can add that replica to the ISR. *)
+IsNotRequested(r) == r \notin Requested(version)
+
+(* From that report on, the current leader counts no earlier fetch of the replica, however late it arrives. *)
+CountsNoOlderFetch(r) == \A <<f, e, x>> \in reported' : f # r
+
 -----------------------------------------------------------------------------
 (* The controller. *)
 
@@ -108,30 +136,37 @@ Decide(complete) ==
 (* A broker is fenced or unfenced, or another leader is elected. *)
 ChangePartition ==
     /\ Decide(Candidates)
-    /\ UNCHANGED <<requests, reported, restarted, view, proposed, belowHw, storage, committed>>
+    /\ UNCHANGED <<messages, stopped, view, proposed, belowHw, storage, committed>>
 
-(* The registration of a restarted broker ends its leadership. *)
+(* The registration of a restarted broker ends its leadership and its broker epoch.  The requests that name it become
+   stale; the proof needs that only if it has a new disk. *)
 Register(r) ==
     /\ r \in restarted
     /\ restarted' = restarted \ {r}
+    /\ blank' = blank \ {r}
     /\ Decide(Candidates) \/ UNCHANGED controller
     /\ r \notin elected'
-    /\ UNCHANGED <<requests, reported, view, proposed, belowHw, storage, committed>>
+    /\ NewDiskIsNoCandidate(r)
+    /\ \/ stale' = stale \union {v \in 1 .. version : <<v, r>> \in requests}
+       \/ stale' = stale /\ (r \in blank => <<version', r>> \notin requests)
+    /\ UNCHANGED <<requests, reported, outdated, view, proposed, belowHw, storage, committed>>
 
 (* Only a request that is based on the current version is accepted. *)
 AcceptIsr ==
     /\ Requested(version) # {}
+    /\ NamesNoOldProcess
     /\ Decide(Candidates \union Requested(version))
     /\ isr' = Requested(version)
     /\ requests' = requests \ ({version} \X Replicas)
-    /\ UNCHANGED <<reported, restarted, view, proposed, belowHw, storage, committed>>
+    /\ UNCHANGED <<stale, reported, outdated, stopped, view, proposed, belowHw, storage, committed>>
 
 (* Any request may be refused.  Its sender then stops waiting for the members that it had proposed. *)
 RefuseIsr(v) ==
     /\ Requested(v) # {}
     /\ requests' = requests \ ({v} \X Replicas)
     /\ proposed' = [r \in Replicas |-> IF seenVersion[r] = v THEN {} ELSE proposed[r]]
-    /\ UNCHANGED <<controller, reported, restarted, view, belowHw, storage, committed>>
+    /\ stale' = stale \ {v}
+    /\ UNCHANGED <<controller, reported, outdated, stopped, view, belowHw, storage, committed>>
 
 -----------------------------------------------------------------------------
 (* Changes of role. *)
@@ -156,13 +191,13 @@ BecomeLeader(l, S) ==
     /\ inherited' = [inherited EXCEPT ![l] = log[l]]
     /\ belowHw' = [belowHw EXCEPT ![l] = S]
     /\ ReadsIsr(l)
-    /\ UNCHANGED <<controller, requests, reported, restarted, storage, committed>>
+    /\ UNCHANGED <<controller, messages, stopped, storage, committed>>
 
 LearnIsr(l) ==
     /\ LeadsCurrentEpoch(l)
     /\ seenVersion[l] < version
     /\ ReadsIsr(l)
-    /\ UNCHANGED <<controller, requests, reported, restarted, seenEpoch, leading, inherited, belowHw, storage, committed>>
+    /\ UNCHANGED <<controller, messages, stopped, seenEpoch, leading, inherited, belowHw, storage, committed>>
 
 (* r knows the epoch e, and has none of a leader's state. *)
 StepsDown(r, e) ==
@@ -178,15 +213,40 @@ StepsDown(r, e) ==
 BecomeFollower(r) ==
     /\ r \notin elected \union restarted
     /\ StepsDown(r, epoch)
-    /\ UNCHANGED <<controller, requests, reported, restarted, storage, committed>>
+    /\ UNCHANGED <<controller, messages, stopped, storage, committed>>
 
-(* r crashes, and the records S are left. *)
+(* r crashes or finds its log damaged, and the records S are left. *)
 Crash(r, S) ==
     /\ synced[r] \subseteq S
     /\ restarted' = restarted \union {r}
     /\ log' = [log EXCEPT ![r] = S]
     /\ StepsDown(r, 0)
-    /\ UNCHANGED <<controller, requests, reported, synced, produced, committed>>
+    /\ UNCHANGED <<controller, messages, blank, synced, produced, committed>>
+
+(* The disk of r is replaced by an empty one.  Leaders do not notice that, and go on counting what r has reported. *)
+Wipe(r) ==
+    /\ restarted' = restarted \union {r}
+    /\ blank' = blank \union {r}
+    /\ log' = [log EXCEPT ![r] = {}]
+    /\ synced' = [synced EXCEPT ![r] = {}]
+    /\ reported' = {<<f, e, x>> \in reported : f # r}
+    /\ outdated' = outdated \union {<<f, e, x>> \in reported : f = r}
+    /\ StepsDown(r, 0)
+    /\ UNCHANGED <<controller, requests, stale, produced, committed>>
+
+(* r empties its damaged log, and goes on in the same broker epoch.  Deposed leaders go on counting what it has reported.
+   Only CountsNoOlderFetch keeps the current leader from doing so. *)
+Recopy(r) ==
+    /\ r \in restarted \ blank
+    /\ EmptiesNoCandidate(r)
+    /\ IsNotRequested(r)
+    /\ restarted' = restarted \ {r}
+    /\ log' = [log EXCEPT ![r] = {}]
+    /\ synced' = [synced EXCEPT ![r] = {}]
+    /\ reported' = {<<f, e, x>> \in reported : f # r} \/ reported' = reported
+    /\ CountsNoOlderFetch(r)
+    /\ outdated' = outdated \union {<<f, e, x>> \in reported : f = r /\ e < epoch}
+    /\ UNCHANGED <<controller, requests, stale, blank, view, proposed, belowHw, produced, committed>>
 
 -----------------------------------------------------------------------------
 (* Leaders and followers. *)
@@ -194,11 +254,11 @@ Crash(r, S) ==
 Produce(l, x) ==
     /\ produced' = produced \union {x}
     /\ log' = [log EXCEPT ![l] = @ \union {x}]
-    /\ UNCHANGED <<controller, requests, reported, restarted, view, proposed, belowHw, synced, committed>>
+    /\ UNCHANGED <<controller, messages, stopped, view, proposed, belowHw, synced, committed>>
 
 Flush(r, S) ==
     /\ synced' = [synced EXCEPT ![r] = @ \union S]
-    /\ UNCHANGED <<controller, requests, reported, restarted, view, proposed, belowHw, log, produced, committed>>
+    /\ UNCHANGED <<controller, messages, stopped, view, proposed, belowHw, log, produced, committed>>
 
 Commit(l, S) ==
     /\ HasMinIsr(l)
@@ -206,30 +266,47 @@ Commit(l, S) ==
     /\ ProposedIsrHas(l, S)
     /\ belowHw' = [belowHw EXCEPT ![l] = @ \union S]
     /\ committed' = committed \union S
-    /\ UNCHANGED <<controller, requests, reported, restarted, view, proposed, storage>>
+    /\ UNCHANGED <<controller, messages, stopped, view, proposed, storage>>
 
-ProposeIsr(l, members) ==
+(* A request names each new member by the broker epoch of its last counted fetch.  So it is stale from the start if that
+   fetch came from a lost disk, and the broker has registered since. *)
+CountsLostDisk(l, members) ==
+    \E <<f, e, x>> \in outdated : f \in (members \ seenIsr[l]) \ blank /\ e = seenEpoch[l] /\ e = epoch
+
+(* The request of the version lost, if there is one, is lost meanwhile. *)
+ProposeIsr(l, members, lost) ==
     /\ proposed[l] = {}
     /\ \A f \in members \ seenIsr[l] : belowHw[l] \subseteq Confirmed(l, f) /\ ReachedEpochStart(l, f)
     /\ proposed' = [proposed EXCEPT ![l] = members]
-    /\ requests' = requests \union ({seenVersion[l]} \X members)
-    /\ UNCHANGED <<controller, reported, restarted, view, belowHw, storage, committed>>
+    /\ requests' = (requests \ ({lost} \X Replicas)) \union ({seenVersion[l]} \X members)
+    /\ \/ stale' = (stale \ {lost}) \union {seenVersion[l]}
+       \/ stale' = (stale \ {lost}) \ {seenVersion[l]} /\ ~CountsLostDisk(l, members)
+    /\ UNCHANGED <<controller, reported, outdated, stopped, view, belowHw, storage, committed>>
+
+(* A leader that has counted a fetch from the new disk of f counts none from the old one. *)
+OutdatedAfterFetchOf(f) == outdated' = outdated \/ outdated' = {<<r, e, x>> \in outdated : r # f \/ e < epoch}
 
 Fetch(f) ==
     /\ reported' = reported \union ({f} \X {seenEpoch[f]} \X synced[f])
-    /\ UNCHANGED <<controller, requests, restarted, view, proposed, belowHw, storage, committed>>
+    /\ OutdatedAfterFetchOf(f)
+    /\ UNCHANGED <<controller, requests, stale, stopped, view, proposed, belowHw, storage, committed>>
+
+(* A late fetch of f arrives, or its report of damage. *)
+Receive(f) ==
+    /\ OutdatedAfterFetchOf(f)
+    /\ UNCHANGED <<controller, requests, stale, reported, stopped, view, proposed, belowHw, storage, committed>>
 
 (* The unsynced records of a follower become S: it appends fetched records, or a full disk undoes its appends. *)
 Replicate(f, S) ==
     /\ log' = [log EXCEPT ![f] = synced[f] \union S]
-    /\ UNCHANGED <<controller, requests, reported, restarted, view, proposed, belowHw, synced, produced, committed>>
+    /\ UNCHANGED <<controller, messages, stopped, view, proposed, belowHw, synced, produced, committed>>
 
 (* f removes the records S, which the leader of its epoch lacks. *)
 Truncate(f, S) ==
     /\ \E l \in leading : seenEpoch[l] = seenEpoch[f] /\ S \intersect log[l] = {}
     /\ log' = [log EXCEPT ![f] = @ \ S]
     /\ synced' = [synced EXCEPT ![f] = @ \ S]
-    /\ UNCHANGED <<controller, requests, reported, restarted, view, proposed, belowHw, produced, committed>>
+    /\ UNCHANGED <<controller, messages, stopped, view, proposed, belowHw, produced, committed>>
 
 Next ==
     \/ ChangePartition
@@ -238,12 +315,13 @@ Next ==
     \/ \E r \in Replicas :
           \/ Register(r)
           \/ BecomeFollower(r)
+          \/ Wipe(r) \/ Recopy(r) \/ Receive(r)
           \/ \E S \in SUBSET log[r] : BecomeLeader(r, S) \/ Flush(r, S) \/ Crash(r, S)
     \/ \E l \in leading :
           \/ LearnIsr(l)
           \/ \E x \in Records \ produced : Produce(l, x)
           \/ \E S \in SUBSET log[l] : Commit(l, S)
-          \/ \E members \in SUBSET Replicas : ProposeIsr(l, members)
+          \/ \E lost \in 0 .. version : \E members \in SUBSET Replicas : ProposeIsr(l, members, lost)
     \/ \E f \in Replicas \ (leading \union restarted) :
           \/ Fetch(f)
           \/ \E S \in SUBSET produced : Replicate(f, S) \/ Truncate(f, S)
@@ -254,15 +332,16 @@ Spec == Init /\ [][Next]_vars
 (* The theorem.  Its second part says that the ghost variable committed covers all that any leader may serve. *)
 
 CandidateCompleteness ==
-    \A r \in Candidates :
+    \A r \in Candidates \ blank :
         /\ committed \subseteq synced[r]
         /\ \A l \in leading : belowHw[l] \subseteq synced[r]
 
 -----------------------------------------------------------------------------
 (* The inductive invariant. *)
 
-(* The candidates, and the replicas that become candidates if the controller accepts the request in flight. *)
-Prospects == Candidates \union Requested(version)
+(* The candidates, and the replicas that become candidates if the controller accepts the request in flight.  One with a
+   new disk does not count, because its registration removes it. *)
+Prospects == (Candidates \union {r \in Requested(version) : version \notin stale}) \ blank
 
 (* The replicas for which l waits until it learns a new version: no refusal can release it from them. *)
 Awaited(l) == seenIsr[l] \union (proposed[l] \ Requested(seenVersion[l]))
@@ -301,6 +380,11 @@ ReportsAreTrue ==
         /\ e <= epoch /\ HasReached(f, e) /\ x \in produced
         /\ (e = epoch /\ x \notin synced[f]) => \A l \in elected \ restarted : LeadsCurrentEpoch(l) /\ x \notin log[l]
 
+(* What a lost log has reported in the current epoch is not the report of a prospect. *)
+LostLogsAreHarmless ==
+    /\ blank \subseteq restarted
+    /\ \A <<f, e, x>> \in outdated : e <= epoch /\ HasReached(f, e) /\ x \in produced /\ (e = epoch => f \notin Prospects)
+
 LeaderAwaitsCandidates == \A l \in leading \ underMinIsr : seenEpoch[l] = epoch => Candidates \subseteq Awaited(l)
 
 (* The deposed leader l may yet commit x: each awaited replica has confirmed x, or is still in the epoch of l. *)
@@ -335,6 +419,7 @@ Inductive ==
     /\ OneLeaderPerEpoch
     /\ RequestsAreRemembered
     /\ ReportsAreTrue
+    /\ LostLogsAreHarmless
     /\ LeaderAwaitsCandidates
     /\ LateCommitsAreSafe
     /\ LeaderDemandsCommitted
@@ -344,7 +429,7 @@ Inductive ==
 -----------------------------------------------------------------------------
 (* The bounds of the model checker, which the proof does not read, and a witness. *)
 
-Bounded == version <= 2 /\ isr = Replicas /\ requests = {} /\ restarted = {} /\ \A r \in Replicas : seenEpoch[r] = 1
+Bounded == version <= 2 /\ isr = Replicas /\ requests = {} /\ stale = {} /\ restarted = {} /\ \A r \in Replicas : seenEpoch[r] = 1
 
 DeposedLeaderCommits == committed' # committed /\ \E l \in leading : seenEpoch[l] < epoch /\ belowHw'[l] # belowHw[l]
 =============================================================================

@@ -75,7 +75,7 @@ VARIABLES
     log,        \* sequence of [epoch, id]
     disk,       \* how many records of log survive what the durability is for: a power cut with Sync, else a kill
     told,       \* ghost: the records that clients were told of
-    count       \* ghost: [made, crashes, losses, unclean]: bounds and assumptions
+    count       \* ghost: [made, crashes, losses, resigned, unclean]: bounds and assumptions
 
 controller == <<ctl, reserve, reg, fenced>>
 belief     == <<seen, start, pos, pend>>
@@ -129,7 +129,7 @@ InitWith(n, h) ==
     /\ log = [r \in Replicas |-> [i \in 1 .. n |-> [epoch |-> 1, id |-> i]]]
     /\ disk = [r \in Replicas |-> n]
     /\ told = Cut(log[First], h)
-    /\ count = [made |-> n, crashes |-> 0, losses |-> 0, unclean |-> FALSE]
+    /\ count = [made |-> n, crashes |-> 0, losses |-> 0, resigned |-> 0, unclean |-> FALSE]
 
 Init == InitWith(0, 0)
 
@@ -280,8 +280,8 @@ AdvanceHw(l, h) ==
     /\ hw' = [hw EXCEPT ![l] = h]
     /\ UNCHANGED <<controller, ask, late, phase, belief, log, disk, told, count>>
 
-(* The leader asks for the ISR S: it adds replicas that have caught up, and removes slow ones, or itself if its disk is
-   full. *)
+(* The leader asks for the ISR S: it adds replicas that have caught up, and removes slow ones, or itself if its disk
+   fails.  That is the fault of one machine, like a lost disk, because the leader does not stay eligible. *)
 ProposeIsr(l, S) ==
     /\ Leads(l)     \* defensive: only a leader knows an ISR
     /\ pend[l] = {}
@@ -291,7 +291,8 @@ ProposeIsr(l, S) ==
     /\ pend' = [pend EXCEPT ![l] = S]
     /\ ask' = [from |-> l, epoch |-> seen[l].epoch, pepoch |-> seen[l].pepoch, isr |-> S,
                be |-> [f \in S |-> IF f = l THEN reg[l] ELSE pos[l][f].be]]
-    /\ UNCHANGED <<controller, late, phase, seen, start, pos, hw, log, disk, told, count>>
+    /\ count' = IF l \in S THEN count ELSE [count EXCEPT !.resigned = 1]
+    /\ UNCHANGED <<controller, late, phase, seen, start, pos, hw, log, disk, told>>
 
 (* Clients learn of everything below n: acknowledgements, and what consumers read. *)
 Tell(r, n) ==
@@ -357,21 +358,27 @@ Answer(f, l, n, e, k) ==
     /\ hw' = [hw EXCEPT ![f] = Max2(@, Min2(hw[l], Len(log'[f])))]
     /\ UNCHANGED <<controller, ask, late, phase, belief, disk, told, count>>
 
-(* The logs differ: f drops what it has beyond the largest epoch that the leader knows too. *)
-Diverge(f, l) ==
-    LET n == Len(log[f])
-        e == EpochFor(log[l], EpochAt(log[f], n))
-        o == Min2(EndFor(log[l], EpochAt(log[f], n)), EndFor(log[f], e))
-    IN  /\ Follows(f, l)     \* defensive: a replica in this epoch follows its leader
-        /\ Leads(l)     \* defensive: the followed replica leads this epoch
-        /\ seen[f].epoch = seen[l].epoch     \* defensive: a later leader lacks the same records
-        /\ ~Holds(l, n, EpochAt(log[f], n))     \* defensive: where the logs agree nothing is cut
-        /\ IF Bug = "R8" /\ hw[f] < Min2(hw[l], n)
-           THEN hw' = [hw EXCEPT ![f] = Min2(hw[l], n)] /\ UNCHANGED <<log, disk>>
-           ELSE /\ log' = [log EXCEPT ![f] = Cut(@, o)]
-                /\ disk' = [disk EXCEPT ![f] = Min2(@, o)]
-                /\ hw' = [hw EXCEPT ![f] = Min2(@, o)]
-        /\ UNCHANGED <<controller, ask, late, phase, belief, told, count>>
+(* Where one round of KIP-279 truncates the log q: after the largest epoch that the leader l knows too. *)
+RoundEnd(q, l) == LET e == EpochAt(q, Len(q)) IN Min2(EndFor(log[l], e), EndFor(q, EpochFor(log[l], e)))
+
+(* The first n records of f are not those of l. *)
+Differs(f, l, n) == ~Holds(l, n, EpochAt(log[f], n))
+
+(* The logs differ, and f keeps o records.  The last round ends exactly where KIP-279 says.  An earlier one may end anywhere
+   among the records that differ: the code also knows epochs without records, and its batches have several offsets. *)
+Diverge(f, l, o) ==
+    /\ o < Len(log[f])     \* defensive: else nothing changes
+    /\ Follows(f, l)     \* defensive: a replica in this epoch follows its leader
+    /\ Leads(l)     \* defensive: the followed replica leads this epoch
+    /\ seen[f].epoch = seen[l].epoch     \* defensive: a later leader lacks the same records
+    /\ Differs(f, l, Len(log[f]))     \* defensive: where the logs agree nothing is cut
+    /\ Differs(f, l, o) \/ \E n \in o + 1 .. Len(log[f]) : Differs(f, l, n) /\ o = RoundEnd(Cut(log[f], n), l)
+    /\ IF Bug = "R8" /\ hw[f] < Min2(hw[l], Len(log[f]))
+       THEN hw' = [hw EXCEPT ![f] = Min2(hw[l], Len(log[f]))] /\ UNCHANGED <<log, disk>>
+       ELSE /\ log' = [log EXCEPT ![f] = Cut(@, o)]
+            /\ disk' = [disk EXCEPT ![f] = Min2(@, o)]
+            /\ hw' = [hw EXCEPT ![f] = Min2(@, o)]
+    /\ UNCHANGED <<controller, ask, late, phase, belief, told, count>>
 
 (* The disk is full: the appends after the first n records are undone. *)
 GiveUp(r, n) ==
@@ -470,7 +477,7 @@ Recall(r, known) ==
 
 (* The disk of r is replaced by an empty one. *)
 Wipe(r) ==
-    /\ count.losses < MinIsr - 1
+    /\ count.losses + count.resigned < MinIsr - 1
     /\ Stops(r, "blank", 0)
     /\ count' = [count EXCEPT !.crashes = @ + 1, !.losses = @ + 1]
 
@@ -501,6 +508,7 @@ ReportDamage(f, l) ==
    is over from the response to ReportDamage. *)
 MayJoin(r) ==
     \/ \E l \in {ctl.leader} \ {None} : seen[l].epoch = ctl.epoch /\ (pos[l][r].end > 0 \/ r \in pend[l])
+    \/ IF ask = NoRequest THEN FALSE ELSE ask.pepoch = ctl.pepoch /\ r \in ask.isr     \* the leader may have crashed since
     \/ IsLateFrom(r) /\ late.epoch = ctl.epoch /\ ~late.overtaken
 
 (* r empties its damaged log, to copy the leader's. *)
@@ -521,7 +529,7 @@ NextControl ==
     \/ RefuseAlter \/ \E l \in Replicas : AlterPartition(l)
 NextIsr ==
     \E l \in Replicas, S \in SUBSET Replicas :
-        /\ l \in S \/ "resign" \in Acts     \* defensive: fewer states
+        /\ l \in S \/ ("resign" \in Acts /\ count.losses = 0)     \* defensive: fewer states, and the assumption of Wipe
         /\ IF Cardinality(S) > Cardinality(seen[l].isr) THEN "isr" \in Acts ELSE "lag" \in Acts     \* defensive: fewer states
         /\ ProposeIsr(l, S)
 NextLeader ==
@@ -531,7 +539,7 @@ NextLeader ==
 NextTell == \E r \in Replicas, n \in Offsets : (Leads(r) \/ "follow" \in Acts) /\ Tell(r, n)     \* defensive: fewer states
 NextFollower ==
     \E f \in Replicas, l \in Replicas :
-        \/ Fetch(f, l) \/ Diverge(f, l) \/ ("late" \in Acts /\ Delay(f, l))
+        \/ Fetch(f, l) \/ (\E o \in Offsets : Diverge(f, l, o)) \/ ("late" \in Acts /\ Delay(f, l))
         \/ \E n \in Offsets, e \in 0 .. MaxEpoch, k \in 0 .. 1 : Answer(f, l, n, e, k)
 NextUndone == \E r \in Replicas, n \in Offsets : GiveUp(r, n) \/ Doubt(r, n)
 NextCrash == \E r \in Replicas : \E n \in {0} \union {disk[r], Len(log[r])} : Crash(r, n)
@@ -610,11 +618,11 @@ EpochStep ==
     /\ ctl'.epoch >= ctl.epoch
     /\ ctl' # ctl => ctl'.pepoch > ctl.pepoch
     /\ ctl'.leader # ctl.leader => ctl'.epoch > ctl.epoch
-(* The invariants of loss end with an unclean election, so it needs a cause: the setting, as many crashes as replicas had
-   to acknowledge, an operator, or damage that cannot be detected. *)
+(* The invariants of loss end with an unclean election, so it needs a cause: the setting, as many failed machines as replicas
+   had to acknowledge, an operator, or damage that cannot be detected. *)
 UncleanStep == (count'.unclean /\ ~count.unclean) =>
     \/ Unclean
-    \/ ~Sync /\ count.crashes >= Enough(Replicas)
+    \/ ~Sync /\ count.crashes + count.resigned >= Enough(Replicas)
     \/ NextOperator
     \/ "shorten" \in Acts /\ \E r \in Replicas : Shorten(r, 0)
 ToldStep == IsCut(told, told') \/ count.unclean

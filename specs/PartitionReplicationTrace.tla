@@ -76,7 +76,7 @@ TraceAllows(k) ==
         \/ name = "Flush"          /\ Flush(w(1), w(2))
         \/ name = "Tell"           /\ Tell(w(1), w(2))
         \/ name = "Fetch"          /\ Fetch(w(1), w(2))
-        \/ name = "Diverge"        /\ Diverge(w(1), w(2))
+        \/ name = "Diverge"        /\ Diverge(w(1), w(2), w(3))
         \/ name = "Delay"          /\ Delay(w(1), w(2))
         \/ name = "Answer"         /\ Answer(w(1), w(2), w(3), w(4), w(5))
         \/ name = "FetchLate"      /\ FetchLate

@@ -7,29 +7,40 @@
    each step, and prevent none. *)
 EXTENDS PartitionReplication
 
-(* Elections are clean, and disks keep what was synced. *)
-ASSUME Sync /\ ~Unclean /\ Acts \subseteq {"fence", "elect", "isr", "lag", "resign", "follow", "late"}
+(* Elections are clean, disks keep what was synced or are replaced, damage is detected, and there is no bucket. *)
+ASSUME Sync /\ ~Unclean /\ Acts \subseteq {"fence", "elect", "compare", "isr", "lag", "resign", "follow", "late", "wipe", "damage"}
 
 VARIABLES
-    requests,   \* every AlterPartition without a response, also one whose place in ask a later request has taken
-    reported,   \* what any Fetch has reported
+    reported,   \* what any Fetch has reported of the present logs
+    outdated,   \* what it has reported of logs that were lost or emptied since
     committed   \* the records that have been below the high watermark of any replica
 
-all == <<vars, requests, reported, committed>>
+all == <<vars, reported, outdated, committed>>
 
 (* The abstract module knows a record by its id, which is unique. *)
 Ids(q)        == {q[i].id : i \in DOMAIN q}
 BelowHw(r)    == Ids(Cut(log[r], hw[r]))
-Members(a)    == IF a = NoRequest THEN {} ELSE {<<a.pepoch, r>> : r \in a.isr}
 SendsFetch(f) == \E l \in Replicas : Fetch(f, l) \/ Delay(f, l)
+Blank         == {r \in Replicas : phase[r] = "blank"}
+IsStale(a)    == \E f \in a.isr : a.be[f] \notin {0, reg[f]}
 
-InitWithHistory == Init /\ requests = {} /\ reported = {} /\ committed = {}
+(* The replicas that empty their damaged logs in this step. *)
+Emptied == {r \in Replicas : phase[r] = "damaged" /\ phase'[r] = "up"}
+
+(* In this step, the current leader counts a fetch from the present disk of f. *)
+IsHeard(f) ==
+    \E l \in Replicas : /\ seen[l].epoch = ctl.epoch /\ f \notin Blank
+                        /\ pos'[l][f] # pos[l][f] /\ pos'[l][f].be = reg[f]
+
+InitWithHistory == Init /\ reported = {} /\ outdated = {} /\ committed = {}
 
 RecordHistory ==
-    /\ requests' = IF ask' = NoRequest THEN requests \ Members(ask) ELSE requests \union Members(ask')
-    /\ reported' = IF UNCHANGED <<pos, late>> THEN reported
+    /\ reported' = IF phase' # phase THEN {t \in reported : t[1] \notin Blank' \union Emptied}
+                   ELSE IF UNCHANGED <<pos, late>> THEN reported
                    ELSE reported \union UNION {{<<f, seen[f].epoch, x>> : x \in Ids(log[f])} :
                                                f \in {r \in Replicas : SendsFetch(r)}}
+    /\ outdated' = {t \in outdated : t[2] < ctl.epoch \/ ~IsHeard(t[1])}
+                   \union {t \in reported \ reported' : t[2] < ctl.epoch \/ t[1] \notin Emptied}
     /\ committed' = IF hw' = hw THEN committed ELSE committed \union UNION {BelowHw(r)' : r \in Replicas}
 
 NextWithHistory == Next /\ RecordHistory
@@ -43,7 +54,10 @@ Abstract == INSTANCE AbstractReplication WITH
     version     <- ctl.pepoch,
     isr         <- ctl.isr,
     elr         <- reserve.elr,
+    requests    <- IF ask = NoRequest THEN {} ELSE {<<ask.pepoch, r>> : r \in ask.isr},
+    stale       <- IF ask # NoRequest /\ IsStale(ask) THEN {ask.pepoch} ELSE {},
     restarted   <- {r \in Replicas : phase[r] # "up"},
+    blank       <- Blank,
     seenEpoch   <- [r \in Replicas |-> seen[r].epoch],
     leading     <- {r \in Replicas : Leads(r)},
     underMinIsr <- {r \in Replicas : Leads(r) /\ Cardinality(seen[r].isr) < MinIsr},
@@ -56,9 +70,7 @@ Abstract == INSTANCE AbstractReplication WITH
     synced      <- [r \in Replicas |-> Ids(Kept(r))],
     produced    <- 1 .. count.made
 
-AbstractState == Abstract!vars
-
-Refines == Abstract!Init /\ [][Abstract!Next]_AbstractState
+Refines == Abstract!Spec
 
 (* The theorem about committed records therefore covers all that clients were acknowledged or have read. *)
 ClientsSeeCommitted == Ids(told) \subseteq committed

@@ -78,18 +78,22 @@ COUNTS = {
     "PartitionReplication/fetch_after_recopy": (33_750, 3610, 22),
     "PartitionReplication/fetch_after_restart": (107_844, 10_390, 23),
     "PartitionReplication/fetch_in_later_epoch": (13_099, 1695, 20),
+    "PartitionReplication/one_bad_machine": (425_509, 27_756, 27),
     "PartitionReplication/operator": (55_619, 5882, 16),
-    "PartitionReplication/resigning_leader": (8562, 1017, 19),
+    "PartitionReplication/resigning_leader": (9836, 1169, 19),
     "PartitionReplication/damage_like_torn_tail": (3082, 433, 17),
     "PartitionReplication/durability_sync": (3352, 535, 13),
     "PartitionReplication/three_replicas": (15_161, 1105, 18),
     "PartitionReplication/tiered_log": (3814, 538, 17),
     "PartitionReplication/unclean_election": (54_437, 6274, 20),
     "PartitionReplication/replaced_disk": (3294, 467, 17),
-    "ReplicationRefinement": (9980, 1192, 19),
+    "ReplicationRefinement": (11_254, 1344, 19),
+    "ReplicationRefinement/fetch_after_recopy": (35_814, 3882, 22),
+    "ReplicationRefinement/replaced_disk": (104_332, 11_265, 23),
+    "ReplicationRefinement/replaced_disk_of_three": (41_870, 3785, 22),
     "ReplicationRefinement/crash": (11_555, 1808, 18),
     "ReplicationRefinement/eligible_replica": (29_372, 3580, 21),
-    "ReplicationRefinement/conflicting_records": (10_234, 1242, 18),
+    "ReplicationRefinement/conflicting_records": (10_237, 1242, 18),
     "ReplicationRefinement/three_replicas": (8109, 585, 15),
     "RestoredReplica": (10_023, 2137, 17),
     "RestoredReplica/both_others_absent": (10_124, 1620, 15),
@@ -268,6 +272,8 @@ DISTINCT_STATES = {config: distinct for config, (_, distinct, _) in COUNTS.items
     "PartitionReplication/watermark_before_truncation": 4289,
     "PartitionReplication/old_process_fetch_counted": 10_498,
     "PartitionReplication/lossy_replica_leads": 3694,
+    "PartitionReplication/overtaken_fetch_counted": 3510,
+    "ReplicationRefinement/overtaken_fetch_counted": 2884,
 }
 """How many states each search visits. Of the planted bugs, only those that take seconds to find are listed."""
 
@@ -308,6 +314,15 @@ def test_replication_has_a_configuration_in_the_shape_of_production():
     assert (len(constants["Replicas"]), constants["MinIsr"], constants["MaxRecords"]) == (3, 2, 2)
     assert constants["MaxCrashes"] > 0
     assert constants["Acts"] >= {"isr", "lag"}
+
+
+def test_replication_is_searched_to_the_end_in_the_setting_of_the_promise():
+    name = "PartitionReplication/one_bad_machine"
+    constants = read_config(HOME / f"{name}.cfg").constants
+
+    assert name in COUNTS
+    assert (len(constants["Replicas"]), constants["MinIsr"], constants["MaxCrashes"]) == (3, 2, 1)
+    assert constants["Acts"] >= {"wipe", "damage", "late", "isr"}
 
 
 @pytest.mark.parametrize("records", [1, 2])

@@ -20,13 +20,22 @@ R1, R2, X = ModelValue("r1"), ModelValue("r2"), ModelValue("x1")
 SHRINK = [("ChangePartition", ()), ("LearnIsr", (R1,))]
 COMMIT = [("Produce", (R1, X)), ("Flush", (R1, {X})), ("Commit", (R1, {X}))]
 REELECT = [("ChangePartition", ()), ("BecomeLeader", (R1, set()))]
-GROW = [("ProposeIsr", (R1, {R1, R2})), ("AcceptIsr", ())]
+GROW = [("ProposeIsr", (R1, {R1, R2}, 0)), ("AcceptIsr", ())]
+COPY = [("Replicate", (R2, {X})), ("Flush", (R2, {X})), ("Fetch", (R2,))]
+PROPOSE, ACCEPT = GROW
+REPLACE_DISK = [("Wipe", (R2,)), ("Register", (R2,))]
+RECOPY = [("Crash", (R2, {X})), ("Recopy", (R2,))]
 
 LOSSES = {
     "HasMinIsr": SHRINK + COMMIT,
     "ProposedIsrHas": SHRINK + GROW + COMMIT,
     "ReachedEpochStart": SHRINK + COMMIT + REELECT + GROW,
     "InheritsOnlyCommitted": [("Produce", (R1, X)), ("ChangePartition", ()), ("BecomeLeader", (R1, {X}))],
+    "NamesNoOldProcess": SHRINK + COMMIT + COPY + REPLACE_DISK + GROW,
+    "NewDiskIsNoCandidate": [("Produce", (R1, X)), *COPY, *SHRINK, *COMMIT[1:], *REPLACE_DISK],
+    "EmptiesNoCandidate": [("Produce", (R1, X)), *COPY, *SHRINK, *COMMIT[1:], *RECOPY],
+    "IsNotRequested": [*SHRINK, *COMMIT, *COPY, PROPOSE, *RECOPY, ACCEPT],
+    "CountsNoOlderFetch": SHRINK + COMMIT + COPY + RECOPY + GROW,
 }
 """For each named guard: the actions after which, without it, a candidate can lack a committed record."""
 
@@ -41,7 +50,7 @@ def test_every_candidate_has_every_committed_record(seed):
     assert set(verdicts.values()) == {Verdict.PROVED, Verdict.POSSIBLE}, verdicts
     assert verdicts["Inductive implies CandidateCompleteness"] is Verdict.PROVED
     assert verdicts["DeposedLeaderCommits"] is Verdict.POSSIBLE
-    assert len(verdicts) == 177 + 17
+    assert len(verdicts) == 229 + 20
     assert proof.largest_work < WORK_MAX / 4
 
 
@@ -52,6 +61,11 @@ def test_every_candidate_has_every_committed_record(seed):
         ("ProposedIsrHas", "Commit"),
         ("ReachedEpochStart", "ProposeIsr"),
         ("InheritsOnlyCommitted", "BecomeLeader"),
+        ("NamesNoOldProcess", "AcceptIsr"),
+        ("NewDiskIsNoCandidate", "Register"),
+        ("EmptiesNoCandidate", "Recopy"),
+        ("IsNotRequested", "Recopy"),
+        ("CountsNoOlderFetch", "Recopy"),
     ],
 )
 def test_without_a_named_guard_the_proof_gives_a_counterexample(guard, action, capsys):
@@ -59,7 +73,7 @@ def test_without_a_named_guard_the_proof_gives_a_counterexample(guard, action, c
 
     output = capsys.readouterr().out
     assert "has a counterexample" in output
-    assert f"state 2: {action}(" in output
+    assert f"state 2: {action}" in output
 
 
 def can_lose_a_record(module, labels):

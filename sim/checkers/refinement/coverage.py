@@ -113,7 +113,7 @@ UNSEEN: Final[dict[str, dict[str, str]]] = {
         "UNCHANGED <<ctl, reserve, fenced, count>>": "a planted bug",
         "fenced' = fenced \\union {r}": "a part of Register",
         "log' = [log EXCEPT ![r] = Cut(@, hw[r])] /\\ disk' = [disk EXCEPT ![r] = Min2(@, hw[r])]": "a planted bug",
-        "hw' = [hw EXCEPT ![f] = Min2(hw[l], n)] /\\ UNCHANGED <<log, disk>>": "a planted bug",
+        "hw' = [hw EXCEPT ![f] = Min2(hw[l], Len(log[f]))] /\\ UNCHANGED <<log, disk>>": "a planted bug",
         **dict.fromkeys(("Damage", "ReportDamage", "Recopy", "Shorten"), AFTER_DAMAGE),
         **dict.fromkeys(("SkipUploaded", "TrustUploaded", "AwaitBucket"), WITH_A_BUCKET),
         "Stops": "a part of the crashes and the faults of disks",

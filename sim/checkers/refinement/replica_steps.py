@@ -252,9 +252,9 @@ class ReplicaStep:
         if kept < before["hw"]:
             self._check_given_up(log[before["hw"] - 1], local_start)
         leader, view = self._leader()
-        self.perform("Diverge", leader, senders={leader: view})
-        if kept != len(self.own("log")) and kept in round_ends(log, view["log"], self.history.local_starts):
-            self.walk.assume(self.node, log=log[:kept], disk=min(before["disk"], kept), hw=min(before["hw"], kept))
+        self.perform("Diverge", leader, kept, senders={leader: view})
+        if kept not in round_ends(log, view["log"], self.history.local_starts):
+            raise self.violation(f"it truncates its log to the offset {offset}, at which no epoch ends")
 
     def _check_given_up(self, batch: Value, local_start: int) -> None:
         """Check the property KnownIsKept of RestoredReplica for a truncation that removes this committed batch."""
@@ -291,9 +291,10 @@ def round_ends(log: Value, leader_log: Value, local_starts: Collection[int] = ()
     """Return the numbers of batches that a follower may keep in one round of KIP-279. It keeps at least the batches
     that both logs have, and truncates at the end of an epoch of either log.
 
-    The specification counts batches, and has no epoch without records. A node counts offsets, and may request the end
-    of such an epoch. So the two can differ in the rounds before the last. A leader also knows no epoch before its local
-    log, and reports the start of that log, which is one of `local_starts`, as the end of all earlier epochs.
+    `Diverge` says exactly where the last round truncates. It allows an earlier round to truncate anywhere, because the
+    specification counts batches, while a node counts offsets. This function adds what the offsets show. A leader knows
+    no epoch before its local log, and reports the start of that log, which is one of `local_starts`, as the end of all
+    earlier epochs.
     """
     ends = [end for some in (log, leader_log) for end in {batch["epoch"]: end_offset(batch) for batch in some}.values()]
     agreed = alike([log, leader_log])
