@@ -100,6 +100,7 @@ Truncate(to) ==
     /\ job' = Idle
     /\ UNCHANGED <<start, dirty, undo, purged, follower>>
 
+\* The follower deletes the same records.  If it has no later ones, it begins a new copy at the log start offset.
 Delete(o) ==
     /\ start < o /\ o <= end     \* defensive: the next line says the rest
     /\ o <= hw \/ Bug = "S5"
@@ -108,7 +109,9 @@ Delete(o) ==
     /\ history' = history \ Below(history, o)
     /\ aborted' = {a \in aborted : a >= o}
     /\ stamps' = {s \in stamps : s[1] >= o}
-    /\ UNCHANGED <<end, hw, dirty, job, undo, purged, follower>>
+    /\ follower' = IF "follow" \in Acts /\ follower.end < o THEN [Fresh EXCEPT !.end = o]
+                   ELSE [follower EXCEPT !.log = @ \ Below(@, o)]
+    /\ UNCHANGED <<end, hw, dirty, job, undo, purged>>
 
 Begin(upto, now, horizon) ==
     /\ job = Idle     \* defensive: a second pass would replace the first

@@ -353,12 +353,15 @@ Restart(b) ==
     /\ UNCHANGED <<log, high, seen>>
 
 -----------------------------------------------------------------------------
+(* The position of the next decision.  The log of a rebuilt quorum begins beyond the end of the lost one. *)
+NextPosition == Len(log) + 1 + (IF log[1].fenced = Brokers THEN MaxLog ELSE 0)
+
 NextBroker ==
     \E b \in Brokers :
         \/ "restart" \in Acts /\ Restart(b)
-        \/ Register(b, Len(log) + 1)
-        \/ "return" \in Acts /\ Return(b, Len(log) + 1)
-        \/ "replace" \in Acts /\ \E own \in BOOLEAN : Replace(b, Len(log) + 1, own)
+        \/ Register(b, NextPosition)
+        \/ "return" \in Acts /\ Return(b, NextPosition)
+        \/ "replace" \in Acts /\ \E own \in BOOLEAN : Replace(b, NextPosition, own)
         \/ Unfence(b)
         \/ "withdraw" \in Acts /\ (Admit(b) \/ Withdraw(b, TRUE, FALSE) \/ \E wiped \in BOOLEAN : Withdraw(b, FALSE, wiped))
         \/ "fence" \in Acts /\ b \notin Draft.leaving /\ Fence(b)     \* defensive: else followers may still fetch from it
@@ -416,14 +419,16 @@ PartitionEpochCounts ==
 (* A reassignment ends only with its new replicas in sync.  It removes no more replicas from the ISR than it has added,
    unless all that remain are in sync. *)
 ReassignmentKeepsIsr ==
-    (Len(log) > 1 /\ Prior.replicas # Target /\ Last.replicas = Target) =>
-        /\ Target \ First \subseteq Last.isr
-        /\ Last.isr = Target \/ Cardinality(First \ Target) <= Cardinality(Target \ First)
+    (Len(log) > 1 /\ Last.adding \union Last.removing = {} /\ Last.replicas # Prior.replicas \ Prior.adding) =>
+        /\ Last.replicas \ (Prior.replicas \ Prior.adding) \subseteq Last.isr
+        /\ Last.isr = Last.replicas \/ Cardinality(Prior.replicas \ Last.replicas) <= Cardinality(Prior.adding)
 
-(* A cancelled reassignment leaves a replica with every committed record. *)
+(* A cancelled reassignment leaves a replica with every committed record.  Only a topic with unclean elections may lose its
+   last in-sync replica that way, as in Kafka. *)
 CancelKeepsRecords ==
     (Len(log) > 1 /\ Prior.adding # {} /\ Last.replicas = Prior.replicas \ Prior.adding) =>
-        Last.isr \union Last.elr # {} /\ Last.risky = Prior.risky
+        \/ Last.isr \union Last.elr # {} /\ (Last.risky => Prior.risky)
+        \/ Unclean /\ Prior.isr \subseteq Prior.adding
 
 BrokerEpochMonotone == Len(log) > 1 => \A b \in Brokers : Last.reg[b] >= Prior.reg[b]
 

@@ -78,5 +78,8 @@ TraceNothingIsForgotten      == TraceIsWhole => NothingIsForgotten
 TracePartitionEpochCounts    == TraceIsWhole => PartitionEpochCounts
 TraceBrokerEpochMonotone     == TraceIsWhole => BrokerEpochMonotone
 TraceOneLeaderPerEpoch       == TraceIsWhole => OneLeaderPerEpoch
+TraceFreshComesLast          == TraceIsWhole => FreshComesLast
+TraceReassignmentKeepsIsr    == TraceIsWhole => ReassignmentKeepsIsr
+TraceCancelKeepsRecords      == TraceIsWhole => CancelKeepsRecords
 TraceBrokersSeeOnlyCommitted == TraceIsWhole => BrokersSeeOnlyCommitted
 =============================================================================

@@ -359,11 +359,13 @@ Next ==
     \/ NextBegin \/ NextSend \/ NextBump \/ NextTake \/ NextOther \/ NextRetry \/ NextAnswer \/ NextHw
     \/ NextUndo \/ NextDelete \/ NextExpire \/ NextCrash \/ Rebuild
 
+(* By assumption (2), neither a forgotten producer nor its coordinator sends anything about its old transactions. *)
 NextInTxns ==
-    \/ \E p \in Pids, e \in 0 .. MaxEpoch :
+    \/ \E p \in Pids \ forgotten, e \in 0 .. MaxEpoch :
            \/ Marker(p, e)
            \/ \E k \in 0 .. MaxSent - 1 : SendInTxn([pid |-> p, epoch |-> e, k |-> k, n |-> 1, fresh |-> k = 0])
     \/ NextBegin \/ NextTake \/ NextRetry \/ NextAnswer \/ NextHw \/ NextUndo \/ NextCrash \/ Rebuild
+    \/ NextOther \/ NextDelete \/ NextExpire
 
 Spec == Init /\ [][Next]_vars
 

@@ -284,8 +284,11 @@ RecoverQuorum(r, e, n) ==
 -----------------------------------------------------------------------------
 NextEpoch == 1 + MaxOf({epoch[r] : r \in Replicas})
 
+(* A rebuilt quorum has one voter, and another replica becomes a voter only when it has fetched the log (KRaftReconfig). *)
+MayRun == IF "recover" \in Acts /\ committed # <<>> THEN {c \in Runners : End(log[c]) >= committed[1].end} ELSE Runners
+
 Next ==
-    \/ "elect" \in Acts /\ \E c \in Runners, yes \in SUBSET Replicas : Elect(c, NextEpoch, yes, Replicas)
+    \/ "elect" \in Acts /\ \E c \in MayRun, yes \in SUBSET Replicas : Elect(c, NextEpoch, yes, Replicas)
     \/ \E l \in Replicas : Write(l, End(log[l]) + 1) \/ \E n \in 1 .. MaxLen : Commit(l, n, Replicas)
     \/ \E f \in Replicas, l \in Replicas :
            \/ LET n == Max2(End(log[f]), Min2(End(log[f]) + 1, End(log[l]))) IN Fetch(f, l, n, Min2(n, End(image[l])))

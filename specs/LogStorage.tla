@@ -166,6 +166,10 @@ Init ==
 -----------------------------------------------------------------------------
 (* Appending. *)
 
+(* Rot that looks like a torn tail may have taken acknowledged batches, which FlushedPrefixSurvives has judged by now.
+   They are forgotten when their offsets are used again. *)
+NotRotted == IF Rots THEN {a \in acked : a.next <= End} ELSE acked
+
 LeaderAppend(b) ==
     /\ phase = "up"
     /\ ~ioFailed
@@ -175,9 +179,11 @@ LeaderAppend(b) ==
     /\ b.seg = active
     /\ b.ok
     /\ b.epoch = leaderEpoch
+    /\ b.epoch >= Latest(epochCache)     \* defensive: only a replica that has also followed can have a later epoch
     /\ mem' = Append(mem, b)
     /\ epochCache' = Assign(epochCache, b.epoch, b.base)
-    /\ UNCHANGED <<phase, start, written, durable, hw, active, ioFailed, trusted, cutting, files, journal, cleanMark, leaderEpoch, acked>>
+    /\ acked' = NotRotted
+    /\ UNCHANGED <<phase, start, written, durable, hw, active, ioFailed, trusted, cutting, files, journal, cleanMark, leaderEpoch>>
 
 (* A follower appends a batch of its leader.  The epoch of the batch replaces one that began here without a record. *)
 FollowerAppend(b) ==
@@ -189,10 +195,12 @@ FollowerAppend(b) ==
     /\ b.seg = active
     /\ b.ok
     /\ b.epoch >= Latest(CutEnd(epochCache, End))
+    /\ mem # <<>> => b.epoch >= mem[Len(mem)].epoch     \* the epoch cache has forgotten deleted batches
     /\ \A x \in stale : x.seg # active
     /\ mem' = Append(mem, b)
     /\ epochCache' = Assign(CutEnd(epochCache, End), b.epoch, b.base)
-    /\ UNCHANGED <<phase, start, written, durable, hw, active, ioFailed, trusted, cutting, files, journal, cleanMark, leaderEpoch, acked>>
+    /\ acked' = NotRotted
+    /\ UNCHANGED <<phase, start, written, durable, hw, active, ioFailed, trusted, cutting, files, journal, cleanMark, leaderEpoch>>
 
 (* A follower forgets an epoch without records, which its leader does not have. *)
 DropEpoch ==
@@ -499,8 +507,10 @@ Quarantine ==
     /\ phase' = "quarantined"
     /\ UNCHANGED <<volatile, files, journal, cleanMark, leaderEpoch, acked>>
 
-(* A read of the log fails or returns damaged bytes, or the journal that describes the log is damaged. *)
+(* A read of the log fails or returns damaged bytes, or the journal that describes the log is damaged.  The code finishes
+   a truncation that it has begun, because the journal may have it already.  So this step comes after that one. *)
 FindDamage ==
+    /\ cutting = -1
     /\ Rots     \* defensive: NoFalseRot says the same
     /\ phase \in {"up", "closing"}     \* defensive: Quarantine describes the start of a process
     /\ phase' = "quarantined"
@@ -656,6 +666,7 @@ OnlyWhoRunsActs      == [][RunsStep]_vars
 -----------------------------------------------------------------------------
 (* Witnesses: the states and steps that the configurations must reach. *)
 
+DamageAfterCut    == phase = "quarantined" /\ stale # {} /\ mem = <<>>
 AckedRecovered    == acked # {} /\ phase = "loading" /\ phase' = "up"
 TornTailRecovered == AckedRecovered /\ \E b \in cache : ~b.ok
 EpochCutOff       == phase' = "up" /\ Len(epochCache) = 2 /\ Len(mem') < Len(mem) /\ Len(epochCache') < 2

@@ -7,10 +7,11 @@ Invariant: unknown input is rejected with its line number, and nothing is skippe
 """
 
 import re
+from collections.abc import Collection
 from pathlib import Path
 from typing import Final
 
-from attrs import define, field
+from attrs import define, evolve, field
 
 from odradek.specs.tla.scope import Override
 from odradek.specs.tla.syntax import SpecError
@@ -67,6 +68,21 @@ class Config:
 
 def read_config(path: Path) -> Config:
     return parse_config(path.read_text("utf-8"), str(path))
+
+
+def variants(path: Path) -> list[Path]:
+    """Return the .cfg files of the module X.tla other than X.cfg: X_*.cfg beside it, and those in the folder X."""
+    return sorted([*path.parent.glob(f"{path.stem}_*.cfg"), *path.parent.glob(f"{path.stem}/*.cfg")])
+
+
+def config_with_all_rules(path: Path, without: Collection[str] = ()) -> Config:
+    """Return the configuration X.cfg of the module X.tla, with every invariant and property that any configuration of
+    that module names, except those in `without`."""
+    config = read_config(path.with_suffix(".cfg"))
+    configs = [config, *map(read_config, variants(path))]
+    invariants = dict.fromkeys(name for named in configs for name in named.invariants if name not in without)
+    properties = dict.fromkeys(name for named in configs for name in named.properties if name not in without)
+    return evolve(config, invariants=list(invariants), properties=list(properties))
 
 
 def parse_config(text: str, file: str = "<configuration>") -> Config:

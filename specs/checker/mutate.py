@@ -19,7 +19,7 @@ from pathlib import Path
 from attrs import evolve, frozen
 
 from odradek.specs.checker import bfs
-from odradek.specs.checker.config import Config, read_config
+from odradek.specs.checker.config import Config, read_config, variants
 from odradek.specs.checker.refusal import Frame
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla import syntax as tla
@@ -243,11 +243,6 @@ def without_bug(path: Path) -> Config:
         config.constants["Bug"] = "none"
         config.expect = None
     return config
-
-
-def variants(path: Path) -> list[Path]:
-    """Return the .cfg files of the module X.tla other than X.cfg: X_*.cfg beside it, and those in the folder X."""
-    return sorted([*path.parent.glob(f"{path.stem}_*.cfg"), *path.parent.glob(f"{path.stem}/*.cfg")])
 
 
 def configurations(path: Path) -> list[Path]:

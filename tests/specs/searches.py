@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 from odradek import specs
-from odradek.specs.checker.mutate import variants
+from odradek.specs.checker.config import variants
 
 HOME = Path(specs.__path__[0])
 

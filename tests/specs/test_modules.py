@@ -31,7 +31,8 @@ COUNTS = {
     "LogStorage/deleted_records": (236_898, 27_959, 31),
     "LogStorage/follower": (9_210, 1_036, 10),
     "LogStorage/kills": (125_465, 14_698, 20),
-    "LogStorage/flipped_bits": (10_200, 1_841, 26),
+    "LogStorage/flipped_bits": (5_318, 1_047, 21),
+    "LogStorage/damage_during_truncation": (2_122, 315, 19),
 }
 """States generated, distinct states, depth.  specs/README.md says which of them TLC has confirmed."""
 

@@ -665,8 +665,8 @@ class Log:
         index_files.store(self, segment, out)
 
     def quarantine(self, why: str, out: Out) -> None:
-        """Set the log aside, because bytes below its durable boundary are damaged.  It is neither served nor
-        truncated."""
+        """Set the log aside, because bytes below its durable boundary are damaged.  It is not served, and no
+        further truncation begins. One that already waits for the journal is finished."""
         if self.quarantined:
             return
         self.quarantined = why

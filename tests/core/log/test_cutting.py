@@ -94,3 +94,19 @@ def test_an_empty_log_that_goes_back_is_steady_once_a_power_cut_leaves_it_there(
     assert log.steady
     again = world.power().log("t")
     assert (again.start, again.end) == (20, 20)
+
+
+def test_a_log_that_is_quarantined_during_a_truncation_finishes_it_and_loses_nothing_else() -> None:
+    world = filled(8)
+    log = world.log("t")
+    world.cut("t", 4)
+    out = Out()
+    log.quarantine("rot", out)
+    world.take(out)
+
+    world.run()
+
+    assert (log.cutting, log.start, log.end, log.quarantined) == (0, 0, 4, "rot")
+    assert [len(world.disk.files[segment.file].cache) for segment in log.segments] == [
+        segment.size for segment in log.segments
+    ]
