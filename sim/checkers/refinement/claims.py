@@ -49,9 +49,6 @@ class Claims(Tie):
 
     def ends(self) -> None: ...
 
-    def restored(self, host: Host) -> None:
-        """Go on: evidence does not depend on a disk."""
-
     def quorum_recovered(self, host: Host, snapshot: SnapshotId) -> None:
         """Go on: evidence does not depend on the metadata."""
 

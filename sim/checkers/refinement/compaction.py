@@ -18,11 +18,9 @@ The specification also has a follower, which is not used here: the history check
 from collections import deque
 from collections.abc import Iterable
 from functools import cache, lru_cache
-from pathlib import Path
 from time import perf_counter_ns
 from typing import Final, NamedTuple
 
-from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.base.notes import LOG_COMPACTED
@@ -33,6 +31,7 @@ from odradek.core.records.batch import Header, scan
 from odradek.core.records.read import records
 from odradek.sim.checkers.files import parsed_file
 from odradek.sim.checkers.refinement.damage import Damage, intact
+from odradek.sim.checkers.refinement.modules import AFTER_EACH_PASS, NOT_AT_EVERY_STEP, load_module
 from odradek.sim.checkers.refinement.tie import Tie
 from odradek.sim.checkers.refinement.walk import Seen, Walk
 from odradek.sim.checkers.unpacked import ABORT_KEY
@@ -49,8 +48,7 @@ FILE_EFFECTS: Final = frozenset([ef.Append, ef.Remove, ef.Clean])
 
 @cache
 def module() -> Spec:
-    home = Path(specs.__path__[0])
-    return Spec.load(home / "Compaction.tla", home / "Compaction/rules_for_simulator.cfg")
+    return load_module("Compaction", {"Acts": {"crash"}})
 
 
 class StoredRecord(NamedTuple):
@@ -208,10 +206,16 @@ class ReplicaWalk:
             self.walk.take([("Swap", (self.dirty, gone, stamped))], seen)
         except Violation:
             self.walk.step_to(seen)
-            if not self.walk.would_hold(["AbortedStaysAborted"], seen):
-                raise Violation("AbortedStaysAborted", f"{self.walk.name}: after a pass to {self.dirty}") from None
+            self._check_whole_log()
             raise
+        self._check_whole_log()
         self.pending_swaps.append(self.first_input)
+
+    def _check_whole_log(self) -> None:
+        """Evaluate the invariants that cost too much at every step."""
+        for rule, reason in NOT_AT_EVERY_STEP["Compaction"].items():
+            if reason == AFTER_EACH_PASS and not self.walk.would_hold([rule], {}):
+                raise Violation(rule, f"{self.walk.name}: after a pass to {self.dirty}") from None
 
     def recovered(self, log: Log, disk: Disk) -> None:
         """Check what a crash left, when the next process has opened the log."""

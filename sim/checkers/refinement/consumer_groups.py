@@ -12,11 +12,9 @@ Invariant: every step that writes a record of the group is compared, except thos
 
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
-from pathlib import Path
 from time import perf_counter_ns
 from typing import Any, Final
 
-from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.features.groups.context.output import GroupAction
@@ -25,6 +23,7 @@ from odradek.core.features.groups.ledger.streams_schema import ACTIVE, Task
 from odradek.core.features.groups.modern.consumer.group import ConsumerGroup
 from odradek.core.features.groups.modern.streams.group import StreamsGroup
 from odradek.core.types import TopicPartition
+from odradek.sim.checkers.refinement.modules import load_module
 from odradek.sim.checkers.refinement.tie import Tie
 from odradek.sim.checkers.refinement.walk import Seen, Walk
 from odradek.sim.checkers.refinement.walk_trace import Label
@@ -44,7 +43,7 @@ DISCARD: Final = "Discard"
 @lru_cache(maxsize=1)
 def module() -> Spec:
     """The specification."""
-    return Spec.load(Path(specs.__path__[0]) / "GroupConsumer.tla")
+    return load_module("GroupConsumer")
 
 
 def _partition(partition: TopicPartition | Task) -> Value:

@@ -20,18 +20,16 @@ Invariant: the mapping only reads metadata images.
 from bisect import bisect_right
 from collections.abc import Callable, Collection
 from functools import lru_cache
-from pathlib import Path
 from typing import Any, Final
 
-from odradek import specs
 from odradek.core.controller.image import Image, PartitionImage
 from odradek.core.controller.in_sync import ANY_EPOCH
 from odradek.core.controller.partitions import ElectionSettings
 from odradek.core.controller.view import DecisionAction, LogsCompared
 from odradek.sim.checkers.refinement.decisions import End, Known, Start
+from odradek.sim.checkers.refinement.modules import load_module
 from odradek.sim.checkers.refinement.walk import Walk
 from odradek.sim.world import Violation
-from odradek.specs.checker.config import read_config
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.values import Fn, Value, apply, boolean, function, with_value
 
@@ -46,16 +44,13 @@ applied are dropped from it."""
 def module(brokers: frozenset[int], settings: ElectionSettings, is_gated: bool = False) -> Spec:
     """The specification for some brokers and settings; its coverage counts over all runs of this process. With
     `is_gated`, a reassignment may wait for evidence."""
-    path = Path(specs.__path__[0]) / "Controller.tla"
-    config = read_config(path.with_suffix(".cfg"))
-    config.properties = []
     given = {"Brokers": set(brokers), "None": NO_ONE, "First": set(), "Sync": settings.synced}
     given |= {
         "MinIsr": settings.min_insync,
         "Unclean": settings.unclean,
         "Acts": {"compare", "gate"} if is_gated else {"compare"},
     }
-    return Spec.load(path, config, given)
+    return load_module("Controller", given)
 
 
 def registrations(image: Image, brokers: Collection[int]) -> dict[str, Value]:

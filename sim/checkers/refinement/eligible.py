@@ -26,15 +26,14 @@ Invariant: the mapping only reads metadata images.
 
 from collections.abc import Callable, Collection
 from functools import lru_cache
-from pathlib import Path
 from typing import Any, Final
 
-from odradek import specs
 from odradek.core.controller.image import Image, PartitionImage
 from odradek.core.controller.partitions import ElectionSettings, is_undecidable
 from odradek.core.controller.view import DecisionAction
 from odradek.sim.checkers.refinement.controllers import NO_ONE, registrations
 from odradek.sim.checkers.refinement.decisions import End, Known, Start
+from odradek.sim.checkers.refinement.modules import load_module
 from odradek.sim.checkers.refinement.walk import Seen, Walk
 from odradek.sim.world import Violation
 from odradek.specs.checker.spec import Spec
@@ -55,7 +54,7 @@ def module(brokers: frozenset[int], terms: ElectionSettings) -> Spec:
     """The specification for some brokers and settings; its coverage counts over all runs of this process."""
     given = {"Replicas": set(brokers), "None": NO_ONE, "Sync": terms.synced}
     given |= {"MinIsr": terms.min_insync, "Unclean": terms.unclean, "Acts": {"compare"}}
-    return Spec.load(Path(specs.__path__[0]) / "Elr.tla", constants=given)
+    return load_module("Elr", given)
 
 
 def bare(name: str, value: Value) -> Value:

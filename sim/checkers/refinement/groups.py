@@ -23,10 +23,8 @@ shard serves requests.
 from collections.abc import Callable, Iterator
 from copy import copy
 from functools import lru_cache
-from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from odradek import specs
 from odradek.core.coordinator.host import ShardHost
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.states import GroupState
@@ -35,6 +33,7 @@ from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.replica.leader import Leader
 from odradek.sim.checkers import consumer_protocol
 from odradek.sim.checkers.model import NamedPartition
+from odradek.sim.checkers.refinement.modules import load_module
 from odradek.sim.checkers.refinement.walk import Seen, Walk
 from odradek.sim.checkers.refinement.walk_trace import Label
 from odradek.sim.world import Violation
@@ -61,7 +60,7 @@ them, the group is no longer checked."""
 @lru_cache(maxsize=1)
 def module() -> Spec:
     """The specification; its coverage counts over all runs of this process."""
-    return Spec.load(Path(specs.__path__[0]) / "GroupClassic.tla", constants={"NoOne": NO_ONE})
+    return load_module("GroupClassic", {"NoOne": NO_ONE})
 
 
 def parts(assignment: bytes) -> Value:

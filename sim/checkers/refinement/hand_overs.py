@@ -13,16 +13,15 @@ Invariant: each label is checked in the step in which the leader reports it.
 """
 
 from functools import lru_cache
-from pathlib import Path
 from time import perf_counter_ns
 from typing import Any
 
-from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.replica.hand_over import HAND_OVER, HandOverPhase
 from odradek.core.replica.leader import Leader
+from odradek.sim.checkers.refinement.modules import load_module
 from odradek.sim.checkers.refinement.tie import Tie
 from odradek.sim.checkers.refinement.walk import Walk
 from odradek.sim.world import Violation, World
@@ -34,7 +33,7 @@ from odradek.specs.tla.values import apply
 @lru_cache(maxsize=4)
 def module(nodes: int) -> Spec:
     """The specification for the nodes 1..n."""
-    return Spec.load(Path(specs.__path__[0]) / "HandOver.tla", constants={"Followers": set(range(1, nodes + 1))})
+    return load_module("HandOver", {"Followers": set(range(1, nodes + 1))})
 
 
 class HandOverTie(Tie):

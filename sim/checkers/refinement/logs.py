@@ -23,10 +23,8 @@ Invariant: it only reads the node, its effects, and the files after a crash.
 
 from collections.abc import Callable, Container, Iterable, Sequence
 from functools import lru_cache
-from pathlib import Path
 from typing import Any, Final, NamedTuple, Protocol
 
-from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.kernel.lifecycle import Stage
@@ -41,6 +39,7 @@ from odradek.core.types import made
 from odradek.sim.checkers.files import parsed_file
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.checkers.refinement.damage import intact
+from odradek.sim.checkers.refinement.modules import load_module
 from odradek.sim.checkers.refinement.stages import Piece, SegmentMarks, Stages
 from odradek.sim.checkers.refinement.walk import Seen, Walk, whole
 from odradek.sim.checkers.refinement.walk_trace import Label
@@ -65,8 +64,7 @@ class Acked(NamedTuple):
 @lru_cache(maxsize=4)
 def module(sync: bool, damaged: bool = False) -> Spec:
     """LogStorage for one durability, on a sound or damaged disk; its coverage counts over all runs of this process."""
-    path = Path(specs.__path__[0]) / "LogStorage.tla"
-    return Spec.load(path, constants={"Sync": sync, "Powers": True, "Cuts": True, "Deletes": True, "Rots": damaged})
+    return load_module("LogStorage", {"Sync": sync, "Powers": True, "Cuts": True, "Deletes": True, "Rots": damaged})
 
 
 @lru_cache(maxsize=2048)
@@ -241,6 +239,9 @@ class LogWalk:
             walk.take([("LeaderAppend", (item.batch,)) for item in new], {})
         else:
             self.walk = Walk(module(self.sync, damaged), self.title, walk.state, self.count)
+            for action in ("RecordCut", "CutFiles"):  # A truncation that has begun is finished in any case.
+                if self.walk.allows(action, ()):
+                    self.walk.take([(action, ())], {})
             self.walk.take([("FindDamage", ())], {})
 
     def _ack_actions(self, walk: Walk) -> list[Label]:

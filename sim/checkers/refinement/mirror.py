@@ -15,12 +15,10 @@ Invariant: every batch below a high watermark of either cluster is read from the
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import lru_cache
-from pathlib import Path
 from time import perf_counter_ns
 from typing import Final
 from zlib import crc32
 
-from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.controller.image import Image
@@ -35,6 +33,7 @@ from odradek.core.types import FileName, TopicPartition
 from odradek.core.wire import mirrors as wire
 from odradek.sim.checkers.account.stored import log_of, segment_contents, segments
 from odradek.sim.checkers.model import NamedPartition
+from odradek.sim.checkers.refinement.modules import load_module
 from odradek.sim.checkers.refinement.tie import Tie
 from odradek.sim.checkers.refinement.walk import Walk
 from odradek.sim.world import Violation, World
@@ -49,7 +48,7 @@ EMPTY: Final[frozenset[Value]] = frozenset()
 @lru_cache(maxsize=1)
 def module() -> Spec:
     """The specification."""
-    return Spec.load(Path(specs.__path__[0]) / "Mirror.tla")
+    return load_module("Mirror")
 
 
 def described(record: Record, header: Header) -> Value:

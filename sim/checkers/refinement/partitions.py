@@ -21,10 +21,8 @@ from collections import deque
 from collections.abc import Callable, Collection, Sequence
 from functools import lru_cache, partial
 from itertools import islice
-from pathlib import Path
 from typing import Final, NamedTuple
 
-from odradek import specs
 from odradek.core.base.machine import Label
 from odradek.core.replica.labels import LogOffsets
 from odradek.sim.checkers.model import PartitionKnowledge
@@ -32,11 +30,11 @@ from odradek.sim.checkers.refinement import replica_restarts
 from odradek.sim.checkers.refinement.copies import BATCHES_KEPT, BATCHES_MAX, Batches, alike
 from odradek.sim.checkers.refinement.labelled import LabelledWalk, View
 from odradek.sim.checkers.refinement.losses import Losses
+from odradek.sim.checkers.refinement.modules import load_module
 from odradek.sim.checkers.refinement.replica_steps import PartitionHistory, ReplicaStep
 from odradek.sim.checkers.refinement.replicas import ABSENT, NO_LEADER, DiskFault, ObservedReplica, ReplicaState
 from odradek.sim.checkers.refinement.walk import Seen
 from odradek.sim.world import Violation
-from odradek.specs.checker.config import read_config
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.values import Fn, Value, apply, boolean
 
@@ -46,7 +44,8 @@ SHARED: Final = ("ctl", "reserve", "reg", "fenced", "ask", "late", "told", "coun
 LOSS_INVARIANTS: Final = ("CandidateCompleteness", "ToldInLeader", "NoLossBelowMinIsrFailures", "ConsistentRead")
 
 COUNTERS: Final = {
-    unclean: Fn({"made": 0, "crashes": 0, "losses": 0, "unclean": boolean(unclean)}) for unclean in (False, True)
+    unclean: Fn({"made": 0, "crashes": 0, "losses": 0, "resigned": 0, "unclean": boolean(unclean)})
+    for unclean in (False, True)
 }
 """The variable `count`, by whether losses are allowed. Its other fields only bound the small models."""
 
@@ -55,10 +54,7 @@ COUNTERS: Final = {
 def module(replicas: frozenset[int], sync: bool, min_isr: int) -> Spec:
     """The specification for partitions of one kind; its coverage counts over all runs of this process."""
     given = {"Replicas": set(replicas), "None": NO_LEADER, "Sync": sync, "MinIsr": min_isr}
-    path = Path(specs.__path__[0]) / "PartitionReplication.tla"
-    config = read_config(path.with_suffix(".cfg"))
-    config.properties.remove("UncleanHasCause")  # Here `unclean` also follows power cuts.  Elr judges the elections.
-    return Spec.load(path, config, given)
+    return load_module("PartitionReplication", given)
 
 
 class Metadata(NamedTuple):

@@ -19,10 +19,8 @@ from bisect import bisect_left
 from collections.abc import Callable
 from functools import lru_cache
 from operator import attrgetter
-from pathlib import Path
 from typing import Any, Final
 
-from odradek import specs
 from odradek.core.log.config import Durability
 from odradek.core.log.partition.log import Log
 from odradek.core.log.producers.producer_table import ProducerTable
@@ -31,6 +29,7 @@ from odradek.core.records.batch import SEQUENCES, Header
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.types import WallMs
+from odradek.sim.checkers.refinement.modules import load_module
 from odradek.sim.checkers.refinement.walk import Seen, Walk
 from odradek.sim.checkers.refinement.walk_trace import Label
 from odradek.specs.checker.spec import Spec
@@ -49,7 +48,7 @@ Key = tuple[int, int, int]
 def module() -> Spec:
     """The specification; its coverage counts over all runs of this process."""
     given = {"Sequences": SEQUENCES, "Window": BATCHES_KEPT, "Kept": BATCHES_KEPT}
-    return Spec.load(Path(specs.__path__[0]) / "IdempotentProducer.tla", constants=given)
+    return load_module("IdempotentProducer", given)
 
 
 def remembered(producer: Producer) -> Value:

@@ -16,11 +16,9 @@ Invariant: each decision that can be committed is checked in the step in which t
 
 from collections.abc import Collection, Mapping
 from functools import lru_cache
-from pathlib import Path
 from time import perf_counter_ns
 from typing import Final
 
-from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.controller.image import NO_LEADER, Image, PartitionImage
@@ -32,11 +30,11 @@ from odradek.core.metadata.waiting import WrittenDecision
 from odradek.core.node import Node
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.types import NodeId, TopicPartition
+from odradek.sim.checkers.refinement.modules import load_module
 from odradek.sim.checkers.refinement.tie import Tie
 from odradek.sim.checkers.refinement.walk import Seen, Walk
 from odradek.sim.world import World
 from odradek.sim.world.host import Host
-from odradek.specs.checker.config import read_config
 from odradek.specs.checker.spec import Spec
 
 NO_REPLICA: Final = 0
@@ -47,11 +45,7 @@ NOT_COMPARED: Final = "spec RestoredReplica decisions about a log that is damage
 def module(nodes: int) -> Spec:
     """The specification for the nodes 1..n. Any of them may be absent, and none leaves the ELR because the ISR is large
     enough: `Controller` and `Elr` check that."""
-    path = Path(specs.__path__[0]) / "RestoredReplica.tla"
-    config = read_config(path.with_suffix(".cfg"))
-    config.invariants = []
-    config.properties = []
-    return Spec.load(path, config, {"Replicas": set(range(1, nodes + 1)), "Absent": nodes, "MinIsr": nodes + 1})
+    return load_module("RestoredReplica", {"Replicas": set(range(1, nodes + 1)), "Absent": nodes, "MinIsr": nodes + 1})
 
 
 class RestoredReplicas(Tie):

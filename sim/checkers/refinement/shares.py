@@ -20,11 +20,9 @@ it is committed.
 
 from collections.abc import Iterable
 from functools import lru_cache
-from pathlib import Path
 from time import perf_counter_ns
 from typing import Any, Final, NamedTuple
 
-from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.controller.names import SHARE_STATE_TOPIC
@@ -44,6 +42,7 @@ from odradek.core.features.share_partitions.states import (
 )
 from odradek.core.replica.leader import Leader
 from odradek.sim.checkers.refinement.labelled import LabelledWalk
+from odradek.sim.checkers.refinement.modules import load_module
 from odradek.sim.checkers.refinement.tie import Tie
 from odradek.sim.checkers.refinement.walk_trace import Label
 from odradek.sim.world import Violation, World
@@ -61,7 +60,7 @@ ARCHIVING_ACTIONS: Final = ("Reject", "Release", "Skip", "Archive")
 def module(limit: int, letters: bool, backoff: bool) -> Spec:
     """The specification for a delivery limit, with or without dead letters and pauses before retries."""
     constants = {"Limit": limit, "Letters": boolean(letters), "Backoff": boolean(backoff)}
-    return Spec.load(Path(specs.__path__[0]) / "SharePartition.tla", constants=constants)
+    return load_module("SharePartition", constants)
 
 
 def _record(state: int, count: int, member: str = "") -> Value:
@@ -130,9 +129,6 @@ class SharePartitions(Tie):
         """For each partition of the share state topic, the offset up to which commits have been processed."""
         self.outcomes: dict[int, set[tuple[int, int]]] = {}
         """For each partition, the offsets that some leader has finished, each with ACKNOWLEDGED or ARCHIVED."""
-
-    def restored(self, host: Host) -> None:
-        """Go on after a disk has returned from a snapshot. Committed records must survive that."""
 
     def live_walks(self) -> list[LabelledWalk]:
         """Return the walk of each share partition."""

@@ -57,9 +57,9 @@ class Tie(ABC):
         """Handle the replacement of a disk. A tie that reads only leaders and committed records has nothing to do."""
 
     def restored(self, host: Host) -> None:
-        """Handle a disk that has returned from a snapshot while its node was down. Durable records may be lost by that,
-        so a tie stops unless it overrides this method."""
-        self.stopped = True
+        """Handle a disk that has returned from a snapshot while its node was down. Like a new disk, it lacks durable
+        records, and the other machines must make up for that."""
+        self.wiped(host)
 
     def repaired(self, host: Host, log: str) -> None:  # noqa: B027
         """Handle an offline repair, which has rewritten a log while its node was down."""

@@ -128,10 +128,6 @@ class Tied(Tie):
         """Forget the logs of a disk that was replaced."""
         self.logs[host.name] = {}
 
-    def restored(self, host: Host) -> None:
-        """Begin again at the logs of a disk that has returned from a snapshot."""
-        self.wiped(host)
-
     def live_walks(self) -> list[Walk]:
         """Return the walks of a single node's groups. In a cluster, PartitionReplication obliges their log to
         commit."""

@@ -25,11 +25,9 @@ requested it, or if each batch below it is older than `retention.ms`, or is foll
 
 from collections.abc import Iterable
 from functools import cache
-from pathlib import Path
 from time import perf_counter_ns
 from typing import NamedTuple
 
-from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.controller.image import Image
@@ -48,6 +46,7 @@ from odradek.sim.checkers.files import parsed_file
 from odradek.sim.checkers.invariants import Marks
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.checkers.refinement.damage import Damage, intact
+from odradek.sim.checkers.refinement.modules import load_module
 from odradek.sim.checkers.refinement.tie import Compared, Tie
 from odradek.sim.checkers.refinement.walk import Walk
 from odradek.sim.world import Violation, World
@@ -61,7 +60,7 @@ from odradek.specs.tla.values import Fn, Value
 @cache
 def module(nodes: int) -> Spec:
     """Return the specification for a cluster with this number of nodes."""
-    return Spec.load(Path(specs.__path__[0]) / "Tiering.tla", constants={"Replicas": set(range(1, nodes + 1))})
+    return load_module("Tiering", {"Replicas": set(range(1, nodes + 1))})
 
 
 def _records(headers: Iterable[Header]) -> list[tuple[int, str]]:

@@ -127,6 +127,8 @@ class Transactions(Tie):
         """The partition of each log that has had a leader."""
         self.left_alone: set[str] = set()
         """The logs that are no longer compared, because they have lost committed records or were repaired."""
+        self._restored: set[str] = set()
+        """The machines whose disks have returned from a snapshot."""
         self.trees: dict[str, Tree] = {}
         self.terms: dict[str, dict[str, Term]] = {}
         """The term of each leader, by machine and log."""
@@ -187,8 +189,8 @@ class Transactions(Tie):
                     terms[name] = Term(title, leader, tree, self.ids, self.topics[leader.name])
 
     def _has_lost(self, host: Host, broker: Broker, leader: Leader, tree: Tree) -> bool:
-        """Return whether a new leader lacks committed records because of damage or an unclean election. The
-        specifications of transactions assume that this does not happen."""
+        """Return whether a new leader lacks committed records because of damage, a snapshot or an unclean election.
+        The specifications of transactions assume that this does not happen."""
         log, last = leader.log, tree.committed
         if log.quarantined or last.end <= log.start:
             return False
@@ -196,7 +198,11 @@ class Transactions(Tie):
             return False
         state = broker.metadata.image.partition(leader.partition)
         is_unclean = state is not None and state.unclean_epoch > last.header.leader_epoch
-        return is_unclean or self.damage.affects(host, log.name)
+        return is_unclean or host.name in self._restored or self.damage.affects(host, log.name)
+
+    def restored(self, host: Host) -> None:
+        """Go on. `PartitionReplication` judges whether this machine may be elected without committed records."""
+        self._restored.add(host.name)
 
     def repaired(self, host: Host, log: str) -> None:
         """Stop comparing a log that was repaired, because that drops committed records and adds markers."""

@@ -14,12 +14,11 @@ state of the specification when it is committed. It counts as EndTxn only if a c
 
 from collections.abc import Callable, Iterator
 from functools import cache
-from pathlib import Path
 from typing import Final
 
-from odradek import specs
 from odradek.core.features.transactions.schema import PREPARED, STATE_NAMES, TxnEntry, TxnState, read_entry, read_key
 from odradek.sim.checkers.model import NamedPartition
+from odradek.sim.checkers.refinement.modules import load_module
 from odradek.sim.checkers.refinement.txn_logs import Link
 from odradek.sim.checkers.refinement.walk import Walk
 from odradek.sim.checkers.refinement.walk_trace import Label
@@ -34,7 +33,7 @@ NO_PRODUCER: Final = (-1, -1)
 @cache
 def module(epoch_max: int) -> Spec:
     """The specification; its coverage counts over all runs of this process."""
-    return Spec.load(Path(specs.__path__[0]) / f"{NAME}.tla", constants={"EpochMax": epoch_max})
+    return load_module(NAME, {"EpochMax": epoch_max})
 
 
 def entries(batch: Link) -> dict[str, TxnEntry]:

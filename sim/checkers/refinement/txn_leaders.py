@@ -15,15 +15,14 @@ log, so the state that a node has built as a follower, or in recovery, is compar
 
 from collections.abc import Callable
 from functools import cache
-from pathlib import Path
 from typing import Any, Final
 
-from odradek import specs
 from odradek.core.features.groups.ledger.schema import OffsetKey, read_key, read_offset
 from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.replica.leader import Leader
 from odradek.sim.checkers.atomicity import GROUP
 from odradek.sim.checkers.refinement.groups import classic
+from odradek.sim.checkers.refinement.modules import load_module
 from odradek.sim.checkers.refinement.txn_logs import Link
 from odradek.sim.checkers.refinement.walk import Walk
 from odradek.sim.checkers.refinement.walk_trace import Label
@@ -36,7 +35,7 @@ CONSTANTS: Final = {"TxnPartition": {"Remembers": False}, "TxnOffsets": {"Others
 @cache
 def module(name: str) -> Spec:
     """The specification; its coverage counts over all runs of this process."""
-    return Spec.load(Path(specs.__path__[0]) / f"{name}.tla", constants=CONSTANTS[name])
+    return load_module(name, CONSTANTS[name])
 
 
 class ImageWalk:

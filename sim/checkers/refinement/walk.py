@@ -72,6 +72,7 @@ class Walk:
         allowed, if the resulting state differs, or if an invariant or an action property is false."""
         began = before = self.state
         reached = [before]
+        unjudged: list[str] = []  # The actions since `before`, after which several states were possible.
         for action, witnesses in labels:
             after: list[State] = []
             for state in reached:
@@ -80,12 +81,16 @@ class Walk:
                 raise self.refused(action, witnesses, reached[0])
             self.count(self.tally + action)
             reached = after if len(after) == 1 else list(dict.fromkeys(after))
+            unjudged.append(action)
             if len(reached) == 1:
                 self._judge_step(before, reached[0], action)
                 before = reached[0]
+                unjudged.clear()
         for state in reached:
             agreed = self._agreed(state, seen, look) if seen else state
             if not isinstance(agreed, str):
+                if len(unjudged) == 1:
+                    self._judge_step(before, state, unjudged[0])
                 if self.page is not None:
                     self.page.took(began, labels, state)
                 self.state = agreed
@@ -210,7 +215,7 @@ class Rules:
         lines.append(f" {''.join(f's{at}, ' for at in indices)}= s or {(None,) * len(indices)}")
         lines.append(f" {''.join(f't{at}, ' for at in indices)}= t")
         for name in self.all:
-            moved = " or ".join([f"s{at} is not t{at}" for at in spec.reads(name)]) or "s is None"
+            moved = " or ".join([f"s{at} is not t{at}" for at in spec.reads(name)]) or "True"
             lines += [" try:", f"  if ({moved}) and not rules[{name!r}]({states}): return {name!r}"]
             lines.append(f" except errors: return {name!r}")
         scope = {"rules": self.all, "errors": PYTHON_ERRORS}

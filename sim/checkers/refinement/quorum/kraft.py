@@ -12,10 +12,8 @@ The batches that a snapshot has replaced are committed, so the committed log sup
 """
 
 from functools import lru_cache
-from pathlib import Path
 from typing import Any, Final
 
-from odradek import specs
 from odradek.core.raft.ballot import VoteState
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.roles import Candidate, RaftFollower
@@ -25,6 +23,7 @@ from odradek.core.types import Buffer, NodeId
 from odradek.sim.checkers.refinement.copies import Batches
 from odradek.sim.checkers.refinement.labelled import LabelledWalk, View
 from odradek.sim.checkers.refinement.logs import held, piece
+from odradek.sim.checkers.refinement.modules import load_module
 from odradek.sim.checkers.refinement.quorum.mapping import LogMapping
 from odradek.sim.checkers.refinement.quorum.members import Member, Members
 from odradek.sim.checkers.refinement.quorum.messages import diverges_at_log_start
@@ -42,7 +41,7 @@ NEED_INTACT_DISKS: Final = ("HwMajority", "VotePersistedBeforeReply", "OneVotePe
 def module(voters: frozenset[int]) -> Spec:
     """The specification for some voters; its coverage counts over all runs of this process."""
     given = {"Voters": set(voters), "None": NO_NODE, "Runners": set(voters)}
-    return Spec.load(Path(specs.__path__[0]) / "KRaft.tla", constants=given)
+    return load_module("KRaft", given)
 
 
 @lru_cache(maxsize=64)

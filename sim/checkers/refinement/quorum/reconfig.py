@@ -11,18 +11,16 @@ The records that a snapshot has replaced are committed, so the committed log sup
 
 from bisect import bisect_left
 from functools import lru_cache
-from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from odradek import specs
 from odradek.core.raft.ballot import VoteState
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.ports import SnapshotId
 from odradek.sim.checkers.refinement.labelled import LabelledWalk, View
+from odradek.sim.checkers.refinement.modules import load_module
 from odradek.sim.checkers.refinement.quorum.mapping import ROLE_ENDS, LogMapping
 from odradek.sim.checkers.refinement.quorum.members import Member, Members
 from odradek.sim.world import World
-from odradek.specs.checker.config import read_config
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.values import Fn, Value, boolean
 
@@ -33,10 +31,9 @@ ACTS: Final = frozenset({"add", "remove", "update", "lose", "crash", "hear"})
 @lru_cache(maxsize=16)
 def module(replicas: frozenset[str], first: frozenset[str], begins_fixed: bool = False) -> Spec:
     """The specification for some replicas; its coverage counts over all runs of this process."""
-    path = Path(specs.__path__[0]) / "KRaftReconfig.tla"
     acts = ACTS | {"convert"} if begins_fixed else ACTS
     given = {"Replicas": replicas, "None": NOBODY, "First": first, "Runners": replicas, "Acts": acts}
-    return Spec.load(path, read_config(path.with_suffix(".cfg")), given)
+    return load_module("KRaftReconfig", given)
 
 
 @lru_cache(maxsize=4096)

@@ -10,12 +10,11 @@ check them. A deposed leader and its followers take their actions as if it still
 """
 
 from functools import lru_cache
-from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from odradek import specs
 from odradek.core.types import MS, Instant
 from odradek.sim.checkers.refinement.labelled import LabelledWalk, View
+from odradek.sim.checkers.refinement.modules import load_module
 from odradek.sim.checkers.refinement.past import Past
 from odradek.sim.checkers.refinement.quorum.mapping import Mapping
 from odradek.sim.checkers.refinement.quorum.members import Member, Members
@@ -45,7 +44,7 @@ def nobody_among(replicas: frozenset[Value]) -> Value:
 def module(replicas: frozenset[Value]) -> Spec:
     """The specification for some replicas; its coverage counts over all runs of this process."""
     given = {"Voters": replicas, "None": nobody_among(replicas)}
-    return Spec.load(Path(specs.__path__[0]) / "RestoredVoter.tla", constants=given)
+    return load_module("RestoredVoter", given)
 
 
 def position(member: Member, end: int) -> int:

@@ -9,18 +9,16 @@ KRaft or KRaftReconfig checks the votes. Here an election is checked with the vo
 """
 
 from functools import lru_cache
-from pathlib import Path
 from typing import Any, Final
 
-from odradek import specs
 from odradek.core.raft.ballot import VoteState
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.ports import SnapshotId
 from odradek.sim.checkers.refinement.labelled import LabelledWalk, Senders, View
+from odradek.sim.checkers.refinement.modules import load_module
 from odradek.sim.checkers.refinement.quorum.mapping import ROLE_ENDS, LogMapping
 from odradek.sim.checkers.refinement.quorum.members import Member, Members
 from odradek.sim.world import Violation, World
-from odradek.specs.checker.config import read_config
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.values import Fn, Value, apply, boolean
 
@@ -33,9 +31,8 @@ Epochs = tuple[Value, ...]
 @lru_cache(maxsize=16)
 def module(replicas: frozenset[Value]) -> Spec:
     """The specification for some replicas; its coverage counts over all runs of this process."""
-    path = Path(specs.__path__[0]) / "KRaftSnapshot.tla"
     given = {"Replicas": replicas, "Runners": replicas, "Acts": ACTS}
-    return Spec.load(path, read_config(path.with_suffix(".cfg")), given)
+    return load_module("KRaftSnapshot", given)
 
 
 @lru_cache(maxsize=4096)
