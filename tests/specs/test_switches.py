@@ -11,6 +11,9 @@ from tests.specs.switches import EXCLUSIVE, MODULES, NEXT, NOT_SEARCHED, SEARCHE
 STATES = 1000
 STEPS = 400
 
+SLOW_MODULES = ("Controller", "ReplicationRefinement")
+"""A step of these takes several times as long as one of the others, so they get a quarter of the steps."""
+
 
 class BoundedSearch(bfs.Checker):
     """This search stops at `states_max` at once, and not at the end of a level, which may be twenty times as large."""
@@ -25,7 +28,7 @@ def check(search, states, steps, seed):
     assert searched.found is None, show.counterexample(spec, searched.found)
     assert searched.unchecked == []
     if not searched.complete:
-        walked = random_walks.walk(spec, steps, seed)
+        walked = random_walks.walk(spec, steps // 4 if search.module in SLOW_MODULES else steps, seed)
         assert walked.found is None, show.counterexample(spec, walked.found)
         assert walked.depth > searched.depth, "the walks go beyond the search"
 

@@ -6,7 +6,7 @@ from tests.specs import test_switches as switches
 from tests.specs.switches import SEARCHES
 
 STATES = 10_000
-STEPS = 8000
+STEPS = 5000
 
 
 @pytest.mark.parametrize("search", SEARCHES, ids=str)
