@@ -1,10 +1,8 @@
 """The table of loads under which requests wait or arrive slowly at a node with a target of 128 MiB.
 
 Each load has an innocent producer and consumer beside it, whose topic has its only replica on that node.
-`test_loads.py` judges the present code. This command reports the same loads beside earlier releases, each of which is a
-commit or an archive:
-
-    python -m tests.long.memory.loads tests/released/format-8/release.tar.xz 618861b1 present
+`test_loads.py` judges the present code. As a program, this module reports the loads beside earlier releases (see
+`README.md`).
 """
 
 import argparse
