@@ -181,7 +181,7 @@ ElectUnclean(l) ==
     /\ UNCHANGED <<fenced, up, sure, mute, pos, logs>>
 
 (* The leader l asks for the ISR isr: it adds replicas that have caught up, and removes slow ones.  If its disk is full it
-   removes itself, is not eligible, and next leads. *)
+   removes itself, is not eligible, and next leads.  That counts as a crash. *)
 AlterIsr(l, isr, next) ==
     LET gone == {l} \ isr
     IN  /\ l \in up /\ ctl.leader = l     \* defensive: the next line says it too
@@ -191,7 +191,8 @@ AlterIsr(l, isr, next) ==
         /\ \A f \in isr \ ctl.isr : f \notin mute /\ has[l] \subseteq pos[l][f]
         /\ Settle(isr, gone, Replicas \ (fenced \union gone), next)
         /\ seen' = IF next = l THEN [seen EXCEPT ![l].isr = isr] ELSE seen
-        /\ UNCHANGED <<fenced, up, sure, mute, pos, logs, told, count>>
+        /\ count' = [count EXCEPT !.crashes = @ + Cardinality(gone)]
+        /\ UNCHANGED <<fenced, up, sure, mute, pos, logs, told>>
 
 (* The log of r is damaged: r stops being eligible, if another replica is. *)
 GiveUp(r, l) ==
@@ -309,10 +310,10 @@ Next ==
     \/ \E r \in Replicas, l \in Replicas \union {None} :
            \/ Register(r, l) \/ Unfence(r, l) \/ GiveUp(r, l)
            \/ "fence" \in Acts /\ Fence(r, l)
-           \/ "replace" \in Acts /\ count.losses < MaxLosses /\ Replace(r, l)
+           \/ "replace" \in Acts /\ count.losses < MaxLosses /\ count.crashes < MaxCrashes /\ Replace(r, l)
     \/ "depose" \in Acts /\ \E l \in Replicas \union {None} : Depose(l)
     \/ "isr" \in Acts /\ \E l \in Replicas, isr \in SUBSET Replicas : l \in isr /\ AlterIsr(l, isr, l)
-    \/ "full" \in Acts /\ \E l \in Replicas, next \in Replicas : AlterIsr(l, ctl.isr \ {l}, next)
+    \/ "full" \in Acts /\ count.crashes < MaxCrashes /\ \E l \in Replicas, next \in Replicas : AlterIsr(l, ctl.isr \ {l}, next)
     \/ \E r \in Replicas :
            \/ Learn(r) \/ Produce(r) \/ Flush(r) \/ Mend(r)
            \/ "stop" \in Acts /\ Stop(r)
@@ -338,7 +339,7 @@ Bounded ==
 Symmetry == Permutations(Replicas \ {First})
 
 -----------------------------------------------------------------------------
-(* Invariants. *)
+(* Invariants.  The two about completeness assume clean elections: no Unclean, and fewer failed machines than MinIsr. *)
 
 IsrElrDisjoint == ctl.isr \intersect ctl.elr = {}
 

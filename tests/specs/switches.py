@@ -72,7 +72,7 @@ module."""
 SIZES: Mapping[str, str] = {
     "Compaction": 'Keys = {"a", "b"} Producers = {1} MaxEnd = 4',
     "Controller": "Brokers = {b1, b2, b3} First = {b1, b2} Target = {b2, b3} MinIsr = 2 MaxLog = 8",
-    "Elr": "Replicas = {r1, r2, r3} MinIsr = 2 MaxEpoch = 4 MaxRecords = 2 MaxCrashes = 3 MaxLosses = 1",
+    "Elr": "Replicas = {r1, r2, r3} MinIsr = 2 MaxEpoch = 4 MaxRecords = 2 MaxCrashes = 1 MaxLosses = 1",
     "Gate": "Offsets = {0, 1} MaxRepairs = 2",
     "GroupClassic": "Ids = {1, 2} Instances = {11} MaxGen = 3 MaxTail = 2 MaxOffset = 2",
     "IdempotentProducer": "Pids = {1, 2} Sizes = {1, 2} MaxLen = 5 MaxEpoch = 1 MaxSent = 4",
@@ -91,6 +91,10 @@ SIZES: Mapping[str, str] = {
     "TxnProtocol": "Parts = {q1, q2}",
 }
 """Constants that replace those of the module's own configuration, so that the faults have room to combine."""
+
+NEED_CLEAN_ELECTIONS = {"Elr": ("CandidateCompleteness", "LeaderCompleteness")}
+"""Rules that are searched only without `Unclean`. That setting gives up records by design, and these rules, unlike
+those of PartitionReplication, do not end with such an election."""
 
 INITIAL = {"PartitionReplication": "InitOrLater"}
 """Initial predicates that add reachable states which take many steps, such as one with an acknowledged record."""
@@ -140,7 +144,8 @@ class Search(NamedTuple):
 
     def spec(self, **constants: Any) -> Spec:
         path = HOME / f"{self.module}.tla"
-        config = config_with_all_rules(path)
+        given_up = NEED_CLEAN_ELECTIONS.get(self.module, ()) if self.chosen.get("Unclean") else ()
+        config = config_with_all_rules(path, without=given_up)
         config.witnesses = []
         config.symmetry = None
         config.constants |= parse_config(f"CONSTANTS {SIZES.get(self.module, '')}").constants
