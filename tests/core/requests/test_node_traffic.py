@@ -1,11 +1,10 @@
 """The requests of nodes need only CLUSTER_ACTION and pay no quota. The nearest requests of clients get no such help."""
 
-from unittest.mock import patch
+from collections import deque
 
 import pytest
 
 from odradek.core.cluster.links import versions_request
-from odradek.core.connections.session import Session
 from odradek.core.controller.image import TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.events import Spent
@@ -82,13 +81,15 @@ def like_a_node(lab):
 
 def treatment(client, request, version):
     """Send a request with a node's client id, and return what has happened to it."""
-    with patch.object(Session, "begin", autospec=True, side_effect=Session.begin) as begin:
-        client.send(request, version, client_id="node-2")
-    _, call, _ = begin.call_args.args
+    broker = client.lab.node.broker
+    broker.backlog.timed_started = timed = deque()  # A call that is timed shows here.
+    for served in broker.sessions[client.conn].handlers.values():
+        served.calls_until_timed = 1
+    client.send(request, version, client_id="node-2")
     seen = {
         "denied": codes(client.take()) & DENIALS,
         "throttled": client.conn in client.lab.paused,
-        "from a node": call.is_node_traffic,
+        "from a node": timed[0].call.is_node_traffic,
     }
     return {name for name, holds in seen.items() if holds}
 
