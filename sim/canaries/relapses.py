@@ -89,6 +89,11 @@ READ_BACKS_TAKE_TURNS: Final = (
 )
 """With these edits, a partition goes to the back of its queue whenever a slice of it was read from the bucket."""
 
+CHANGES_FILES_BEHIND_THE_MARKER: Final = Edit(
+    "odradek.core.log.commit.commit", "if self._is_frozen:\n            return\n        for removal", "for removal"
+)
+"""With this edit, a node begins deferred truncations and removals while it writes its clean-shutdown marker."""
+
 RELAPSES: Final[dict[str, Relapse]] = {
     "undone-batch-returns-on-one-node": _without(
         "sim.checkers.refinement.producers", 'self._appended_between(log, walk["end"], end)', "[]", "StepAllowed"
@@ -121,9 +126,6 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "new-disk-at-a-new-address": _without(
         "core.metadata.stored_voters", "if not voters.has(me.key):", "if False:", "HaltsForAReason"
     ),
-    "restore-trusts-a-hung-disk": _without(
-        "core.controller.restore", "if node in candidates or node == leader", "if True", "QuorumSuperset"
-    ),
     "deposed-controller-compares-old-logs": _without(
         "sim.checkers.refinement.decisions",
         "is_deposed = metadata.raft.epoch < self.epoch",
@@ -135,9 +137,6 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "self._is_greeting_outdated(link):\n            # The response",
         "False:\n            # The response",
         "HaltsForAReason",
-    ),
-    "new-disk-needs-a-snapshot": _without(
-        "core.raft.leading", "and position.end == NO_OFFSET and", "and False and", "StepAllowed"
     ),
     "snapshot-rolls-a-closed-log": _without(
         "core.metadata.metadata_log",
@@ -222,7 +221,6 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "leader-that-loses-large-messages": _without(
         "core.watchdog.blame", "len(evidence.witnesses_against(suspects)) >= WITNESSES_MIN", "False", "WorkingLeader"
     ),
-    "leader-whose-reports-stutter": _without("core.watchdog.network", " + (checks == 1)", "", "WorkingLeader"),
     "waiting-producer-disconnected": _without(
         "core.watchdog.watchdog",
         "        for peer in self.peers.known.values():\n",
@@ -553,7 +551,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "first-batch-never-copied": _without(
         "core.replica.follower", ", stays_empty=False", "", "BacklogEnds", "EveryoneFinishes"
     ),
-    "disowned-while-stopping": _without("core.metadata.backing", "if self.log.closed:", "if False:", "HaltsForAReason"),
+    "disowned-while-stopping": _without(
+        "core.metadata.backing", "if self.log.closed:", "if False:", "HaltsForAReason"
+    )._replace(later_fixes=(CHANGES_FILES_BEHIND_THE_MARKER,)),
     "elected-while-writing": _without(
         "core.replica.leader", "self.log.end, self.log.written)", "self.log.end, self.log.end)", "EveryoneFinishes"
     ),

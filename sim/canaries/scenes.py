@@ -970,7 +970,19 @@ def _controller_with(plan: Plan, fault: str) -> Plan:
     return attrs.evolve(plan, clients=(attrs.evolve(injector, options={"episodes": [[fault, "controller"]]}),))
 
 
+def _new_disk_beside_a_closed_controller(plan: Plan) -> Plan:
+    """Return a plan in which the active controller accepts no new connections, just as a voter starts with a new disk.
+    In some variants that voter is the controller itself, and the bug is not reached."""
+    scene = Scene(plan.seed, 3, 4000)
+    scene.change(short_ending=True)
+    scene.client("plain", 200, ops=5)
+    scene.fault(3990, "wipe", chosen(scene.rng, scene.names), down_ms=300)
+    choices = {"fault": "no new connections", "role": "controller", "requests": ["topic"]}
+    return with_choices(scene.plan, lasting_fault.NAME, **choices, meets_restart=False)
+
+
 SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
+    "new-disk-is-no-witness": _new_disk_beside_a_closed_controller,
     "chunks-evicted-before-they-are-read": _more_partitions_than_cached_chunks,
     "released-while-its-followers-are-fenced": _stopped_while_its_followers_are_fenced,
     "coordinator-opens-no-connections": _coordinator_opens_no_connections,

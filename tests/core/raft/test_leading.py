@@ -40,6 +40,19 @@ def test_a_fetcher_behind_the_start_is_sent_to_the_snapshot(leader):
     assert fetch(leader, of).snapshot_id is None
 
 
+def test_the_fetch_of_a_new_disk_that_needs_the_snapshot_is_labelled_for_the_specification(leader):
+    """The leader no longer counts the position of the lost disk, and the specification must take that step too."""
+    raft, out = leader.raft, Out([])
+    of = SnapshotId(raft.high_watermark, raft.epoch)
+    leader.disk.snapshot = (of, b"snapshot", raft.voters, 1)
+    leader.log.drop_before(of)
+    new_disk = ReplicaKey(next(node for node in raft.voters.ids if node != raft.key.id), b"n" * 16)
+
+    raft.fetch(m.fetch_request(CLUSTER, new_disk, raft.epoch, (0, 0), 0, 0, 1 << 20), "t", leader.world.now, out)
+
+    assert ("FetchEmpty", (new_disk,)) in [(label.action, label.witnesses) for label in out.labels]
+
+
 def test_a_snapshot_is_given_by_position_and_not_beyond_its_end(leader):
     raft = leader.raft
     of = SnapshotId(raft.high_watermark, raft.epoch)

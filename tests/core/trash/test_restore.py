@@ -237,6 +237,24 @@ def test_the_best_copy_leads_and_a_broker_that_has_missed_both_steps_follows():
     assert (sorted(partition(cluster).isr), log(cluster, 4).end, items(cluster)) == ([2, 3, 4], 6, [])
 
 
+def test_a_replica_that_was_out_of_sync_joins_by_a_fetch_although_its_log_has_the_same_end():
+    """The end that a replica reports includes appends that a hung disk has not synced."""
+    cluster = one_holder()
+    start(cluster, 2)
+    start(cluster, 3)
+    start(cluster, 4)
+    kill(cluster, 3)
+    request(cluster, deletion("t"))
+    start(cluster, 3)
+    cluster.cut = {(3, 2), (3, 4)}
+
+    restore(cluster, "t")
+
+    assert (log(cluster, 3).end, sorted(partition(cluster).isr)) == (5, [2, 4])
+    cluster.cut = set()
+    assert cluster.run(60_000, lambda: 3 in partition(cluster).isr)
+
+
 def test_a_partition_waits_for_its_only_complete_copy():
     cluster = deleted_in_a_cluster()
     assert "until broker 2 returns" in restore(cluster, "t").partitions[0].gap

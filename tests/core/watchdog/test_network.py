@@ -7,7 +7,7 @@ from odradek.core.limits import KIB, Limits
 from odradek.core.metadata.leader_reports import LEADERS_DEPOSED
 from odradek.core.types import MS
 from odradek.core.watchdog.link_observer import REPORTED_MAX
-from odradek.core.watchdog.network import NAMED_MAX, RACK_CHARS_MAX
+from odradek.core.watchdog.network import NAMED_MAX, RACK_CHARS_MAX, RESUMPTIONS_MIN
 from odradek.core.watchdog.watchdog import GIVES_WAY
 from odradek.core.wire.frames import encode_request
 from odradek.core.wire.keys import ApiKey
@@ -209,6 +209,22 @@ def test_a_node_that_is_away_again_and_again_is_not_blamed_for_its_working_links
         cluster.run(back_ms)
 
     assert not any(lab.noted(LEADERS_DEPOSED) for lab in cluster.labs.values())
+
+
+def test_a_node_whose_reports_stall_again_and_again_is_blamed_for_its_failed_links():
+    """On a link that carries only a trickle, the reports of a node never arrive for long without a gap."""
+    cluster = BadMachines(4, roles=brokers_only(4), broker_session_timeout_ms="60000")
+    cluster.create("led", [4, 1, 2])
+    cluster.run(12_000)
+    lose_large_messages(cluster, 4)
+    for _ in range(2 * RESUMPTIONS_MIN):
+        cluster.cut = {pair for other in (1, 2, 3) for pair in ((4, other), (other, 4))}
+        cluster.run(7000)
+        cluster.cut = set()
+        cluster.disconnect(4)
+        cluster.run(2000)  # This is less than `SETTLED_CHECKS`.
+
+    assert has_blamed(cluster)
 
 
 @pytest.mark.parametrize("away_ms", [5000, 13_000, 30_000])
