@@ -179,7 +179,7 @@ LeaderAppend(b) ==
     /\ b.seg = active
     /\ b.ok
     /\ b.epoch = leaderEpoch
-    /\ b.epoch >= Latest(epochCache)     \* defensive: only a replica that has also followed can have a later epoch
+    /\ leaderEpoch >= Latest(epochCache)     \* defensive: only a replica that has also followed can have a later epoch
     /\ mem' = Append(mem, b)
     /\ epochCache' = Assign(epochCache, b.epoch, b.base)
     /\ acked' = NotRotted
@@ -212,7 +212,7 @@ DropEpoch ==
    restart, or because the disk refused its first records.  The latter can also happen while the log is closing. *)
 BeginEpoch(e) ==
     /\ phase = "up" \/ (phase = "closing" /\ e = leaderEpoch)
-    /\ e >= leaderEpoch
+    /\ e >= leaderEpoch     \* defensive: LeaderAppend refuses an earlier epoch too
     /\ leaderEpoch' = e
     /\ epochCache' = Assign(epochCache, e, End)
     /\ UNCHANGED <<phase, mem, start, written, durable, hw, active, ioFailed, trusted, cutting, files, journal, cleanMark, acked>>
