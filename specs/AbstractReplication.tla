@@ -273,7 +273,8 @@ Commit(l, S) ==
 CountsLostDisk(l, members) ==
     \E <<f, e, x>> \in outdated : f \in (members \ seenIsr[l]) \ blank /\ e = seenEpoch[l] /\ e = epoch
 
-(* The request of the version lost, if there is one, is lost meanwhile. *)
+(* Leader l requests the ISR members.  The parameter lost is a version whose request, if there is one, is dropped in the
+   same step: PartitionReplication has one request in flight, which a new one replaces. *)
 ProposeIsr(l, members, lost) ==
     /\ proposed[l] = {}
     /\ \A f \in members \ seenIsr[l] : belowHw[l] \subseteq Confirmed(l, f) /\ ReachedEpochStart(l, f)
@@ -291,7 +292,8 @@ Fetch(f) ==
     /\ OutdatedAfterFetchOf(f)
     /\ UNCHANGED <<controller, requests, stale, stopped, view, proposed, belowHw, storage, committed>>
 
-(* A late fetch of f arrives, or its report of damage. *)
+(* A message of f arrives that reports no record: a late fetch, or a report of damage.  Its only effect is that outdated
+   reports of f may no longer count. *)
 Receive(f) ==
     /\ OutdatedAfterFetchOf(f)
     /\ UNCHANGED <<controller, requests, stale, reported, stopped, view, proposed, belowHw, storage, committed>>
@@ -343,7 +345,8 @@ CandidateCompleteness ==
    new disk does not count, because its registration removes it. *)
 Prospects == (Candidates \union {r \in Requested(version) : version \notin stale}) \ blank
 
-(* The replicas for which l waits until it learns a new version: no refusal can release it from them. *)
+(* The replicas for which l waits until it learns a new version.  The members of a request in flight are left out, because
+   a refusal of that request would release l from them. *)
 Awaited(l) == seenIsr[l] \union (proposed[l] \ Requested(seenVersion[l]))
 
 (* r will never again follow a leader of an epoch before e. *)
@@ -380,7 +383,8 @@ ReportsAreTrue ==
         /\ e <= epoch /\ HasReached(f, e) /\ x \in produced
         /\ (e = epoch /\ x \notin synced[f]) => \A l \in elected \ restarted : LeadsCurrentEpoch(l) /\ x \notin log[l]
 
-(* What a lost log has reported in the current epoch is not the report of a prospect. *)
+(* While a leader may still count what a replica has reported from a log that it has lost, that replica is no candidate,
+   and no request in flight can make it one. *)
 LostLogsAreHarmless ==
     /\ blank \subseteq restarted
     /\ \A <<f, e, x>> \in outdated : e <= epoch /\ HasReached(f, e) /\ x \in produced /\ (e = epoch => f \notin Prospects)

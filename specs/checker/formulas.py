@@ -1,8 +1,8 @@
 """This module splits the temporal formulas that a configuration names, such as `Init /\\ [][Next]_vars`, into their
 conjuncts.
 
-A formula may refer to one of an instance, as in `Refines == High!Spec`. The names in that formula are those of the
-instance, although the root module usually has the same ones.
+A formula may name a formula of a module that was imported with INSTANCE, as in `Refines == High!Spec`. The names in
+`Spec` then mean the definitions of that module, although the root module usually has the same names.
 
 Invariant: each conjunct keeps the scope in which it was written.
 """
@@ -24,7 +24,7 @@ class Formula(NamedTuple):
 
     @classmethod
     def of(cls, modules: Modules, operator: Operator) -> "Formula":
-        """Return the body of a definition."""
+        """Return the body of a definition, in the scope in which it was defined (its `home`)."""
         return cls(modules, operator.home, operator.definition.body)
 
     def part(self, node: Expr) -> "Formula":
@@ -89,7 +89,8 @@ class Formula(NamedTuple):
         return self.part(inner.node.args[0]), self.part(inner.node.args[1])
 
     def step_or_stutter(self, name: str) -> Operator:
-        """Return a definition called `name` of the action [A]_v, for a formula [][A]_v."""
+        """Return a definition called `name` of the action [A]_v, for a formula [][A]_v. It is built as
+        `~UNCHANGED v => A`, which is equivalent, and evaluates A only if v changes."""
         assert self.step is not None
         action, subscript = self.step
         at = self.node.at

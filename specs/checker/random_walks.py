@@ -39,7 +39,7 @@ class RandomWalks(Checker):
     path of a counterexample."""
 
     def __init__(self, spec: Spec, steps: int, seed: int) -> None:
-        super().__init__(spec, None, None)
+        super().__init__(spec, None, None)  # Only `steps` limits this search.
         self.key = None  # A symmetry only saves states, and a walk has few.
         self._steps_left = steps
         self._randomness = Random(seed)
@@ -53,7 +53,7 @@ class RandomWalks(Checker):
 
     def _walk_from(self, first: State) -> None:
         self.parents = {first: (first, None)}
-        self.outside = {}
+        self.outside = {}  # The states beyond the constraints are forgotten with their walk too.
         state: State | None = first if self.invariants_hold(first) and self.first_holds(first) else None
         while state is not None and self._steps_left > 0 and len(self.parents) <= LENGTH_MAX:
             self._steps_left -= 1
@@ -80,9 +80,10 @@ class RandomWalks(Checker):
             candidates = by_kind.pop(self._draw_kind(list(by_kind)))
             self._randomness.shuffle(candidates)
             after = next(filter(lambda after: self._is_within(state, after), candidates), candidates[0])
-            after = self.pool.share(after, state)
-            following: list[State] = []
+            after = self.pool.share(after, state)  # Equal values become one object.
+            following: list[State] = []  # `new` records the state, and appends it here if it is within the constraints.
             self.new(after, state, following)
+            # `pair_holds` checks the properties of steps, as `first_holds` checks those of initial states.
             if not (self.invariants_hold(after) and self.pair_holds(state, after)):
                 return None
             if following:
