@@ -27,6 +27,7 @@ class Holds(Enum):
 
     NO_IDS = auto()
     IDS = auto()
+    """It has the ids of some inputs, mostly without their other values."""
     WHOLE_INPUTS = auto()
     """Most of the inputs that it names stand there with all the values of their bodies."""
 
@@ -39,7 +40,8 @@ class InputFinder:
 
     @cached_property
     def _ids(self) -> Ids:
-        """The input that each id names. Numbers serve only if the inputs have no other ids, and plain words never."""
+        """The input that each id names. Numbers count as ids only if the inputs have no others, and words without a
+        digit or a sign never do. An id is a whole field or one of its words, and not just a run of its digits."""
         unique = [ids for source, ids in unique_fields(self._inputs) if source.part <= WORDS]
         ids = {word: index for of_field in unique for word, index in of_field.items() if not word.isalpha()}
         return {word: index for word, index in ids.items() if not NUMBER.fullmatch(word)} or ids
@@ -52,7 +54,7 @@ class InputFinder:
             if word[0] in self._ids:
                 mentions.setdefault(self._ids[word[0]], []).append(word.start())
         if mentions and all(map(NUMBER.fullmatch, self._ids)) and 2 * len(mentions) <= len(self._inputs):
-            return Holds.NO_IDS  # Any text has a few numbers.
+            return Holds.NO_IDS  # Any text has a few numbers, so it must have those of most inputs.
         whole = [index for index, positions in mentions.items() if self._is_whole(index, text, positions)]
         if 2 * len(whole) > len(mentions):
             return Holds.WHOLE_INPUTS
@@ -61,7 +63,7 @@ class InputFinder:
     def _is_whole(self, index: int, text: str, positions: list[int]) -> bool:
         """Return whether all values of an input stand near one of the positions of its id."""
         fields = self._inputs[index].fields
-        values = [value.lower() for path in fields if path.startswith("value") for value in fields[path]]
+        values = [value.lower() for name in fields if name.startswith("value") for value in fields[name]]
         parts = set(LETTERS_OR_DIGITS.findall(" ".join(values)))
         reach = sum(len(value) + LAYOUT_CHARS for value in values)
         nearby = (text[max(0, position - reach) : position + reach] for position in positions[:MENTIONS_MAX])

@@ -120,6 +120,7 @@ class Sweep:
             self._warm_lives = self._lives()
             self._first_events.append((fault, len(self._events)))
             if fault.kind in WITH_KILL.values():
+                # Odradek 0.10.0 has added this fault, so an earlier approved file cannot list its outcomes.
                 self._pacer.fault_releases |= dict.fromkeys(range(total), RELEASE_0_10)
             if fault.kind in (BAD_INPUT, BAD_INPUT_AND_KILL):
                 first = len(self._events)

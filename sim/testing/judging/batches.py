@@ -44,24 +44,25 @@ ListPath = tuple[str | Each, ...]
 
 
 class Batches:
-    """The batches of one test. `whole` has attributed the effects of the references as the service has written them.
-    Unless it `splits`, it leaves all effects as they are."""
+    """The batches of one test. `unsplit` says to which input each effect of the references belongs, as the service has
+    written it: its `recorded` runs are the raw ones, and its `references` are those runs with that attribution. Without
+    `splits`, this class leaves all effects as they are."""
 
-    def __init__(self, whole: Origins, splits: bool) -> None:
+    def __init__(self, unsplit: Origins, splits: bool) -> None:
         self._splits = splits
-        targets = whole.roles.compared if splits else []
-        self.paths = {target: paths for target in targets if (paths := _batch_paths(target, whole))}
+        targets = unsplit.roles.compared if splits else []
+        self.paths = {target: paths for target in targets if (paths := _batch_paths(target, unsplit))}
         """The lists at which each target takes batches."""
         self.left_out: dict[Target, set[str]] = {}
         """The fields of each target that describe a whole batch. Its items do not get them."""
-        self.origins = whole
-        """This has attributed the items."""
-        self._whole = whole
+        self.origins = unsplit
+        """Like `unsplit`, but for the items of the batches."""
+        self._unsplit = unsplit
         if self.paths:
-            self.origins = whole.of(map(self.split, whole.recorded))
+            self.origins = unsplit.of(map(self.split, unsplit.recorded))
             self.left_out = {target: fields for target in self.paths if (fields := self._fields_of_batches(target))}
         if self.left_out:
-            self.origins = whole.of(map(self.split, whole.recorded))
+            self.origins = unsplit.of(map(self.split, unsplit.recorded))
 
     def split(self, run: Observation) -> Observation:
         """Return a run with an effect for each item of its batches."""
@@ -77,12 +78,12 @@ class Batches:
 
     def _paths_after_faults(self, target: Target, effects: list[Fields]) -> set[ListPath]:
         """Return the batches that only a fault has caused: of dead letters, or where each input usually goes alone."""
-        usual = [effect for run in self._whole.recorded for effect in run.effects.get(target, ())]
+        usual = [effect for run in self._unsplit.recorded for effect in run.effects.get(target, ())]
         return {
             path
             for path in {path for effect in effects for path in _list_paths(_parts(effect))}
             if all(_split(effect, {path}) == [effect] for effect in usual)
-            if any(_differ(self._whole.named_inputs(target, item) for item in _split(own, {path})) for own in effects)
+            if any(_differ(self._unsplit.named_inputs(target, item) for item in _split(own, {path})) for own in effects)
         }
 
     def _fields_of_batches(self, target: Target) -> set[str]:
@@ -93,34 +94,35 @@ class Batches:
         runs = [run.effects.get(target, []) for run in self.origins.references]
         around = {path for item in chain(*runs) for path in item if not f"{path}.".startswith(inside)} - {ORIGIN}
         by_input = [grouped((item[ORIGIN], item) for item in run if ORIGIN in item) for run in runs]
-        written = (effect for run in self._whole.recorded for effect in run.effects.get(target, ()))
+        written = (effect for run in self._unsplit.recorded for effect in run.effects.get(target, ()))
         has_one_size = len({len(_split(effect, self.paths[target])) for effect in written}) == 1
 
         def describes_batch(path: str) -> bool:
             seen = {(origin, frozenset(own.get(path) for own in run[origin])) for run in by_input for origin in run}
             is_number = all(number_of(item.get(path, ())) is not None for item in runs[0])
-            return len(seen) > len(dict(seen)) or (has_one_size and is_number)
+            varies_for_one_input = len(seen) > len(dict(seen))
+            return varies_for_one_input or (has_one_size and is_number)
 
         return set(filter(describes_batch, around))
 
 
-def _batch_paths(target: Target, whole: Origins) -> set[ListPath]:
+def _batch_paths(target: Target, unsplit: Origins) -> set[ListPath]:
     """Return the lists at which a target takes batches. It takes none if each effect is known to have one input."""
-    runs = [run.effects.get(target, []) for run in whole.recorded]
-    checks = whole.checks.get(target, ())
+    runs = [run.effects.get(target, []) for run in unsplit.recorded]
+    checks = unsplit.checks.get(target, ())
     owners = ({index for check in checks for index in check.inputs_of(effect)} for effect in chain(*runs))
     if all(len(inputs) == 1 for inputs in owners):
         return set()
     candidates = dict.fromkeys(path for effect in chain(*runs) for path in _list_paths(_parts(effect)))
-    return {path for path in list(candidates)[:LISTS_MAX] if _has_batches(path, target, whole)}
+    return {path for path in list(candidates)[:LISTS_MAX] if _has_batches(path, target, unsplit)}
 
 
-def _has_batches(path: ListPath, target: Target, whole: Origins) -> bool:
+def _has_batches(path: ListPath, target: Target, unsplit: Origins) -> bool:
     """Return whether the lists at a path are batches. Their items take the place of the target's effects, to show which
     inputs they name on their own, and whether each input has equally many in all references."""
-    lists = [_lists_at(path, run.effects.get(target, ())) for run in whole.recorded]
-    runs = zip(whole.recorded, lists, strict=True)
-    origins = whole.of(run._replace(effects=run.effects | {target: list(chain(*own))}) for run, own in runs)
+    lists = [_lists_at(path, run.effects.get(target, ())) for run in unsplit.recorded]
+    runs = zip(unsplit.recorded, lists, strict=True)
+    origins = unsplit.of(run._replace(effects=run.effects | {target: list(chain(*own))}) for run, own in runs)
     members: list[list[frozenset[int]]] = []
     has_several_inputs = False
     for run, own in zip(origins.references, lists, strict=True):
@@ -128,9 +130,10 @@ def _has_batches(path: ListPath, target: Target, whole: Origins) -> bool:
         named = [list(islice(inputs_of_items, len(items))) for items in own]
         has_several_inputs |= any(map(_differ, named))
         members.append([frozenset(chain(*inputs)) for inputs in named])
-    plain, retimed, thinned = members
+    plain, retimed, thinned = members  # The ordinary run, one with other timing, and one with fewer inputs.
     grows = target not in origins.checks and sum(map(len, retimed)) > len(frozenset().union(*retimed))
     is_fixed = set(plain) == set(retimed) and all(any(fewer <= inputs for inputs in plain) for fewer in thinned)
+    # If the thinned run has written no list, the lists wait until they are full, as batches do.
     return has_several_inputs and not grows and not (is_fixed and thinned)
 
 
