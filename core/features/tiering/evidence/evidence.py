@@ -31,7 +31,7 @@ from odradek.core.base.machine import Out
 from odradek.core.events import MISSING
 from odradek.core.features.tiering.bucket.bucket_health import BEHIND_MS
 from odradek.core.features.tiering.bucket.store_requests import StoreCalls
-from odradek.core.features.tiering.caching.downloads import ChunkDownload, DownloadQueue
+from odradek.core.features.tiering.caching.downloads import ChunkDownload, DownloadQueue, Downloads
 from odradek.core.features.tiering.evidence.inspections import Audit, Inspection, Investigation, Recheck
 from odradek.core.features.tiering.evidence.losses import Losses, LostRange
 from odradek.core.features.tiering.evidence.postponed_reports import PostponedReports
@@ -420,8 +420,9 @@ class BucketChecks:
         """Counts the objects that were uploaded again."""
         self.reports = PostponedReports(broker)
         """The reports of missing objects that wait until the metadata is known to be current."""
-        self._quiet_until: Instant = 0
-        """No further warning about an object that a reader has failed on is logged before this time."""
+        self._quiet_until: dict[Downloads, Instant] = {}
+        """For the downloads of batches, and for those of indexes: the time before which they cause no further warning
+        about a missing or damaged object."""
         self._audits_left = 0
         self._queues: dict[type[Inspection], dict[TopicPartition, None]] = {kind: {} for kind in RUNNING_MAX}
         self._running = dict.fromkeys(RUNNING_MAX, 0)
@@ -459,9 +460,9 @@ class BucketChecks:
         text, position, _ = download.key
         name = names.parse_name(text)
         if name is not None and download.broken == MISSING:
-            self.reports.add(BAD_OBJECT, partial(self._warn_if_still_named, name), now, out)
+            self.reports.add(download.owner, partial(self._warn_if_still_named, download.owner, name), now, out)
         else:
-            self._warn(text, why, now, out)
+            self._warn(download.owner, text, why, now, out)
         replica = None if name is None else self.broker.replicas.by_partition.get(name.partition)
         if name is None or replica is None:
             return
@@ -470,18 +471,18 @@ class BucketChecks:
             evidence.suspect = (name, position)
             self.enqueue(Investigation, evidence)
 
-    def _warn_if_still_named(self, name: ObjectName, now: Now, out: Out) -> None:
+    def _warn_if_still_named(self, cache: Downloads, name: ObjectName, now: Now, out: Out) -> None:
         """Warn of a missing object, unless the janitor may have deleted it according to the present metadata."""
         tier = self.broker.metadata.image.tiers.get(name.partition)
         if tier is None or tier.generation != name.generation:
             return
         is_named = name.text == tier.manifest if name.kind == names.MANIFEST else name.offset >= tier.start
         if is_named:
-            self._warn(name.text, MISSING, now, out)
+            self._warn(cache, name.text, MISSING, now, out)
 
-    def _warn(self, name: str, why: str, now: Now, out: Out) -> None:
-        if now.mono >= self._quiet_until:
-            self._quiet_until = now.mono + WARN_MS * MS
+    def _warn(self, cache: Downloads, name: str, why: str, now: Now, out: Out) -> None:
+        if now.mono >= self._quiet_until.get(cache, 0):
+            self._quiet_until[cache] = now.mono + WARN_MS * MS
             out.note(BAD_OBJECT, level="warning", name=name, why=why)
 
     def forget(self, partition: TopicPartition) -> None:

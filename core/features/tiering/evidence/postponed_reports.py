@@ -30,7 +30,7 @@ Report = Callable[[Now, Out], None]
 
 class PostponedReports:
     """The reports of one broker that wait for the controller's confirmation, at most one for each subject. A subject
-    is a partition, or the text of a warning."""
+    is a partition, or a cache whose reader has failed."""
 
     def __init__(self, broker: TieringServices) -> None:
         self._broker = broker
