@@ -119,6 +119,9 @@ UNSEEN: Final[dict[str, dict[str, str]]] = {
         "Stops": "a part of the crashes and the faults of disks",
         "Counts": "a part of Fetch and FetchLate",
         **dict.fromkeys(("Delay", "FetchLate"), "a late fetch is taken as Fetch, with its sender as it then was"),
+        "Differs(f, l, o) \\/ \\E n \\in o + 1 .. Len(log[f]) : Differs(f, l, n) /\\ o = RoundEnd(Cut(log[f], n), l)": (
+            "a truncation takes several rounds, which is rare; `tests/sim/checkers/test_replica_steps.py` has one"
+        ),
         "Doubt": "a follower gets another role while records that it knows to be committed are not written: too rare",
     },
     "KRaftReconfig": {

@@ -354,7 +354,9 @@ class Node:
                 way = world.ways.get(conn)
                 if way is not None:
                     way.answers(conn, data)
-            case Close() | Pause() | Resume():
+            case Close(conn):
+                assert world.ways[conn].conn != conn, "a leader closes only a connection that its follower has given up"
+            case Pause() | Resume():
                 raise AssertionError(effect)
             case Note("log of a replica cut", fields):
                 self._cut(fields["log"], fields["end"])

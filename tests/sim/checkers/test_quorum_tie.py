@@ -220,9 +220,16 @@ def test_a_voter_that_is_confirmed_before_it_has_caught_up_is_found():
     edit = Edit(
         "odradek.core.raft.following", "raft.log.last_epoch == raft.epoch and raft.log.end >= part", "0 <= part"
     )
+    # A voter that fetches one batch at a time learns the leader's high watermark before it has caught up.
+    small_fetches = Edit(edit.module, "size = config.fetch_bytes_max", "size = 1")
     plan = restarts()
 
-    with edited(edit.module, edit.source()), pytest.raises(Violation, match=r"Confirm\(.* is not allowed"):
+    with edited(edit.module, small_fetches.source()):
+        judged_by_the_tie(plan).all()
+    with (
+        edited(edit.module, edit.source(small_fetches.source())),
+        pytest.raises(Violation, match=r"Confirm\(.* is not allowed"),
+    ):
         judged_by_the_tie(plan).all()
 
 
