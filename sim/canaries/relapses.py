@@ -94,6 +94,9 @@ CHANGES_FILES_BEHIND_THE_MARKER: Final = Edit(
 )
 """With this edit, a node begins deferred truncations and removals while it writes its clean-shutdown marker."""
 
+LAGGING_FETCHES_DO_NOT_WAIT: Final = Edit("odradek.core.raft.leading", " and not is_lagging", "")
+"""With this edit, the fetch of a lagging voter gets an empty response while the leader reads its records."""
+
 RELAPSES: Final[dict[str, Relapse]] = {
     "undone-batch-returns-on-one-node": _without(
         "sim.checkers.refinement.producers", 'self._appended_between(log, walk["end"], end)', "[]", "StepAllowed"
@@ -126,12 +129,6 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "new-disk-at-a-new-address": _without(
         "core.metadata.stored_voters", "if not voters.has(me.key):", "if False:", "HaltsForAReason"
     ),
-    "deposed-controller-compares-old-logs": _without(
-        "sim.checkers.refinement.decisions",
-        "is_deposed = metadata.raft.epoch < self.epoch",
-        "is_deposed = False",
-        "StepAllowed",
-    ),
     "late-greeting-of-a-founder": _without(
         "core.cluster.links",
         "self._is_greeting_outdated(link):\n            # The response",
@@ -159,7 +156,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "conversion-stores-localhost": _without(
         "core.metadata.converted_addresses", "return voter_set(*tested)", "return fixed", "VotersChangeOneAtATime"
     ),
-    "lagging-voter-spins": _without("core.raft.leading", " and not is_lagging", "", "VoterClaimsOnlyWhatItHas"),
+    "lagging-voter-spins": Relapse(LAGGING_FETCHES_DO_NOT_WAIT, ("VoterClaimsOnlyWhatItHas",)),
     "untested-address-of-a-voter": _without(
         "core.raft.reconfig",
         "if has_new_address(endpoints, raft.voters.endpoints_of(key.id)):",
@@ -494,7 +491,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "AssertionError",
         "IndexError",
     ),
-    "checked-too-slowly": _without("core.metadata.backing", ", whole=False", "", "NodeServes", "EveryoneFinishes"),
+    "checked-too-slowly": _without(
+        "core.metadata.backing", ", whole=False", "", "NodeServes", "EveryoneFinishes"
+    )._replace(later_fixes=(LAGGING_FETCHES_DO_NOT_WAIT,)),
     "copied-a-future-epoch": _without(
         "core.log.partition.following", "if leader_epoch > epoch_max:", "if False:", "TruncationLeavesNoTrace"
     ),
@@ -546,7 +545,10 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.log.commit.commit", "log.generation = next(self.generations)", "pass", "OvertakenReadsDoNoHarm"
     ),
     "deleted-into-a-batch": _without(
-        "core.replica.follower", "self._begin_at(log.end, now, out)", "log.reset(first, now, out)", "HighWithinLog"
+        "core.replica.follower",
+        "if log.segments:\n                        self._begin_at(log.end, now, out)",
+        "if log.segments:\n                        log.reset(first, now, out)",
+        "HighWithinLog",
     ),
     "first-batch-never-copied": _without(
         "core.replica.follower", ", stays_empty=False", "", "BacklogEnds", "EveryoneFinishes"

@@ -78,6 +78,19 @@ def test_a_decision_that_the_disk_refused_is_forgotten():
     assert list(node.decisions.log) == [(1, 1), (1, 3)]
 
 
+@pytest.mark.parametrize(("newest_epoch", "judged"), [(1, 1), (2, 0)], ids=["active", "deposed"])
+def test_only_the_decisions_of_the_newest_controller_are_judged_by_the_present_logs(newest_epoch, judged):
+    """A controller that wakes from a pause decides by old reports, but cannot commit that."""
+    node, seen, current = Deciding(), [], []
+    node.decisions.on_decision.append(lambda decision, image: seen.append(decision))
+    node.decisions.on_current_decision.append(lambda decision, image: current.append(decision))
+    node.decisions.epoch = newest_epoch
+
+    node.decides(block(1000))
+
+    assert (len(seen), len(current)) == (1, judged)
+
+
 def test_what_the_first_snapshot_says_was_so_before_the_first_decision():
     node = Deciding(FeatureLevelRecord(name="a", feature_level=1))
     node.decides(block(1000))
