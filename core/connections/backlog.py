@@ -22,7 +22,7 @@ connections have sent.
 """
 
 from collections import deque
-from enum import IntEnum, auto
+from enum import Enum, auto
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.limits import KIB
@@ -46,7 +46,7 @@ TIMED_MAX: Final = 256
 """The maximum number of timed calls that are kept until the driver collects them."""
 
 
-class RequestKind(IntEnum):
+class RequestKind(Enum):
     """The kinds of requests whose frames need a buffer. Each waits for other things, so each has its own pools."""
 
     PRODUCE = auto()
