@@ -119,7 +119,7 @@ BEHAVIOUR = [
     ("Flush", (R1, {X}), {}),
     ("Replicate", (R2, {X}), {}),
     ("Replicate", (R2, set()), {}),
-    ("ProposeIsr", (R1, {R1}), {}),
+    ("ProposeIsr", (R1, {R1}, 0), {}),
     ("RefuseIsr", (1,), {}),
     ("Crash", (R1, {X}), {}),
     ("Register", (R1,), {"elected": {R2}, "isr": {R2}, "elr": {R1}}),
@@ -127,13 +127,17 @@ BEHAVIOUR = [
     ("BecomeFollower", (R1,), {}),
     ("Fetch", (R1,), {}),
     ("Truncate", (R1, {X}), {}),
-    ("ProposeIsr", (R2, {R1, R2}), {}),
+    ("ProposeIsr", (R2, {R1, R2}, 0), {"stale": set()}),
     ("AcceptIsr", (), {"epoch": 2}),
     ("ChangePartition", (), {"epoch": 2, "isr": {R2}, "elr": set()}),
     ("LearnIsr", (R2,), {"underMinIsr": set()}),
     ("Produce", (R2, Y), {}),
     ("Flush", (R2, {Y}), {}),
     ("Commit", (R2, {Y}), {}),
+    ("Crash", (R1, set()), {}),
+    ("Receive", (R1,), {}),
+    ("Recopy", (R1,), {}),
+    ("Wipe", (R1,), {}),
 ]
 """Steps of AbstractReplication: the action, its arguments, and the values that select one of its next states."""
 
