@@ -40,7 +40,7 @@ MEDIUM_FRAME_BYTES_MAX: Final = 64 * KIB
 """Frames up to this size have pools of their own, so that a few frames of a megabyte do not delay them."""
 
 HEAD_BYTES: Final = KIB
-"""So many bytes at the start of a frame decide its pool. The driver has them before the frame needs a buffer."""
+"""The number of leading bytes that decide the pool of a frame. The driver has them before it needs a buffer."""
 
 TIMED_MAX: Final = 256
 """The maximum number of timed calls that are kept until the driver collects them."""
@@ -52,7 +52,7 @@ class RequestKind(Enum):
     PRODUCE = auto()
     """A Produce whose records are not written yet."""
     TRANSACTIONAL_PRODUCE = auto()
-    """The same in a transaction. It may have to wait for a coordinator on another node."""
+    """A transactional Produce that is not written yet. It may have to wait for a coordinator on another node."""
     REBALANCE = auto()
     """A JoinGroup or SyncGroup that its group has not got yet. The other members wait for it."""
     FETCH = auto()

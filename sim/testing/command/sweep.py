@@ -44,7 +44,7 @@ from odradek.sim.testing.services.faults import OUTAGE, Fault
 UNPARSABLE: Final = b"\xff\xfe{unparsable"
 """This is no UTF-8, JSON or number, and does not begin like a record with a schema."""
 INPUTS_BEFORE_BAD_INPUT: Final = 3
-"""So many inputs arrive just before the bad input that a kill follows, so that they may still be in a buffer."""
+"""The number of inputs that arrive just before a bad input with a kill, so that they may still be in a buffer."""
 CRASHES_MAX: Final = 2
 DELIVERIES_MAX: Final = 30
 EVENTS_MAX: Final = 5000

@@ -29,7 +29,7 @@ from odradek.sim.testing.judging.origins import Origins
 
 BETWEEN_OBJECTS: Final = re.compile(rb"(?<=\})\s*(?=\{)")
 LISTS_MAX: Final = 8
-"""So many lists of one target are tried as its batches."""
+"""The most lists of one target that are tried as its batches."""
 
 
 class Each(Enum):

@@ -36,7 +36,7 @@ BOUND_BYTES = 300 * KIB
 LIMITS = Limits(queued_request_bytes=BOUND_BYTES)
 LARGE = bytes(100 * KIB)
 FILLING = BOUND_BYTES // len(LARGE)
-"""So many requests with `LARGE` fill the bound."""
+"""The number of requests with `LARGE` that fill the bound."""
 LONG_MS = 30_000
 
 
