@@ -6,9 +6,10 @@ import json
 import pytest
 from confluent_kafka import Producer
 
-from odradek.io.client import TopicPartition
+from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.configs import GROUP, describe_configs
 from odradek.io.client.member import GroupMember
+from odradek.io.testing import Broker
 from odradek.io.tools.backup import copying, save
 from odradek.io.tools.backup.archive import MANIFEST, read_manifest
 from tests.sim.commands.row import create_topic, produce
@@ -158,6 +159,10 @@ def test_the_settings_of_a_group_are_restored_with_it(odradek, client, applicati
     assert own_settings(client, f"copy-{application.name}") == restored
 
 
-def test_a_backup_that_has_nothing_to_add_has_the_manifest_of_earlier_releases(named, home):
-    named()
+def test_a_backup_that_has_nothing_to_add_has_the_manifest_of_earlier_releases(odradek, name, home):
+    # A backup saves all quotas, and other tests leave some in the shared broker.
+    with Broker() as broker, Client(broker.bootstrap_servers) as client:
+        Application(client, name)
+        odradek.ok("backup", home, "-b", broker.bootstrap_servers)
+
     assert list(json.loads((home / MANIFEST).read_text())) == ["format", "cluster_id", "at_ms", "topics", "groups"]
