@@ -75,11 +75,17 @@ def draw_plan(
     is the number of brokers. `workloads` extend the plan; with `DRAWN`, the seed selects them."""
     from odradek.sim.workloads import step_budget, table  # noqa: PLC0415 - `simulate` starts faster without them
 
-    length_ms = step_budget.fitting_length_ms(seed, safety_ms, table.selected(seed, workloads))
-    plan = draw_fixed(seed, length_ms, within, nodes)
-    voters_may_change = nodes > 1 and all(node.is_controller for node in plan.nodes) and not plan.beyond
-    voters_change = voters_may_change and stream(seed, CHANGES).random() < CHANGING_SHARE
-    return table.extended(with_changing_voters(plan) if voters_change else plan, workloads)
+    def drawn_for(length_ms: int) -> Plan:
+        plan = draw_fixed(seed, length_ms, within, nodes)
+        voters_may_change = nodes > 1 and all(node.is_controller for node in plan.nodes) and not plan.beyond
+        voters_change = voters_may_change and stream(seed, CHANGES).random() < CHANGING_SHARE
+        return table.extended(with_changing_voters(plan) if voters_change else plan, workloads)
+
+    expected_ms = step_budget.fitting_length_ms(seed, safety_ms, table.selected(seed, workloads))
+    plan = drawn_for(expected_ms)
+    # A workload that did not fit must not decide the length.
+    fitting_ms = step_budget.fitting_length_ms(seed, safety_ms, plan.workloads)
+    return plan if fitting_ms == expected_ms else drawn_for(fitting_ms)
 
 
 def draw_fixed(seed: str, safety_ms: int = SAFETY_MS, within: bool = False, nodes: int = 1) -> Plan:

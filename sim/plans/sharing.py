@@ -2,7 +2,8 @@
 
 Plain seeds are mostly dense, and draw some workloads once in a hundred seeds. So a fleet keeps an account of the time
 that each workload has had. While some are below `SHARE_MIN`, it names as many of them for the next seed as fit
-together, and the seed draws the rest. Otherwise the seed runs as it is drawn.
+together, and the seed draws the rest. Otherwise the seed runs as it is drawn. A seed with few features keeps them few,
+unless a workload that fits it has had no seed at all.
 
 Invariant: the account uses an estimate of each plan's cost, and no clock. So the plans of a fleet depend on its seeds
 and options, and not on the machine or the number of processes.
@@ -13,7 +14,7 @@ from typing import Final
 
 from odradek.sim.plans.draw import SAFETY_MS, SAFETY_MS_MIN, draw_plan
 from odradek.sim.plans.plan import Plan
-from odradek.sim.workloads import dense
+from odradek.sim.workloads import dense, few_features
 from odradek.sim.workloads.table import DRAWN, IN_FLEETS, WORKLOADS, extended, known, selected
 from odradek.sim.workloads.walkthroughs import load_walkthroughs
 from odradek.sim.world.randomness import between, chosen, stream
@@ -54,7 +55,8 @@ def shared_workloads(seeds: Iterable[str], safety_ms: int | None, nodes: int) ->
     total = 0
     for seed in seeds:
         plan = draw_plan(seed, length_of(seed, safety_ms), nodes=nodes)
-        behind = [name for name in spent if spent[name] <= SHARE_MIN * total and not WORKLOADS[name].is_background]
+        share_min = 0 if few_features.NAME in selected(seed, [DRAWN]) else SHARE_MIN
+        behind = [name for name in spent if spent[name] <= share_min * total and not WORKLOADS[name].is_background]
         behind.sort(key=spent.__getitem__)
         names = _fitting_together(plan, behind)
         workloads = extended(plan, names).workloads
@@ -76,6 +78,7 @@ def _fitting_together(plan: Plan, wanted: list[str]) -> tuple[str, ...]:
     if _has_all(plan, {*named, DRAWN}):
         return known([*named, DRAWN])
     background = {name for name in selected(plan.seed, [DRAWN]) if WORKLOADS[name].is_background}
+    background.discard(few_features.NAME)  # Its two features may be what displaces a named workload.
     return known(named | background.intersection(extended(plan, named | background).workloads))
 
 

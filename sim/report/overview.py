@@ -3,7 +3,8 @@
 from collections import Counter
 
 from odradek.sim.plans.plan import Plan
-from odradek.sim.workloads import bad_machine, hand_written, lasting_fault, maintenance
+from odradek.sim.workloads import bad_machine, few_features, hand_written, lasting_fault, maintenance
+from odradek.sim.workloads.table import FEATURES
 
 
 def overview(plan: Plan) -> list[str]:
@@ -15,9 +16,16 @@ def overview(plan: Plan) -> list[str]:
     return [
         f"seed {plan.seed}{beyond}",
         f"nodes {len(plan.nodes)}{files}, topics {len(plan.topics)}, clients {len(plan.clients)}{budget}{hint}",
-        f"workloads {' '.join(plan.workloads) or 'none'}{_maintenance(plan)}",
+        f"workloads {' '.join(plan.workloads) or 'none'}{_few_features(plan)}{_maintenance(plan)}",
         _faults_line(plan),
     ]
+
+
+def _few_features(plan: Plan) -> str:
+    """If the plan is one with few features, name them."""
+    if few_features.NAME not in plan.workloads:
+        return ""
+    return f"; few features: {', '.join(name for name in plan.workloads if name in FEATURES) or 'none'}"
 
 
 def _maintenance(plan: Plan) -> str:

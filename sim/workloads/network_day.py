@@ -25,6 +25,10 @@ from odradek.sim.world.randomness import between, chosen
 NAME: Final = "network-day"
 FIRST_MISHAP_MS: Final = 8000
 MISHAP_EVERY_MS: Final = 16_000
+MISHAP_DELAY_MS_MAX: Final = 2000
+"""A mishap comes up to this long after its turn."""
+LENGTH_MS_MIN: Final = FIRST_MISHAP_MS + 2 * MISHAP_DELAY_MS_MAX
+"""A shorter phase with faults could end before the first mishap."""
 COMPATIBLE: Final = frozenset({NAME, "fast-ending", "index-files", "transactions"})
 
 
@@ -49,7 +53,7 @@ def extend(plan: Plan, rng: Random) -> Plan:
         voters=tuple(node.name for node in plan.nodes) if plan.voters else (),
         net=plan.net | {"delay_us_max": min(plan.net["delay_us_max"], 20_000)},
     )
-    plan = distance.extend(plan, rng)
+    plan = _long_enough(distance.extend(plan, rng))
     kinds = [PROXY_RESTART]
     if controllers.fits(plan) and rng.random() < 0.7:
         plan = controllers.dedicated(plan, chosen(rng, (1, 3, 3)) if len(plan.nodes) >= 3 else 1, rng)
@@ -58,7 +62,7 @@ def extend(plan: Plan, rng: Random) -> Plan:
     for at_ms in range(FIRST_MISHAP_MS, plan.safety_ms, MISHAP_EVERY_MS):
         if rng.random() < 0.5:
             faults.append(_mishap(plan, RESOLVER, at_ms, rng))
-        faults.append(_mishap(plan, chosen(rng, kinds), at_ms + between(rng, 0, 2000), rng))
+        faults.append(_mishap(plan, chosen(rng, kinds), at_ms + between(rng, 0, MISHAP_DELAY_MS_MAX), rng))
     return attrs.evolve(
         plan,
         faults=tuple(faults),
@@ -70,6 +74,13 @@ def extend(plan: Plan, rng: Random) -> Plan:
 def attach(run: Simulation) -> None:
     """Let the checkers accept no change of a leader, and no loss of a record with `acks=1`."""
     expect_no_harm(run)
+
+
+def _long_enough(plan: Plan) -> Plan:
+    """Return the plan with a phase with faults of at least `LENGTH_MS_MIN`, and with clients that work for as long."""
+    length_ms = max(plan.safety_ms, LENGTH_MS_MIN)
+    clients = [attrs.evolve(client, ops=client.ops * length_ms // plan.safety_ms) for client in plan.clients]
+    return attrs.evolve(plan, safety_ms=length_ms, clients=tuple(clients))
 
 
 def _mishap(plan: Plan, kind: str, at_ms: int, rng: Random) -> FaultPlan:

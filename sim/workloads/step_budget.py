@@ -2,7 +2,7 @@
 
 Most bugs show within the first thousands of steps, so many short runs find more than a few long ones. Nine seeds in ten
 are short: their phase with faults is drawn for a fifth of the usual time. The others are long, and reach the timers
-that a short run does not.
+that a short run does not. A run with a workload of `SLOW_FAULTS` is always long.
 
 The cost of a simulated second differs tenfold between plans. So the faults also end, whatever the time, when only the
 ending's part of the budget is left (`Plan.fault_steps_max`).
@@ -10,13 +10,14 @@ ending's part of the budget is left (`Plan.fault_steps_max`).
 Invariant: the budget ends only the faults. It never cuts the ending short, so no check is left out for it.
 """
 
+from collections.abc import Collection
 from random import Random
 from typing import Final
 
 import attrs
 
 from odradek.sim.plans.plan import Plan
-from odradek.sim.workloads import dense, network_day
+from odradek.sim.workloads import bad_machine, dense, network_day
 from odradek.sim.world.randomness import stream
 
 NAME: Final = "step-budget"
@@ -29,17 +30,19 @@ NODES_MIN: Final = 2
 SHORTER: Final = 5
 SHORT_MS_MIN: Final = 8000
 """The phase with faults of a short run is divided by `SHORTER`, but not below this length."""
+SLOW_FAULTS: Final = frozenset({bad_machine.NAME, network_day.NAME})
+"""The workloads whose faults are many seconds apart. A short run would end before or after the first."""
 
 
-def is_long(seed: str) -> bool:
-    """Return whether a seed gets the budget of a long run."""
-    return stream(seed, "long run").random() < LONG_SHARE
+def is_long(seed: str, workloads: Collection[str]) -> bool:
+    """Return whether a seed with these workloads gets the budget of a long run."""
+    return not SLOW_FAULTS.isdisjoint(workloads) or stream(seed, "long run").random() < LONG_SHARE
 
 
-def fitting_length_ms(seed: str, safety_ms: int, workloads: set[str]) -> int:
+def fitting_length_ms(seed: str, safety_ms: int, workloads: Collection[str]) -> int:
     """Return the length for which the plan of a seed with these workloads is drawn, in place of `safety_ms`. In this
     way the faults and clients that come late in a plan still come within its budget."""
-    if NAME not in workloads or is_long(seed) or network_day.NAME in workloads:  # Its mishaps are sessions apart.
+    if NAME not in workloads or is_long(seed, workloads):
         return safety_ms
     length_ms = max(SHORT_MS_MIN, safety_ms // SHORTER)
     return min(safety_ms, length_ms * dense.SHORTER if dense.NAME in workloads else length_ms)
@@ -47,5 +50,5 @@ def fitting_length_ms(seed: str, safety_ms: int, workloads: set[str]) -> int:
 
 def extend(plan: Plan, rng: Random) -> Plan:
     """Give the plan its budget."""
-    steps_per_node = LONG_STEPS if is_long(plan.seed) else SHORT_STEPS
+    steps_per_node = LONG_STEPS if is_long(plan.seed, plan.workloads) else SHORT_STEPS
     return attrs.evolve(plan, steps_max=steps_per_node * max(NODES_MIN, len(plan.nodes)))

@@ -1,11 +1,16 @@
 """This module is the table of the optional workloads, from which each seed draws some. To have a feature of the broker
 simulated, add its workload to `WORKLOADS`.
 
+A plain seed is of one of two kinds. Half of the seeds have `few-features`, and get two of `FEATURES`. The others draw
+each feature by itself, with its share. Both kinds draw the remaining workloads, such as the background, by their
+shares.
+
 Invariant: a workload draws from random streams of its own, so it has no influence on the plan of a seed that does not
 use it.
 """
 
 from collections.abc import Callable, Collection, Iterable
+from functools import partial
 from random import Random
 from typing import Final, NamedTuple
 
@@ -32,6 +37,7 @@ from odradek.sim.workloads import (
     erasure,
     error_responses,
     fast_ending,
+    few_features,
     full_nodes,
     hand_written,
     held_files,
@@ -110,16 +116,17 @@ class Workload(NamedTuple):
     """The workloads without which it never fits. A fleet names them together with it."""
     is_last: bool = False
     """Whether it extends a plan after the others have, because it changes the clients that they add."""
-    is_for_production: bool = True
-    """Whether its faults occur on the systems that run production. A fleet shares its time among these workloads."""
+    is_in_fleets: bool = True
+    """Whether a fleet gives it a share of its time. Otherwise only a run that names the workload has it."""
     is_background: bool = False
     """Whether it belongs to ordinary runs, and tests no feature of its own. It extends a plan after all other
-    workloads, whose `others` cannot leave it out. Dense seeds draw it as often as the other seeds do."""
+    workloads, whose `others` cannot leave it out. Dense seeds, and those with few features, draw it as often
+    as the other seeds do."""
 
 
 SHARES_IF_DENSE: Final = {
     **{"dense": 1.0, "fast-ending": 1.0, "transactions": 0.25, "zombies": 0.2, "controllers": 0.15},
-    **{"compaction": 0.1, "tiering": 0.1, "crowd": 0.05, "mixed": 0.25, "shares": 0.05, "walkthroughs": 0.0},
+    **{"compaction": 0.1, "tiering": 0.1, "crowd": 0.05, "mixed": 0.25, "shares": 0.05},
     "least-rights": 0.15,
     **{"erasure": 0.05, "error-responses": 0.3, "reactions": 0.3, "index-files": 0.3, "portions": 0.1},
     "backlog": 0.1,
@@ -162,8 +169,9 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "erasure": Workload(erasure.extend, erasure.attach, share=0.1, fits=erasure.fits),
     "error-responses": Workload(error_responses.extend, share=0.3, fits=error_responses.fits),
     "fast-ending": Workload(fast_ending.extend, fast_ending.attach, share=0.85),
+    "few-features": Workload(few_features.extend, share=0.5, is_background=True),
     "full-nodes": Workload(full_nodes.extend, full_nodes.attach, share=0.25, fits=full_nodes.fits, is_last=True),
-    "held-files": Workload(held_files.extend, share=0.0, is_for_production=False),
+    "held-files": Workload(held_files.extend, share=0.0, is_in_fleets=False),
     "hand-written": Workload(hand_written.extend, share=0.8, fits=hand_written.fits, is_background=True),
     "hung-reads": Workload(hung_reads.extend, share=0.25),
     "index-files": Workload(index_files.extend, share=0.3),
@@ -229,7 +237,7 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "trespass": Workload(trespass.extend, trespass.attach, share=0.7, fits=trespass.fits, needs=("access",)),
     "uneven": Workload(uneven.extend, fits=uneven.fits),
     "waiting": Workload(waiting.extend, waiting.attach, share=0.5, fits=waiting.fits, needs=("shares",)),
-    "walkthroughs": Workload(walkthroughs.extend, walkthroughs.attach, share=0.0),
+    "walkthroughs": Workload(walkthroughs.extend, walkthroughs.attach, share=0.0, is_in_fleets=False),
     "upgrade": Workload(
         upgrade.extend, upgrade.attach, share=0.12, fits=upgrade.fits, is_first=True, others=upgrade.others
     ),
@@ -237,12 +245,26 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "zombies": Workload(zombies.extend, zombies.attach, share=0.6, fits=zombies.fits, needs=("transactions",)),
 }
 
-IN_FLEETS: Final = tuple(name for name, workload in WORKLOADS.items() if workload.is_for_production)
+IN_FLEETS: Final = tuple(name for name, workload in WORKLOADS.items() if workload.is_in_fleets)
+
+VARIATIONS: Final = frozenset(
+    {"dense", "error-responses", "fast-ending", "index-files", "options", "reactions", "short-timers"}
+)
+"""The workloads that vary how the nodes, clients and faults of any plan behave, and add no client."""
+
+FEATURES: Final = tuple(
+    name
+    for name in IN_FLEETS
+    if not (WORKLOADS[name].is_background or name in VARIATIONS or name in lasting_fault.OWN_FAULTS)
+)
+"""The workloads of which a seed with few features draws two. Those that need the run to themselves are left out."""
 
 
 def extended(plan: Plan, names: Collection[str]) -> Plan:
     """The plan with those of these workloads that fit it.  The order of the names does not matter."""
     wanted = selected(plan.seed, names)
+    if few_features.NAME in wanted:
+        wanted |= _with_needs(few_features.draw_features(plan.seed, FEATURES, partial(_fit_a_dense_plan, plan)))
     background = {name for name in wanted if name in WORKLOADS and WORKLOADS[name].is_background}
     for name in sorted(WORKLOADS, key=_position):
         if name not in wanted or not WORKLOADS[name].fits(plan):
@@ -253,6 +275,16 @@ def extended(plan: Plan, names: Collection[str]) -> Plan:
     return plan
 
 
+def _with_needs(names: Collection[str]) -> set[str]:
+    """Return these workloads, and those that they need."""
+    return {*names, *(needed for name in names for needed in WORKLOADS[name].needs)}
+
+
+def _fit_a_dense_plan(plan: Plan, features: Collection[str]) -> bool:
+    """Return whether the dense form of a plan can have all these features together."""
+    return set(features) <= set(extended(plan, _with_needs([dense.NAME, *features])).workloads)
+
+
 def _position(name: str) -> tuple[bool, bool, bool, str]:
     """Return the key by which workloads are sorted before they extend a plan."""
     workload = WORKLOADS[name]
@@ -260,15 +292,24 @@ def _position(name: str) -> tuple[bool, bool, bool, str]:
 
 
 def selected(seed: str, names: Collection[str]) -> set[str]:
-    """Return the names, with the workloads that the seed draws in place of `DRAWN`. They may not all fit its plan."""
+    """Return the names, with the workloads that the seed draws in place of `DRAWN`. They may not all fit its plan.
+    The two features of `few-features` are not among them yet, because they depend on the plan."""
     named = set(names) - {DRAWN}
-    return named | _drawn(seed, named) if DRAWN in names else named
+    wanted = named | _drawn(seed, named) if DRAWN in names else named
+    return wanted | {dense.NAME} if few_features.NAME in wanted else wanted
 
 
 def _drawn(seed: str, named: set[str]) -> set[str]:
     """Draw the workloads of a seed, which has those in `named` too."""
     draws = {name: stream(seed, "draws", name).random() for name in WORKLOADS}
-    is_dense = dense.NAME in named or draws[dense.NAME] < WORKLOADS[dense.NAME].share
+
+    def has(name: str) -> bool:
+        return name in named or draws[name] < WORKLOADS[name].share
+
+    if has(few_features.NAME):
+        candidates = [name for name, row in WORKLOADS.items() if row.is_background or name in VARIATIONS]
+        return {name for name in candidates if draws[name] < _share_if_dense(name)}
+    is_dense = has(dense.NAME)
     return {name for name, row in WORKLOADS.items() if draws[name] < (_share_if_dense(name) if is_dense else row.share)}
 
 

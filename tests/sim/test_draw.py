@@ -1,5 +1,7 @@
 """What a plain seed draws, and the workloads that only change its plan."""
 
+from collections import Counter
+
 import attrs
 import pytest
 
@@ -7,27 +9,75 @@ from odradek.sim.main import main
 from odradek.sim.plans.draw import draw_fixed, draw_plan
 from odradek.sim.plans.plan import FaultPlan
 from odradek.sim.report.marks import marks
+from odradek.sim.report.overview import overview
 from odradek.sim.run import OK, perform
+from odradek.sim.workloads import few_features, lasting_fault
 from odradek.sim.workloads.aimed import NOTES
 from odradek.sim.workloads.index_files import SEGMENT_BYTES_MIN
-from odradek.sim.workloads.table import DRAWN, IN_FLEETS, extended
+from odradek.sim.workloads.table import DRAWN, FEATURES, IN_FLEETS, WORKLOADS, extended
 from odradek.sim.world import TOOK_EFFECT
 from odradek.sim.world.aiming import AFTER_US
 from odradek.sim.world.faults import AFTER_NOTE, ON_NOTER
 
 
-def test_every_workload_is_drawn_by_some_seeds_and_left_out_by_others():
-    drawn = [draw_plan(str(seed), nodes=3, workloads=(DRAWN,)).workloads for seed in range(600)]
-    optional = {*IN_FLEETS} - {"walkthroughs", "step-budget"}
-
-    assert all(0 < sum(name in names for names in drawn) < len(drawn) for name in optional)
+@pytest.fixture(scope="module")
+def plans():
+    return [draw_plan(str(seed), nodes=3, workloads=(DRAWN,)) for seed in range(600)]
 
 
-def test_a_drawn_plan_is_the_plan_with_its_workloads_named():
-    plan = draw_plan("11", nodes=3, workloads=(DRAWN,))
+@pytest.fixture(scope="module")
+def with_few_features(plans):
+    return [plan for plan in plans if few_features.NAME in plan.workloads]
 
-    assert plan.workloads
-    assert plan == draw_plan("11", nodes=3, workloads=plan.workloads)
+
+def test_every_workload_is_drawn_by_some_seeds_and_left_out_by_others(plans):
+    seeds = Counter(name for plan in plans for name in plan.workloads)
+    optional = [name for name in IN_FLEETS if not (WORKLOADS[name].is_background and WORKLOADS[name].share == 1)]
+
+    assert set(seeds) == set(IN_FLEETS)
+    assert [name for name in optional if seeds[name] == len(plans)] == []
+
+
+def test_half_of_the_seeds_have_few_features(plans, with_few_features):
+    assert 0.45 < len(with_few_features) / len(plans) < 0.55
+
+
+def test_a_seed_with_few_features_has_two_and_what_they_need_and_chains_of_faults(with_few_features):
+    for plan in with_few_features:
+        features = {name for name in plan.workloads if name in FEATURES}
+        needed = {needed for name in features for needed in WORKLOADS[name].needs}
+        needed |= {"controllers"} if "operator" in features else set()
+
+        assert len(features - needed) <= few_features.FEATURE_COUNT <= len(features), plan.seed
+        assert "dense" in plan.workloads
+        assert plan.faults
+
+
+def test_seeds_with_few_features_draw_every_feature_and_prefer_none(with_few_features):
+    seeds = Counter(name for plan in with_few_features for name in plan.workloads if name in FEATURES)
+    needed = {needed for name in FEATURES for needed in WORKLOADS[name].needs}
+    even_share = len(with_few_features) * few_features.FEATURE_COUNT / len(FEATURES)
+
+    assert set(seeds) == set(FEATURES)
+    assert [name for name in FEATURES if name not in needed and seeds[name] > 2 * even_share] == []
+
+
+def test_seeds_with_few_features_keep_the_ending_with_a_broken_machine(with_few_features):
+    for plan in with_few_features:
+        assert (lasting_fault.NAME in plan.workloads) == lasting_fault.fits(plan)
+    assert sum(lasting_fault.NAME in plan.workloads for plan in with_few_features) > 0.8 * len(with_few_features)
+
+
+def test_the_overview_says_whether_a_seed_has_few_features(plans, with_few_features):
+    assert [plan for plan in plans if "; few features: " in overview(plan)[2]] == with_few_features
+
+
+@pytest.mark.parametrize("nodes", [1, 3, 6])
+def test_a_drawn_plan_is_the_plan_with_its_workloads_named(nodes):
+    for seed in map(str, range(40)):
+        plan = draw_plan(seed, nodes=nodes, workloads=(DRAWN,))
+
+        assert plan == draw_plan(seed, nodes=nodes, workloads=plan.workloads)
 
 
 @pytest.mark.parametrize(("more", "names"), [([], (DRAWN,)), (["--workload", "none"], ())])
@@ -50,6 +100,7 @@ def test_seeds_draw_the_size_below_which_a_segment_has_no_index():
 
 def test_a_workload_that_does_not_fit_is_left_out():
     assert draw_plan("11", workloads=("controllers", "uneven")) == draw_plan("11")
+    assert draw_plan("11", workloads=("network-day", "step-budget")) == draw_plan("11", workloads=("step-budget",))
 
 
 def test_a_cluster_with_dedicated_controllers_and_uneven_settings_breaks_no_rule():
