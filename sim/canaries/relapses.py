@@ -203,6 +203,10 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "]",
         "LossIsSetAside",
     ),
+    "torn-by-a-kill": _without("sim.checkers.account.exposure", " | self._torn[host.name]:", ":", "NoHole"),
+    "lost-and-committed-again": _without(
+        "sim.checkers.account.evidence", "if partition.copies.explained and", "if False and", "LossIsSetAside"
+    ),
     "all-disks-replaced": _without(
         "sim.checkers.account.evidence", "self.risks.last_copy_lost(log)", "pass", "CandidateCompleteness"
     ),

@@ -981,7 +981,26 @@ def _new_disk_beside_a_closed_controller(plan: Plan) -> Plan:
     return with_choices(scene.plan, lasting_fault.NAME, **choices, meets_restart=False)
 
 
+def _retried_at_three_leaders(plan: Plan) -> Plan:
+    """Return a plan in which the brokers cannot reach each other, while a producer repeats one batch. The first leader
+    loses it in a power cut, the second is killed, and the third commits it. Then the second returns."""
+    scene = _controlled_by_n4(plan.seed, 10_000)
+    config = {"durability": "replicated", "min.insync.replicas": "1"}
+    scene.change(topics=(TopicPlan(name=TOPIC, partitions=1, config=config),), short_ending=True)
+    scene.configure({"replica.lag.time.max.ms": "30000"})
+    scene.client("plain", 20, ops=3)
+    retries = {"in_flight": 1, "timeout_ms_max": 300, "backoff_ms_max": 100, "refreshes_eagerly": True}
+    scene.client("producer", 20, ops=1, start_ms=2600, idempotent=True, **retries, **CLIENT_OPTIONS["plain"])
+    for name, other in (("n1", 0), ("n1", 1), ("n2", 1)):
+        scene.fault(2500, "part", name, other=other, way="both", ms=5500, overlaps=True)
+    at_the_leader: Options = {"target": "leader", "partition": 0, "settle_ms": 0, "window": "", "after_us": 0}
+    scene.fault(3200, "power", down_ms=6000, mood=1, **at_the_leader)
+    scene.fault(6000, "kill", down_ms=3000, **at_the_leader)
+    return scene.plan
+
+
 SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
+    "lost-and-committed-again": _retried_at_three_leaders,
     "new-disk-is-no-witness": _new_disk_beside_a_closed_controller,
     "chunks-evicted-before-they-are-read": _more_partitions_than_cached_chunks,
     "released-while-its-followers-are-fenced": _stopped_while_its_followers_are_fenced,

@@ -119,6 +119,10 @@ class TimedDisk:
         """A callback that sees each effect before its latency is drawn, and may call `hold_next`."""
         self.after_effect: Callable[[DiskEffect], None] | None = None
         """A callback that sees each effect when it has reached the disk, before the node learns of that."""
+        self.on_appends_lost: Callable[[set[FileName]], None] | None = None
+        """A callback that gets, after the death of a process, the files that lack bytes which it had appended."""
+        self._failed_appends: set[FileName] = set()
+        """The files to which an append of this process has failed with a fatal error."""
         self._hold_ns = 0
         self.slowest: Instant = 0
         """The longest that an effect of this process has taken, or will take."""
@@ -321,10 +325,13 @@ class TimedDisk:
 
     def _performed(self, job: Job) -> Event:
         disk, effect = self.disk, job.effect
+        if type(effect) is Append:
+            event = self._appended(job.number, effect, effect.file, b"".join(effect.chunks))
+            if self.fatal_error:
+                self._failed_appends.add(effect.file)
+            return event
         if self.fatal_error:
             return Failed(effect.then, "EIO")
-        if type(effect) is Append:
-            return self._appended(job.number, effect, effect.file, b"".join(effect.chunks))
         if type(effect) is Read:
             return self._read(effect, disk.read(effect.file, effect.at, effect.size))
         match effect:
@@ -347,6 +354,8 @@ class TimedDisk:
         return Done(effect.then)
 
     def _appended(self, number: int, effect: Append, file: FileName, data: bytes) -> Event:
+        if self.fatal_error:
+            return Failed(effect.then, "EIO")
         if file in self.stuck and number <= self.stuck[file][1]:
             return Failed(effect.then, "ENOSPC")
         if self.armed and self._fires("write_eio"):
@@ -447,6 +456,9 @@ class TimedDisk:
                 self._half_done(self.lanes[name])
         if pending:
             self.world.count("crash with effects pending")
+        if self.on_appends_lost is not None:
+            self.on_appends_lost(self._files_with_lost_appends())
+        self._failed_appends.clear()
         self.lanes.clear()
         self.hung_reads.forget()
         self.held_files.forget()
@@ -454,6 +466,12 @@ class TimedDisk:
         self.fatal_error = self.halt_reason = ""
         self.world.disturbances.end(self.name, Part.DISK_SPEED, FAILING)
         self.slowest = 0
+
+    def _files_with_lost_appends(self) -> set[FileName]:
+        """Return the files with an append that the dead process could neither complete nor undo."""
+        dropped = {name for name, lane in self.lanes.items() if any(type(job.effect) is Append for job in lane.moving)}
+        refused_unnoticed = {name for name, (_, upto) in self.stuck.items() if upto == NOT_DELIVERED}
+        return dropped | refused_unnoticed | self._failed_appends
 
     def _half_done(self, lane: Lane) -> None:
         count = between(self.rng, 0, len(lane.moving))

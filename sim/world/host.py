@@ -81,6 +81,7 @@ class Host:
     __slots__ = (
         "_deadline",
         "_due",
+        "_has_been_ready",
         "_rate",
         "_resolver",
         "armed",
@@ -155,6 +156,8 @@ class Host:
         have arrived."""
         self.node: Node | None = None
         """The running node; None while no process runs."""
+        self._has_been_ready = False
+        """Whether the latest process was ready after one of its steps."""
         self.edits: dict[str, str | None] = {}
         """The settings that an operator has changed from those of the plan; None removes a setting."""
         self.level_max = Limits().level_max
@@ -275,6 +278,7 @@ class Host:
         self._listen({listener.port: True for listener in config.listeners} | quorum)
         self.node = Node(config, limits, rng, self.identity)
         self._resolver = Resolver(self.net, self.name, limits, partial(self._connect, self.lives))
+        self._has_been_ready = False
         self.halted = None
         self.armed = None
         self._deadline = None
@@ -297,8 +301,8 @@ class Host:
 
     @property
     def served(self) -> bool:
-        """Whether the current process became ready, even if it has just halted."""
-        return self.node is not None and self.node.broker.ready
+        """Whether the current process became ready, even if it is stopping or has just halted."""
+        return self.node is not None and self._has_been_ready
 
     def stop(self) -> None:
         """Request a graceful shutdown of the node."""
@@ -475,6 +479,8 @@ class Host:
         self.mono = now.mono
         try:
             effects = node.step(event, now)
+            if node.broker.ready:
+                self._has_been_ready = True
             self.world.stepped(self.name, event, effects)
             for effect in effects:
                 if self.node is node:  # Effects after a Halt are not performed.

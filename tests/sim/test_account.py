@@ -6,6 +6,7 @@ import attrs
 import pytest
 
 from odradek.core.controller.image import PartitionImage
+from odradek.core.effects import Append
 from odradek.core.log.segments.segment import log_file
 from odradek.core.records.build import Record, build
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
@@ -67,6 +68,18 @@ def test_a_fault_explains_nothing_after_its_replica_has_copied_the_record_again(
     assert not copies.explained
 
 
+def test_an_explanation_ends_for_the_record_that_is_committed_again_and_for_no_other():
+    other = RECORD._replace(offset=1)
+    copies = Copies()
+    copies.destroy({RECORD, other}, FIRST, {})
+    copies.elected(frozenset())
+
+    copies.committed_again(HELD)
+    copies.elected(frozenset())
+
+    assert copies.explained == {other: (FIRST,)}
+
+
 def test_a_log_start_counts_only_once_retention_allows_it():
     deletions = Deletions({"retention.bytes": "200"})
     deletions.start = 1
@@ -121,7 +134,9 @@ def test_a_recovered_quorum_risks_a_partition_only_if_it_relies_on_a_replica_tha
 def test_a_damaged_journal_risks_only_the_logs_that_a_power_cut_has_changed():
     synced, unsynced = "a" * 32 + "-0", "b" * 32 + "-0"
     disk, risks = Disk(stream("disk")), Risks()
-    exposure = Exposure({"n1": Fake(name="n1", plan=Fake(node_id=1), disk=disk, served=False)}, risks)
+    exposure = Exposure(
+        {"n1": Fake(name="n1", plan=Fake(node_id=1), disk=disk, timed_disk=Fake(), served=False)}, risks
+    )
     for file in ("journal/1", log_file(synced, 0)):
         disk.append(file, b"bytes")
         disk.sync(file)
@@ -132,6 +147,45 @@ def test_a_damaged_journal_risks_only_the_logs_that_a_power_cut_has_changed():
     disk.flip("journal/1", 0, 0)
     assert (risks.affect(synced), risks.affect(unsynced)) == (False, True)
     assert risks.nodes_with_bad_journals == {1}
+
+
+def started_node():
+    run = Run(attrs.evolve(small_plan("2", 1, ()), clients=(), safety_ms=1000), hashed=False)
+    run.all()
+    return run, run.hosts["n1"]
+
+
+@pytest.mark.parametrize("is_journal_damaged", [True, False])
+@pytest.mark.parametrize("has_failed_write", [True, False])
+def test_a_damaged_journal_risks_only_the_logs_whose_appends_a_kill_has_dropped(has_failed_write, is_journal_damaged):
+    run, host = started_node()
+    complete, *others = run.ledger.evidence.by_log
+    if has_failed_write:
+        host.timed_disk.armed["write_eio"] = 1
+    for log in others:
+        for _ in range(100):  # A kill completes a random part of them.
+            host.timed_disk.submit(Append(log_file(log, 0), (b"x",), None))
+
+    host.kill()
+    if is_journal_damaged:
+        host.disk.flip(next(name for name, size in host.disk.listing() if name.startswith("journal/") and size), 0, 0)
+
+    assert not run.risks.affect(complete)
+    assert {run.risks.affect(log) for log in others} == {is_journal_damaged}
+    assert not run.exposure.after_power_cut
+
+
+def test_a_process_has_served_until_its_end_and_the_next_one_has_not():
+    run, host = started_node()
+    at_its_end = []
+    host.on_halt = lambda why: at_its_end.append((host.ready, host.served))
+
+    host.stop()
+    while host.node is not None:
+        run.world.pop()
+    host.start()
+
+    assert (at_its_end, host.served) == ([(False, True)], False)
 
 
 @pytest.mark.parametrize(("replicas", "is_at_risk"), [((1, 2), True), ((2, 3), False)])

@@ -10,6 +10,7 @@ that destroyed a copy has had its own copy destroyed or discredited. A replica t
 good as new. Only an operator can give up a record without such faults.
 
 Invariant: an explanation names faults that struck a copy of this very record, or an operator's act that gave it up.
+It ends when a leader has the record again.
 """
 
 from collections import defaultdict
@@ -86,6 +87,14 @@ class Copies:
         for record in self.struck() - held - self.explained.keys():
             if record not in passed_over and (causes := self._causes(record)):
                 self.explained[record] = causes
+
+    def committed_again(self, records: Iterable[StoredRecord]) -> None:
+        """Forget the loss of records that a producer's retry has put at the same offsets again, and that the leader has
+        committed. Only later faults can explain that they are lost once more."""
+        for record in records:
+            del self.explained[record]
+            for lost in self.destroyed.values():
+                lost.pop(record, None)
 
     def struck(self) -> set[StoredRecord]:
         """Return the records of which a copy is destroyed."""

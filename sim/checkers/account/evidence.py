@@ -71,6 +71,8 @@ class Partition:
         election, even in the same epoch."""
         self.led_since = 0
         """The simulated time at which that node began to lead."""
+        self.retries_checked_to = 0
+        """The offset below which that node's committed records were compared with the lost ones."""
         self.emptied: set[str] = set()
         """The nodes that have lost their disk or were added, and have not caught up with a leader since."""
         self.unsynced: dict[str, dict[StoredRecord, Cause]] = {}
@@ -363,7 +365,19 @@ class Evidence:
             partition.leader_epoch = leader.epoch
             partition.leader_life = host.lives
             partition.led_since = self.world.now
+            partition.retries_checked_to = log.end
             self._elected(host, partition, log.end)
+        if partition.copies.explained and partition.state is not None and leader.epoch == partition.state.leader_epoch:
+            self._note_retries(host, partition, min(leader.high_watermark, log.written))
+
+    def _note_retries(self, host: Host, partition: Partition, committed_to: int) -> None:
+        """End the explanation of each lost record that the current leader has now committed at its old offset."""
+        offsets = range(partition.retries_checked_to, committed_to)
+        if not offsets:
+            return
+        partition.retries_checked_to = committed_to
+        if lost := {record for record in partition.copies.explained if record.offset in offsets}:
+            partition.copies.committed_again(lost & intact(host.disk, partition.log))
 
     def _elected(self, host: Host, partition: Partition, end: int) -> None:
         copies = partition.copies
@@ -438,6 +452,8 @@ class Evidence:
         lacking = self.anywhere(partition) - held - spared
         lost = [record for record in lacking if not partition.deletions.is_compacted_in(record, held)]
         partition.copies.give_up(lost, self.cause(act, node))
+        # The former leader may still seem to lead, and its commits of these records are no retries.
+        partition.retries_checked_to = max(partition.retries_checked_to, self._log_ends.get(partition.log, 0))
 
     def quorum_recovered(self, host: Host, image: Image) -> None:
         """Record that the operator has made `image`, the metadata on this host, that of the cluster. It may be old, and

@@ -2,7 +2,8 @@
 
 Both faults strike a whole disk, but most logs on it are complete in their own segment files. A log is *exposed* on a
 node if those files are not enough: a power cut has changed their bytes, or the node has deleted, truncated or
-compacted records, which only its journal shows.
+compacted records, which only its journal shows. If the files lack what a process had appended, however that process
+ended, the log is exposed to the loss of the journal alone. Only the journal tells such a torn log from a damaged one.
 
 Invariant: a log that is not exposed has the same records after a recovery as before, whatever became of the journal.
 """
@@ -36,12 +37,15 @@ class Exposure:
         were exposed in earlier cuts or wiped, because the replica that lost records then may be elected now."""
         self._changed: defaultdict[str, set[str]] = defaultdict(set)
         """By node, the logs whose segments a power cut has changed since the node last served."""
+        self._torn: defaultdict[str, set[str]] = defaultdict(set)
+        """By node, the logs that have lost appends at the end of a process since the node last served."""
         self._trimmed: defaultdict[str, set[str]] = defaultdict(set)
         """By node, the logs of which it has deleted, truncated or compacted records."""
         self._bad_journals: set[str] = set()
         """The nodes whose journal may be damaged: an fsync has failed, or a fault has struck a file of no log."""
         for host in hosts.values():
             host.disk.fault_observers.append(partial(self._around_fault, host))
+            host.timed_disk.on_appends_lost = partial(self._appends_lost, host)
 
     @contextmanager
     def _around_fault(self, host: Host, kind: str, file: FileName) -> Iterator[None]:
@@ -56,12 +60,17 @@ class Exposure:
         elif kind == WIPE:
             self.after_power_cut.update(log_of(name) for name, _ in before)
             self._changed[host.name].clear()
+            self._torn[host.name].clear()
             self._trimmed[host.name].clear()
             self._bad_journals.discard(host.name)
         elif partition_of(log_of(file)) is None:
             self._bad_journals.add(host.name)
         if not host.served:
             self._report(host)
+
+    def _appends_lost(self, host: Host, files: set[FileName]) -> None:
+        self._torn[host.name].update(log_of(file) for file in files if file.endswith(".log"))
+        self._report(host)
 
     def _exposed(self, host: Host) -> set[str]:
         return self._changed[host.name] | self._trimmed[host.name]
@@ -70,7 +79,7 @@ class Exposure:
         """Put the exposed logs of a node at risk, if it has to recover them with a bad journal."""
         if host.name in self._bad_journals:
             self._risks.nodes_with_bad_journals.add(host.plan.node_id)
-            for log in self._exposed(host):
+            for log in self._exposed(host) | self._torn[host.name]:
                 self._risks.damage_in(log)
 
     def began(self, host: Host) -> None:
@@ -87,6 +96,7 @@ class Exposure:
         if host.node is None or not host.served:
             return
         self._changed[host.name].clear()
+        self._torn[host.name].clear()
         for name, log in host.node.store.logs.items():
             if log.start > 0 or any(segment.revision for segment in log.segments):
                 self._trimmed[host.name].add(name)
