@@ -25,7 +25,7 @@ from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients.channel import Channel
 from odradek.sim.clients.history import History
 from odradek.sim.clients.metadata_cache import MetadataCache
-from odradek.sim.clients.options import options_of
+from odradek.sim.clients.options import COMBINES, options_of
 from odradek.sim.clients.reactions import RETRIES, Reaction, Reactions
 from odradek.sim.plans.plan import PORT, QUORUM_PORT, ClientPlan
 from odradek.sim.world import Violation, World
@@ -326,6 +326,12 @@ class Client:
         if self.slowdown > 1:
             self._slow_gap_operation = self.operation_number
         return made(Sleep, (between(self.rng, 1, max(1, most)),))
+
+    def combines(self) -> bool:
+        """Draw whether the next operation combines partitions or requests (see `COMBINES`). A client without that
+        option draws no random number."""
+        share = float(self.plan.options.get(COMBINES, 0))
+        return share > 0 and self.rng.random() < share
 
     def react(self, *further: Reaction) -> Reaction:
         """Choose what to do after an error: one of `RETRIES`, which this prepares, or one of the `further` reactions,

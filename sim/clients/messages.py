@@ -5,7 +5,7 @@ Invariant: records are returned only from a batch that was complete, had a corre
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import lru_cache
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypeVar
 
 from odradek.core.errors import Refused
 from odradek.core.records.batch import Header, parse, scan
@@ -37,6 +37,10 @@ LATEST, EARLIEST = -1, -2
 BY_NAME = 12
 """The highest version of Produce and Fetch that names topics by their names."""
 
+PRODUCE_TIMEOUT_MS: Final = 5000
+
+Value = TypeVar("Value")
+
 NO_ID: Final = bytes(16)
 NO_IDS: Final[Mapping[str, bytes]] = {}
 
@@ -67,12 +71,29 @@ def batch(payloads: Sequence[Payload], times: Sequence[int], key: bytes, **more:
 
 
 def produce(
-    partition: NamedPartition, data: bytes, acks: int, topic_id: bytes = NO_ID, timeout_ms: int = 5000
+    partition: NamedPartition, data: bytes, acks: int, topic_id: bytes = NO_ID, timeout_ms: int = PRODUCE_TIMEOUT_MS
 ) -> ProduceRequest:
     """Build a Produce request with one batch for one partition. Versions that name topics by id use `topic_id`."""
     part = _produce_part(index=partition[1], records=data)
     topic = _produce_topic(name=partition[0], topic_id=topic_id, partition_data=(part,))
     return _produce(acks=acks, timeout_ms=timeout_ms, topic_data=(topic,))
+
+
+def produce_all(batches: Mapping[NamedPartition, bytes], acks: int, ids: Mapping[str, bytes]) -> ProduceRequest:
+    """Build a Produce request with one batch for each of these partitions. `ids` has the ids of their topics."""
+    topics = []
+    for topic, of_topic in by_topic(batches).items():
+        parts = tuple([_produce_part(index=index, records=data) for index, data in of_topic.items()])
+        topics.append(_produce_topic(name=topic, topic_id=ids.get(topic, NO_ID), partition_data=parts))
+    return _produce(acks=acks, timeout_ms=PRODUCE_TIMEOUT_MS, topic_data=tuple(topics))
+
+
+def by_topic(values: Mapping[NamedPartition, Value]) -> dict[str, dict[int, Value]]:
+    """Arrange values as a request does: by their topic, and then by the index of their partition."""
+    topics: dict[str, dict[int, Value]] = {}
+    for (topic, index), value in values.items():
+        topics.setdefault(topic, {})[index] = value
+    return topics
 
 
 def produced(response: Any) -> Any:
@@ -110,7 +131,7 @@ def fetch(
 ) -> FetchRequest:
     """Build a Fetch request. `session` is the id and the epoch of its fetch session, by default none;
     `forgotten_partitions` leave the session."""
-    by_topic: dict[str, list[FetchPartition]] = {}
+    parts_by_topic: dict[str, list[FetchPartition]] = {}
     for (topic, index), position in positions:
         part = _fetch_part(
             partition=index,
@@ -119,9 +140,9 @@ def fetch(
             last_fetched_epoch=position.last_epoch,
             partition_max_bytes=limits.part_bytes,
         )
-        by_topic.setdefault(topic, []).append(part)
+        parts_by_topic.setdefault(topic, []).append(part)
     topics, forgotten = [], []
-    for topic, parts in by_topic.items():
+    for topic, parts in parts_by_topic.items():
         topics.append(_fetch_topic(topic=topic, topic_id=ids.get(topic, NO_ID), partitions=tuple(parts)))
     for topic, index in forgotten_partitions:
         forgotten.append(ForgottenTopic(topic=topic, topic_id=ids.get(topic, NO_ID), partitions=(index,)))

@@ -59,6 +59,10 @@ NAMES_IN_PLANS: Final = {"patience_ms": "request_timeout_ms", "careful": "sends_
 BY_ID: Final = {"Produce": 13, "Fetch": 18}
 """The versions of a client with the option `by_id`. They name topics by their ids (KIP-516)."""
 
+COMBINES: Final = "combines"
+"""The option with the share of a client's operations that name several partitions in one request, or have several
+requests in flight, as those of real clients do. The workload `request-shapes` draws it."""
+
 LIBRARY: Final = "library"
 """The option that names the entry of `LIBRARIES` which a client imitates."""
 USUAL_FETCH: Final = FetchLimits(max_wait_ms=500, min_bytes=1, part_bytes=1 << 20, max_bytes=50 << 20)

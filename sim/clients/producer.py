@@ -6,8 +6,9 @@ the standard topics, and `transactional_producer.py` adds the requests of transa
 Invariant: a batch keeps its producer id, epoch and sequence number, however often it is sent.
 """
 
+from collections import Counter
 from collections.abc import Generator, Sequence
-from typing import Any
+from typing import Any, Final
 
 import attrs
 
@@ -15,7 +16,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.records.batch import SEQUENCES
 from odradek.core.records.build import Record, build
 from odradek.core.types import MS
-from odradek.core.wire.produce import ProduceRequest
+from odradek.core.wire.produce import ProduceRequest, ProduceResponse
 from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.sim.checkers.model import NamedPartition, Payload
 from odradek.sim.clients import messages
@@ -25,6 +26,10 @@ from odradek.sim.clients.txn_messages import ProducerIdentity
 from odradek.sim.world import Violation
 from odradek.sim.world.host import EPOCH_WALL_MS
 from odradek.sim.world.randomness import between
+
+JOINING_SHARE: Final = 0.8
+JOINED: Final = "responses to a Produce with several partitions"
+FAILED_IN_PART: Final = "responses to a Produce in which only some partitions have failed"
 
 
 @attrs.define(eq=False)
@@ -45,6 +50,21 @@ class Batch:
         return [messages.text_in_header(record) for record in self.records]
 
 
+RoutedBatch = tuple[str, Batch]
+"""A batch, with the name of the node that it goes to."""
+
+
+def join_batches(batches: Sequence[RoutedBatch]) -> list[tuple[str, list[Batch]]]:
+    """Return the node and the batches of each request, as Java and franz-go form them: the first request to a node has
+    the first batch of each of its partitions, the second request has the second ones, and so on."""
+    requests: dict[tuple[str, int], list[Batch]] = {}
+    earlier: Counter[NamedPartition] = Counter()
+    for node, batch in batches:
+        requests.setdefault((node, earlier[batch.partition]), []).append(batch)
+        earlier[batch.partition] += 1
+    return [(node, group) for (node, _), group in requests.items()]
+
+
 class Producer:
     """One producer, through all its producer ids and epochs."""
 
@@ -55,6 +75,8 @@ class Producer:
         self.sequences: dict[NamedPartition, int] = {}
         """The next sequence number of each partition that has had a batch in this epoch."""
         self._first_sequence = 0
+        self.produce_version = messages.BY_NAME
+        """The version of Produce, unless the option `versions` names another."""
 
     def init_producer_id(self, backoff_ms: tuple[int, int] = (50, 500)) -> Program:
         """Get a new producer id without a transactional id. `backoff_ms` bounds the pause before a retry."""
@@ -93,21 +115,40 @@ class Producer:
         )
         return Batch(partition, records, bytes(data), self.identity, sequence)
 
-    def request(self, batch: Batch) -> ProduceRequest:
-        """Build the Produce request for a batch. The metadata of its topic must be in the client's cache if the
-        version names topics by id."""
-        topic_id = self.client.metadata.ids.get(batch.partition[0], messages.NO_ID)
-        request = messages.produce(batch.partition, batch.data, self.options.acks, topic_id)
-        request.transactional_id = batch.identity.transactional_id or None
+    def request(self, *batches: Batch) -> ProduceRequest:
+        """Build the Produce request for batches of different partitions. The metadata of their topics must be in the
+        client's cache if the version names topics by id."""
+        data = {batch.partition: batch.data for batch in batches}
+        request = messages.produce_all(data, self.options.acks, self.client.metadata.ids)
+        request.transactional_id = batches[0].identity.transactional_id or None
         return request
 
-    def send_all(self, batches: Sequence[tuple[str, Batch]]) -> Generator[ClientOperation, Any, list[Any]]:
-        """Send each batch once to its node, without waiting in between. Return for each the partition's part of the
+    def route(self, batches: Sequence[Batch]) -> Generator[ClientOperation, Any, list[RoutedBatch]]:
+        """Wait until connected to the leaders of these batches, and return each batch with its node."""
+        nodes: dict[NamedPartition, str] = {}
+        for batch in batches:
+            nodes[batch.partition] = yield from self.client.leader_for_retry(batch.partition)
+        return [(nodes[batch.partition], batch) for batch in batches]
+
+    def draw_joining(self) -> bool:
+        """Draw whether batches that are sent at once share requests."""
+        return self.client.rng.random() < JOINING_SHARE
+
+    def send_all(
+        self, batches: Sequence[RoutedBatch], *, joined: bool = False
+    ) -> Generator[ClientOperation, Any, list[Any]]:
+        """Send each batch once to its node, without waiting in between. Each has a request of its own, as in
+        librdkafka, unless they are `joined` (see `join_batches`). Return for each batch the partition's part of the
         response, or None if no response came. After an error, the leader is looked up again."""
         options = self.options
-        requests = tuple([(node, self.request(batch)) for node, batch in batches])
-        responses = yield SendRequests(requests, options.request_timeout_ms, messages.BY_NAME, options.acks != 0)
-        results = [None if response is None else messages.produced(response) for response in responses]
+        groups = join_batches(batches) if joined else [(node, [batch]) for node, batch in batches]
+        requests = tuple([(node, self.request(*group)) for node, group in groups])
+        responses = yield SendRequests(requests, options.request_timeout_ms, self.produce_version, options.acks != 0)
+        by_batch: dict[Batch, Any] = {}
+        for (_, group), (_, request), response in zip(groups, requests, responses, strict=True):
+            if response is not None:
+                by_batch |= self._results_in(response, request, group)
+        results = [by_batch.get(batch) for _, batch in batches]
         for (_, batch), result in zip(batches, results, strict=True):
             code = None if result is None else result.error_code
             if result is not None and code == 0:
@@ -115,6 +156,25 @@ class Producer:
             elif options.refreshes_eagerly or code not in (None, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER):
                 self.client.metadata.forget(batch.partition)
         return results
+
+    def _results_in(self, response: ProduceResponse, request: ProduceRequest, batches: list[Batch]) -> dict[Batch, Any]:
+        """Return the part of a response for each batch of its request. It must have one for each, and no other."""
+        names = {topic.topic_id: topic.name for topic in request.topic_data}
+        results = [
+            ((topic.name or names.get(bytes(topic.topic_id), ""), result.index), result)
+            for topic in response.responses
+            for result in topic.partition_responses
+        ]
+        requested = sorted(batch.partition for batch in batches)
+        if (returned := sorted(partition for partition, _ in results)) != requested:
+            raise Violation(
+                "ProduceAnswered", f"{self.client.name} wrote to {requested}, and got results for {returned}"
+            )
+        if len(batches) > 1:
+            self.client.world.count(JOINED)
+            self.client.world.count(FAILED_IN_PART, len({result.error_code == 0 for _, result in results}) > 1)
+        by_partition = dict(results)
+        return {batch: by_partition[batch.partition] for batch in batches}
 
     def send(self, batch: Batch, node: str = "") -> Generator[ClientOperation, Any, Any]:
         """Send one batch as `send_all` does, by default to the leader of its partition."""

@@ -7,7 +7,7 @@ Invariant: a record is reported as written only if it was acknowledged. An unkno
 ends the logical process in the history.
 """
 
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from enum import Enum
 from typing import Any, Final
 
@@ -17,7 +17,7 @@ from odradek.sim.checkers.model import Model, Moment, NamedPartition, Payload
 from odradek.sim.clients import messages
 from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Program, Sleep
 from odradek.sim.clients.options import ClientOptions
-from odradek.sim.clients.producer import Batch, Producer
+from odradek.sim.clients.producer import Batch, Producer, RoutedBatch
 from odradek.sim.clients.reactions import Reaction
 from odradek.sim.clients.transactional_producer import TransactionalProducer
 from odradek.sim.world import Violation
@@ -25,6 +25,11 @@ from odradek.sim.world.host import EPOCH_WALL_MS
 from odradek.sim.world.randomness import between, chosen
 
 STEADY_PAUSE_MS: Final = 20
+JOINED_PARTITIONS_MAX: Final = 4
+JOINED_REQUESTS_MAX: Final = 3
+"""The most partitions in one request, and the most such requests in flight."""
+ONE_LEADER_SHARE: Final = 0.85
+"""The share of those requests whose partitions are drawn among those of one leader."""
 STALE_MAX: Final = 8
 """How many abandoned batches are kept to be sent again later."""
 NOT_WRITTEN: Final = frozenset(
@@ -54,9 +59,10 @@ class StandardProducer(Producer):
 
     * `records_max`, `pad_max`: the most records in a batch, and the most bytes of padding in a record.
     * `spread_ms`: the greatest age of a record when its batch is built. Timestamps within a batch are in no order.
-    * `in_flight`: the most batches that an idempotent producer sends together.
+    * `in_flight`: the most batches that an idempotent producer sends together, each in a request of its own.
     * `gives_up`: the probability that it gives up after a failure, as with Java's `delivery.timeout.ms`.
     * `backoff_ms_max`: its longest pause before a retry.
+    * `combines`: the probability that a producer lingers, and then sends batches for several partitions at once.
     """
 
     def __init__(self, client: Client, model: Model) -> None:
@@ -86,7 +92,10 @@ class StandardProducer(Producer):
             while client.more():
                 client.activity = f"{client.left} left of {client.plan.ops}"
                 yield client.gap()
-                yield from self.send_once(chosen(client.rng, self.partitions))
+                if client.combines():
+                    yield from self._send_combined()
+                else:
+                    yield from self.send_once(chosen(client.rng, self.partitions))
 
     def run_steadily(self, acked: Callable[[NamedPartition, Instant], None]) -> Program:
         """Write continuously to the partition with the index in the option `at`, and so notice every delay. `acked` is
@@ -153,19 +162,59 @@ class StandardProducer(Producer):
         """Send one batch, by default to the leader of its partition, and return whether it was acknowledged."""
         node = node or (yield from self.client.leader(partition))
         batch = self._draw_batch(partition)
-        self._record("invoke", [batch])
-        since = self.model.moment(partition)
-        result = yield from self.send(batch, node)
-        self.client.world.count("client operations")
-        if result is None:
-            self._record("info", [batch])
-        elif result.error_code:
-            self.client.world.count(f"produce refused: {ErrorCode(result.error_code).name}")
-            self._record("fail" if result.error_code in NOT_WRITTEN else "info", [batch])
-        else:
-            self._acked(batch, result, since)
-            self._record("ok" if self.options.acks == -1 else "info", [batch])
+        yield from self._send_without_retry([(node, batch)])
         return batch.base_offset >= 0
+
+    def _send_combined(self) -> Program:
+        """Send batches for several partitions once. Each batch counts as one of the client's operations."""
+        client = self.client
+        partitions = (yield from self._linger())[: max(0, client.left) + 1]
+        client.left -= len(partitions) - 1
+        nodes: dict[NamedPartition, str] = {}
+        for partition in partitions:
+            nodes[partition] = yield from client.leader(partition)
+        routed = [(nodes[partition], self._draw_batch(partition)) for partition in partitions]
+        yield from self._send_without_retry(routed, joined=self.draw_joining())
+
+    def _send_without_retry(self, routed: list[RoutedBatch], *, joined: bool = False) -> Program:
+        """Send batches once, as one operation of the history. If their outcomes differ, its outcome is unknown, but
+        the acknowledged batches are still judged."""
+        batches = [batch for _, batch in routed]
+        self._record("invoke", batches)
+        since = {batch.partition: self.model.moment(batch.partition) for batch in batches}
+        results = yield from self.send_all(routed, joined=joined)
+        self.client.world.count("client operations", len(batches))
+        outcomes = []
+        for batch, result in zip(batches, results, strict=True):
+            if result is None:
+                outcomes.append("info")
+            elif result.error_code:
+                self.client.world.count(f"produce refused: {ErrorCode(result.error_code).name}")
+                outcomes.append("fail" if result.error_code in NOT_WRITTEN else "info")
+            else:
+                self._acked(batch, result, since[batch.partition])
+                outcomes.append("ok" if self.options.acks == -1 else "info")
+        self._record(outcomes[0] if len(set(outcomes)) == 1 else "info", batches)
+
+    def _linger(self) -> Generator[ClientOperation, Any, list[NamedPartition]]:
+        """Draw the partition of each batch that is sent at once, and pause as a producer does that collects them.
+
+        Partitions with a common leader are preferred, because only those share a request. Requests that follow each
+        other mostly have the same partitions, as those of a busy producer do.
+        """
+        client, rng, leaders = self.client, self.client.rng, self.client.metadata.leaders
+        by_node: dict[str, list[NamedPartition]] = {}
+        for partition in self.partitions:
+            by_node.setdefault(leaders[partition].node if partition in leaders else "", []).append(partition)
+        sharing = [led for led in by_node.values() if len(led) > 1]
+        candidates = chosen(rng, sharing) if sharing and rng.random() < ONE_LEADER_SHARE else self.partitions
+        partitions = rng.sample(candidates, min(len(candidates), between(rng, 2, JOINED_PARTITIONS_MAX)))
+        for _ in partitions[1:]:
+            yield client.gap()
+        drawn = list(partitions)
+        for _ in range(chosen(rng, (0, between(rng, 1, JOINED_REQUESTS_MAX - 1)))):
+            drawn += chosen(rng, (partitions, partitions, rng.sample(partitions, between(rng, 1, len(partitions)))))
+        return drawn
 
     # Idempotence -------------------------------------------------------------------------------------------------
 
@@ -179,9 +228,10 @@ class StandardProducer(Producer):
         while client.left > 0:
             client.activity = f"{client.left} batches left of {client.plan.ops}"
             yield client.gap()
-            batches = self._draw_batches()
+            joined = client.combines()
+            batches = self._draw_batches((yield from self._linger()) if joined else self._draw_partitions())
             self._record("invoke", batches)
-            end = yield from self._send_until_acked(batches)
+            end = yield from self._send_until_acked(batches, joined=joined)
             client.world.count("client operations", len(batches))
             self._record("ok" if end is End.ACKED else "info", batches)
             if end in (End.FORGOTTEN, End.RESTARTED):
@@ -194,12 +244,17 @@ class StandardProducer(Producer):
             else:
                 yield from self._repeat_stale()
 
-    def _draw_batches(self) -> list[Batch]:
-        """Draw the batches that are sent together, for one or several partitions."""
+    def _draw_partitions(self) -> Iterator[NamedPartition]:
+        """Draw the partition of each batch that is sent together with the others, but in a request of its own."""
+        client = self.client
+        for _ in range(min(client.left, between(client.rng, 1, client.plan.options["in_flight"]))):
+            yield chosen(client.rng, self.partitions)
+
+    def _draw_batches(self, partitions: Iterable[NamedPartition]) -> list[Batch]:
+        """Draw the batches that are sent together: one for each entry of `partitions`, as far as that is safe."""
         client = self.client
         batches: list[Batch] = []
-        for _ in range(min(client.left, between(client.rng, 1, client.plan.options["in_flight"]))):
-            partition = chosen(client.rng, self.partitions)
+        for partition in partitions:
             if partition not in self.known and any(batch.partition == partition for batch in batches):
                 # A broker accepts any first sequence from an unknown producer (KIP-360).  If it rejected the first
                 # batch and accepted the second, the first could never be written.
@@ -208,15 +263,13 @@ class StandardProducer(Producer):
         client.left -= len(batches)
         return batches
 
-    def _send_until_acked(self, batches: list[Batch]) -> Generator[ClientOperation, Any, End]:
+    def _send_until_acked(self, batches: list[Batch], *, joined: bool) -> Generator[ClientOperation, Any, End]:
         """Send the batches, and retry those that are not acknowledged. Returns how the retries ended."""
         client, options = self.client, self.client.plan.options
         while True:
-            nodes: dict[NamedPartition, str] = {}
-            for batch in batches:
-                nodes[batch.partition] = yield from client.leader_for_retry(batch.partition)
-            since = {partition: self.model.moment(partition) for partition in nodes}
-            results = yield from self.send_all([(nodes[batch.partition], batch) for batch in batches])
+            routed = yield from self.route(batches)
+            since = {batch.partition: self.model.moment(batch.partition) for batch in batches}
+            results = yield from self.send_all(routed, joined=joined)
             unacked: list[Batch] = []
             for batch, result in zip(batches, results, strict=True):
                 if result is not None and result.error_code == 0:

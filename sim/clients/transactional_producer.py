@@ -13,9 +13,11 @@ These options of the client's plan are probabilities:
 * `gives_up`: the producer gives up on a request that got no response.
 * `reuses`: in version 1, the response to a stored batch is lost, and the producer aborts as librdkafka does: it keeps
   its epoch, and gives the sequence number of that batch to its next one.
+* `combines`: the producer adds all partitions of a transaction with one request, and sends their batches at once.
 """
 
 from collections.abc import Generator
+from itertools import count
 from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
@@ -25,13 +27,21 @@ from odradek.core.wire.produce import ProduceRequest
 from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.core.wire.transactions import AddOffsetsToTxnRequest, EndTxnRequest
 from odradek.sim.checkers.atomicity import GROUP, SIDE, Atomicity, Txn, TxnStatus
-from odradek.sim.checkers.model import Model, NamedPartition, Payload
+from odradek.sim.checkers.model import Model, Moment, NamedPartition, Payload
 from odradek.sim.clients import messages, txn_messages
-from odradek.sim.clients.client import COORDINATOR_MOVED, RETRIABLE, Client, ClientOperation, Program, Sleep
+from odradek.sim.clients.client import (
+    COORDINATOR_MOVED,
+    QUICK_RETRIES,
+    RETRIABLE,
+    Client,
+    ClientOperation,
+    Program,
+    Sleep,
+)
 from odradek.sim.clients.delays import Delays
 from odradek.sim.clients.members import NOT_COMMITTED
 from odradek.sim.clients.options import ClientOptions
-from odradek.sim.clients.producer import Producer
+from odradek.sim.clients.producer import Batch, Producer, join_batches
 from odradek.sim.clients.reactions import RETRIES, Reaction
 from odradek.sim.clients.txn_messages import DIALECTS, ProducerIdentity
 from odradek.sim.world.host import EPOCH_WALL_MS
@@ -73,11 +83,12 @@ class TransactionalProducer(Producer):
     transactions, and `Model` also its records in the standard topics."""
 
     def __init__(self, client: Client, atomicity: Atomicity, model: Model) -> None:
-        super().__init__(client, ClientOptions(transactional_id=client.name))
+        super().__init__(client, ClientOptions(transactional_id=client.name, request_timeout_ms=REQUEST_TIMEOUT_MS))
         self.atomicity = atomicity
         self.model = model
         self.behaviour = client.plan.options
         self.dialect = DIALECTS[self.behaviour.get("dialect", "v2")]
+        self.produce_version = self.dialect.produce
         self.timeout_ms = int(self.behaviour.get("timeout_ms", 30_000))
         self.ready = False
         """Whether the next transaction may use `identity`."""
@@ -89,7 +100,7 @@ class TransactionalProducer(Producer):
         """Whether the current transaction has failed only because of the option `reuses`."""
         self.delays = Delays(client)
         self.unacknowledged: list[tuple[ProduceRequest, Txn, set[tuple[NamedPartition, str]]]] = []
-        """The Produce requests that the producer has given up on, each with its transaction and its records."""
+        """The Produce requests that may arrive late, each with its transaction and its records."""
         self.attempts = 0
         """How often the last request was sent."""
         self.has_left_txn = False
@@ -156,16 +167,10 @@ class TransactionalProducer(Producer):
 
     def _write(self, txn: Txn, member: messages.Membership) -> Succeeds:
         transactional_id, dialect = self.identity.transactional_id, self.dialect
-        for partition, texts in txn.records.items():
-            adding = txn_messages.add_partitions(self.identity, [partition])
-            if not dialect.is_v2 and not (
-                yield from self._request(transactional_id, adding, dialect.add, gives_up=True)
-            ):
-                return False
-            cut = between(self.client.rng, 1, len(texts))
-            for chunk in filter(None, (texts[:cut], texts[cut:])):
-                if not (yield from self._produce(txn, partition, chunk)):
-                    return False
+        # The refusal of a reused sequence number would also fail the batches that follow it.
+        write_records = self._write_at_once if self.client.combines() and not self.reused else self._write_in_turn
+        if not (yield from write_records(txn)):
+            return False
         if not txn.offsets:
             return True
         request = AddOffsetsToTxnRequest(**self.identity._asdict(), group_id=GROUP)
@@ -175,7 +180,96 @@ class TransactionalProducer(Producer):
         txn.offsets_acked = bool((yield from self._request(GROUP, commit, dialect.offsets, gives_up=True)))
         return txn.offsets_acked
 
-    def _produce(self, txn: Txn, partition: NamedPartition, texts: list[str]) -> Succeeds:
+    def _write_in_turn(self, txn: Txn) -> Succeeds:
+        """Write the records of a transaction with one partition in each request, and one request at a time."""
+        for partition, texts in txn.records.items():
+            if not (yield from self._add([partition])):
+                return False
+            for chunk in self._split(texts):
+                if not (yield from self._produce(txn, partition, chunk)):
+                    return False
+        return True
+
+    def _write_at_once(self, txn: Txn) -> Succeeds:
+        """Write the records of a transaction as real clients do: with all its batches in flight together."""
+        if not (yield from self._add(list(txn.records))):
+            return False
+        batches: list[Batch] = []
+        for partition, texts in txn.records.items():
+            chunks = self._split(texts) if self._keeps_order(partition) else [texts]
+            batches += [self._new_batch(partition, chunk) for chunk in chunks]
+        since = {partition: self._moment(partition) for partition in txn.records}
+        for partition in txn.records:
+            yield from self._learn_topic_id(partition)
+        yield from self._stall()
+        joined = self.draw_joining()
+        for attempts in count(1):
+            results = yield from self._attempt_at_once(txn, batches, joined=joined)
+            for batch, result in zip(batches, results, strict=True):
+                if result is not None and result.error_code == 0:
+                    self.client.world.count("operations acknowledged")
+                    self._acknowledged(txn, batch, result, since[batch.partition])
+            failures = [
+                (batch, result) for batch, result in zip(batches, results, strict=True) if batch.base_offset < 0
+            ]
+            if not failures or not self._retries_batches(failures):
+                break
+            batches = [batch for batch, _ in failures]
+            yield self._backoff(attempts)
+        return not failures
+
+    def _keeps_order(self, partition: NamedPartition) -> bool:
+        """Return whether a partition refuses a batch whose predecessor it has refused. In version 1, one that does not
+        know the producer may accept any sequence number (KIP-360), and the earlier batch could never be written."""
+        modelled = self.model.partitions.get(partition)
+        may_forget = partition[0] == SIDE or (modelled is not None and modelled.shrinks)
+        return self.dialect.is_v2 or (self.sequences.get(partition, 0) > 0 and not may_forget)
+
+    def _attempt_at_once(
+        self, txn: Txn, batches: list[Batch], *, joined: bool
+    ) -> Generator[ClientOperation, Any, list[Any]]:
+        """Send each batch once. If the network holds the first request back, its connection carries no other one."""
+        yield from self._deliver_sometimes()
+        routed = yield from self.route(batches)
+        self.client.world.count("client operations", len(batches))
+        node, first = join_batches(routed if joined else routed[:1])[0]
+        if self._is_delayed(request := self.request(*first)) and node in self.client.channels:
+            self.delays.hold(node, request, self.dialect.produce)
+            records = {(batch.partition, text) for batch in first for text in batch.texts}
+            self.unacknowledged.append((request, txn, records))
+        return (yield from self.send_all(routed, joined=joined))
+
+    def _retries_batches(self, failures: list[tuple[Batch, Any]]) -> bool:
+        """Judge the errors of batches that were sent at once, and return whether they are sent again. Each batch comes
+        with its part of the response, or with None."""
+        is_retriable = True
+        failed: set[NamedPartition] = set()
+        for batch, result in failures:
+            code = ErrorCode.REQUEST_TIMED_OUT if result is None else result.error_code
+            if code != ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER or batch.partition not in failed:
+                self._judge_error(code, batch.partition, self.request(batch))
+                is_retriable &= code in RETRIABLE_IN_TXN
+            failed.add(batch.partition)
+            self.client.metadata.forget(batch.partition)
+        gives_up = any(result is None for _, result in failures) and self._happens("gives_up")
+        return is_retriable and not gives_up and self._retries(may_abort=True)
+
+    def _add(self, partitions: list[NamedPartition]) -> Succeeds:
+        """Add partitions to the transaction. In version 2, their leaders do that."""
+        if self.dialect.is_v2:
+            return True
+        request = txn_messages.add_partitions(self.identity, partitions)
+        return bool(
+            (yield from self._request(self.identity.transactional_id, request, self.dialect.add, gives_up=True))
+        )
+
+    def _split(self, texts: list[str]) -> list[list[str]]:
+        """Divide the records for a partition among one or two batches."""
+        cut = between(self.client.rng, 1, len(texts))
+        return [chunk for chunk in (texts[:cut], texts[cut:]) if chunk]
+
+    def _new_batch(self, partition: NamedPartition, texts: list[str]) -> Batch:
+        """Build the next batch for a partition, and report it to the checkers as sent."""
         client, model = self.client, self.model
         times = [EPOCH_WALL_MS + client.world.now // MS] * len(texts)
         key = b"k%d" % between(client.rng, 1, KEYS)
@@ -183,11 +277,24 @@ class TransactionalProducer(Producer):
         witness = self.atomicity.batch_witness
         if witness is not None:
             witness.sends_in_transaction(partition, parse(batch.data))
-        since = model.moment(partition) if partition in model.partitions else None
-        if since is not None:
+        if partition in model.partitions:
             model.send(partition, dict(zip(texts, times, strict=True)))
+        return batch
+
+    def _moment(self, partition: NamedPartition) -> Moment | None:
+        """Return the moment of a partition in the model, or None if the model does not judge it."""
+        return self.model.moment(partition) if partition in self.model.partitions else None
+
+    def _learn_topic_id(self, partition: NamedPartition) -> Program:
+        """Look up the id of a partition's topic, if Produce requests need it."""
+        client = self.client
         if partition[0] not in client.metadata.ids and client.versions.get("Produce", 0) > messages.BY_NAME:
-            yield from client.leader(partition)  # The request needs the id of the topic.
+            yield from client.leader(partition)
+
+    def _produce(self, txn: Txn, partition: NamedPartition, texts: list[str]) -> Succeeds:
+        batch = self._new_batch(partition, texts)
+        since = self._moment(partition)
+        yield from self._learn_topic_id(partition)
         request = self.request(batch)
         response = yield from self._request(partition, request, self.dialect.produce, gives_up=True)
         if response is None:
@@ -199,7 +306,13 @@ class TransactionalProducer(Producer):
             self.reused.add(partition)
             self.response_lost = True
             return False
-        result = messages.produced(response)
+        self._acknowledged(txn, batch, messages.produced(response), since)
+        return True
+
+    def _acknowledged(self, txn: Txn, batch: Batch, result: Any, since: Moment | None) -> None:
+        """Report an acknowledged batch to the checkers. `since` is the partition's moment when it was built."""
+        model, witness = self.model, self.atomicity.batch_witness
+        partition, texts = batch.partition, batch.texts
         base_offset = result.base_offset
         if since is not None:
             model.ack(partition, base_offset, texts, since=since, committed=True, once=True)
@@ -207,7 +320,6 @@ class TransactionalProducer(Producer):
         txn.acked |= {(partition, text): at for at, text in enumerate(texts, base_offset)}
         if witness is not None:
             witness.acknowledged_in_transaction(partition, parse(batch.data), base_offset)
-        return True
 
     def _commit(self, txn: Txn) -> Generator[ClientOperation, Any, None]:
         yield from self._stall()
@@ -243,7 +355,7 @@ class TransactionalProducer(Producer):
         """Send a request to the leader of a partition or to a coordinator, and retry until it succeeds. Returns the
         response, or None after an error that ends the transaction. With `gives_up`, it sometimes also returns None when
         no response came. It returns None too after a `Reaction` other than a retry."""
-        client, what = self.client, type(body).__name__.removesuffix("Request")
+        client = self.client
         if gives_up:
             yield from self._stall()
         self.attempts = 0
@@ -254,12 +366,7 @@ class TransactionalProducer(Producer):
             if code == 0:
                 client.world.count("operations acknowledged")
                 return response
-            client.activity = f"{what} of {self.identity}: {ErrorCode(code).name}"
-            client.world.count(f"{what} in a transaction: {ErrorCode(code).name}")
-            if to in self.reused and code in REUSE_REFUSED:
-                client.world.count("reused sequence numbers refused")
-            elif not _is_expected(code, body) and not self.behaviour.get("careless"):
-                self.atomicity.refused("TxnAnswers", f"{client.name}: {client.activity}")
+            self._judge_error(code, to, body)
             if code not in RETRIABLE_IN_TXN or (response is None and gives_up and self._happens("gives_up")):
                 return None
             if not isinstance(to, str):
@@ -268,7 +375,21 @@ class TransactionalProducer(Producer):
                 client.coordinators.pop(to, None)
             if not self._retries(may_abort=gives_up):
                 return None
-            yield client.pause() if self.attempts < 20 else Sleep(REQUEST_TIMEOUT_MS)
+            yield self._backoff(self.attempts)
+
+    def _judge_error(self, code: int, to: NamedPartition | str, body: Any) -> None:
+        """Count the error of a request, and report it if no correct producer may get it."""
+        client, what = self.client, type(body).__name__.removesuffix("Request")
+        client.activity = f"{what} of {self.identity}: {ErrorCode(code).name}"
+        client.world.count(f"{what} in a transaction: {ErrorCode(code).name}")
+        if to in self.reused and code in REUSE_REFUSED:
+            client.world.count("reused sequence numbers refused")
+        elif not _is_expected(code, body) and not self.behaviour.get("careless"):
+            self.atomicity.refused("TxnAnswers", f"{client.name}: {client.activity}")
+
+    def _backoff(self, attempts: int) -> Sleep:
+        """Return the pause before the retry of a request that was sent this often."""
+        return self.client.pause() if attempts < QUICK_RETRIES else Sleep(REQUEST_TIMEOUT_MS)
 
     def _retries(self, may_abort: bool) -> bool:
         """React to a retriable error, and return whether the request is sent again. An abort is legal only before
@@ -284,24 +405,30 @@ class TransactionalProducer(Producer):
 
     def _attempt(self, to: NamedPartition | str, body: Any, version: int) -> Generator[ClientOperation, Any, Any]:
         client = self.client
-        if self.delays.held and self._happens("delivers"):
-            self._deliver_delayed()
-            yield Sleep(between(client.rng, 0, 3) ** 3)
+        yield from self._deliver_sometimes()
         if isinstance(to, str):
             node = yield from client.coordinator(to, 0 if to == GROUP else TRANSACTION)
         else:
             node = yield from client.leader_for_retry(to)
         client.world.count("client operations")
-        if self._happens("delays") and type(body).__name__.startswith(self.behaviour.get("delayed", "")):
+        if self._is_delayed(body):
             self.delays.hold(node, body, version)
             return None
         return (yield from client.request(body, REQUEST_TIMEOUT_MS, version, node))
+
+    def _is_delayed(self, body: Any) -> bool:
+        return self._happens("delays") and type(body).__name__.startswith(self.behaviour.get("delayed", ""))
+
+    def _deliver_sometimes(self) -> Program:
+        if self.delays.held and self._happens("delivers"):
+            self._deliver_delayed()
+            yield Sleep(between(self.client.rng, 0, 3) ** 3)
 
     def _deliver_delayed(self) -> None:
         delivered = self.delays.deliver()
         for request, txn, records in self.unacknowledged:
             if request is delivered and txn.status is TxnStatus.ABORTED:
-                txn.late |= records
+                txn.late |= records - txn.acked.keys()
 
     def _stall(self) -> Generator[ClientOperation, Any, None]:
         if self._happens("stalls"):

@@ -53,11 +53,14 @@ class ProducerIdentity(NamedTuple):
 
 
 def add_partitions(producer: ProducerIdentity, partitions: Iterable[NamedPartition]) -> wire.AddPartitionsToTxnRequest:
+    topics = messages.by_topic(dict.fromkeys(partitions))
     return wire.AddPartitionsToTxnRequest(
         v3_and_below_transactional_id=producer.transactional_id,
         v3_and_below_producer_id=producer.producer_id,
         v3_and_below_producer_epoch=producer.producer_epoch,
-        v3_and_below_topics=tuple(wire.AddPartitionsToTxnTopic(name=name, partitions=(at,)) for name, at in partitions),
+        v3_and_below_topics=tuple(
+            wire.AddPartitionsToTxnTopic(name=name, partitions=tuple(indexes)) for name, indexes in topics.items()
+        ),
     )
 
 

@@ -15,6 +15,7 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.log.files.tokens import Appended
 from odradek.core.types import MS
+from odradek.sim.clients.options import COMBINES
 from odradek.sim.plans.plan import Plan, configured
 from odradek.sim.simulation import Simulation
 from odradek.sim.world import Violation
@@ -22,6 +23,7 @@ from odradek.sim.world.host import Host
 from odradek.sim.world.randomness import between, chosen
 
 NAME: Final = "crowd"
+COMBINING_SHARE: Final = 0.25
 SHARED: Final = "appends of several requests"
 MET: Final = "offers taken from several connections"
 TOGETHER: Final = "appends completed in one step"
@@ -29,12 +31,14 @@ POSTPONED: Final = "steps with a postponed commit round"
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Add a copy of each producer, which writes only to the first topic with five requests in flight. Lower the limit
-    `large_append_bytes`, so that the nodes treat some or all appends as large."""
+    """Add a copy of each producer, which writes only to the first topic with five requests in flight, some of
+    them for several partitions. Lower the limit `large_append_bytes`, so that the nodes treat some or all appends as
+    large."""
     producers = [client for client in plan.clients if client.kind in ("plain", "idempotent")]
     more = []
     for number, producer in enumerate(producers):
         options = {**producer.options, "topics": producers[0].options["topics"][:1], "in_flight": 5}
+        options[COMBINES] = COMBINING_SHARE
         more.append(attrs.evolve(producer, name=f"{NAME}{number}", gap_ms=between(rng, 50, 250), options=options))
     limits = {"large_append_bytes": chosen(rng, (1, 300, 3000))}
     return attrs.evolve(configured(plan, {}, limits), clients=(*plan.clients, *more))

@@ -7,6 +7,7 @@ import pytest
 
 from odradek.core.limits import Limits
 from odradek.core.requests.produce.runs import ProduceRun
+from odradek.sim.clients.options import COMBINES
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.plans.plan import configured
 from odradek.sim.report.explain import explained
@@ -17,6 +18,13 @@ from odradek.sim.workloads.crowd import MET, POSTPONED, SHARED, TOGETHER
 
 def plan(nodes, *more, seed="5"):
     return draw_plan(seed, safety_ms=20_000, within=True, nodes=nodes, workloads=("crowd", *more))
+
+
+def as_found(seed, nodes):
+    """Return the plan of a seed with one partition in each request, in which it raised a false alarm."""
+    drawn = draw_plan(seed, nodes=nodes, workloads=("crowd",))
+    clients = [attrs.evolve(client, options=client.options | {COMBINES: 0}) for client in drawn.clients]
+    return attrs.evolve(drawn, clients=tuple(clients))
 
 
 @pytest.mark.parametrize(("nodes", "more", "seed"), [(1, ("compaction", "access"), "4"), (3, (), "2")])
@@ -51,7 +59,7 @@ def test_a_request_that_gets_the_offset_of_its_neighbour_is_caught(monkeypatch):
 
 
 def test_a_run_in_which_a_later_segment_is_synced_first_is_not_reported():
-    drawn = draw_plan("141", nodes=1, workloads=("crowd",))
+    drawn = as_found("141", nodes=1)
     found_with = {"large_append_bytes": Limits().large_append_bytes}
 
     outcome = quickly(configured(drawn, {}, found_with))
@@ -62,7 +70,7 @@ def test_a_run_in_which_a_later_segment_is_synced_first_is_not_reported():
 def test_a_run_whose_followers_cannot_keep_up_with_the_crowd_is_not_reported():
     """The network of this plan is so slow that the crowd needs most of the time that is allowed for it to finish.  The
     second seed chooses the order of events within the plan."""
-    slow = attrs.evolve(draw_plan("6655", nodes=3, workloads=("crowd",)), seed="6655-1")
+    slow = attrs.evolve(as_found("6655", nodes=3), seed="6655-1")
 
     outcome = quickly(slow)
 
