@@ -15,12 +15,11 @@ from odradek.io.client.admin.logs import LogDir
 from odradek.io.tools.lag.monitor import Report
 from odradek.io.tools.lag.reading import Reading
 from odradek.io.tools.lag.verdict import WINDOW
-from odradek.io.web.console.series import Series
+from odradek.io.web.console.series import DAY_S, Series
 
 HOUR_S = 3600
-DAY_S = 86_400
 SLOW_S = 300
-"""Time between two points of the series that cover a day."""
+"""Time between two points of the series of free disk space, and of the total of produced records."""
 
 SLOW_POINTS = (DAY_S + HOUR_S) // SLOW_S + 1
 

@@ -18,12 +18,12 @@ from odradek.io.web.console.contents import hex_dump
 from odradek.io.web.console.jsontext import indented
 from odradek.io.web.console.outcomes import OUTCOMES
 from odradek.io.web.console.previews import gist, letter_source
-from odradek.io.web.console.series import chart
+from odradek.io.web.console.series import DAY_STEP_S, chart
 
 HERE = Path(__file__).parent
 WORDING = (
     *(wording.number, wording.plural, wording.size, wording.span, wording.moment, wording.meaning),
-    *(wording.sentence, wording.visible, wording.highlighted),
+    *(wording.sentence, wording.visible, wording.with_commands, wording.highlighted),
 )
 
 
@@ -45,5 +45,11 @@ TEMPLATES.filters.update(
     {function.__name__: function for function in (*WORDING, headline, hex_dump, indented, gist, letter_source)}
 )
 TEMPLATES.globals.update(
-    url=url, chart=chart, MEANING=MEANING, OUTCOMES=OUTCOMES, VERSION=VERSION, is_odradek_only=is_odradek_only
+    url=url,
+    chart=chart,
+    DAY_STEP_S=DAY_STEP_S,
+    MEANING=MEANING,
+    OUTCOMES=OUTCOMES,
+    VERSION=VERSION,
+    is_odradek_only=is_odradek_only,
 )

@@ -1,6 +1,6 @@
 """This module stores time series, and turns them into the lines of a chart.
 
-Invariant: a series keeps at most a fixed number of points, of 16 bytes each.
+Invariant: a series keeps a fixed number of points of 16 bytes, and one day of means of 4 bytes: 4 kB in all.
 """
 
 import math
@@ -9,23 +9,67 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 POINTS_MAX = 180
+DAY_S = 86_400
+DAY_STEP_S = 300
+"""A chart of a day has one point for each step of this length: the mean of the values in that step."""
+DAY_STEPS = DAY_S // DAY_STEP_S
 
 Point = tuple[float, float]
 """Seconds since 1970, and a value."""
 
 
-class Series:
-    """A time series that keeps its newest `most` points. One thread adds points while others read, which is safe
-    because each change replaces the array."""
+class DayOfMeans:
+    """The mean of a value in each step of the last day. It stores no times, because the steps follow the clock."""
 
-    __slots__ = ("_flat", "_most")
+    __slots__ = ("_count", "_steps", "_sum")
+
+    def __init__(self) -> None:
+        self._steps = (0, array("f"))
+        """The number of the newest step, counted from 1970, and the means up to it; NaN for a step without a value.
+        They are replaced together, because other threads read them."""
+        self._sum = 0.0
+        self._count = 0
+        """`_sum` and `_count` are those of the values in the newest step."""
+
+    def add(self, at: float, value: float) -> None:
+        step = int(at // DAY_STEP_S)
+        newest, means = self._steps
+        if step != newest or not means:
+            self._sum = 0.0
+            self._count = 0
+            if not means or abs(step - newest) >= DAY_STEPS:
+                means = array("f")
+            elif step < newest:  # The clock was set back.
+                means = means[: step - newest - 1]
+            else:
+                means = means + array("f", [math.nan] * (step - newest - 1))
+            means = means[1 - DAY_STEPS :] + array("f", [math.nan])
+        self._sum += value
+        self._count += 1
+        means[-1] = self._sum / self._count
+        self._steps = (step, means)
+
+    def points(self) -> list[Point]:
+        """Return the beginning and the mean of each step that has a value, oldest first."""
+        newest, means = self._steps
+        steps = enumerate(means, newest - len(means) + 1)
+        return [(step * DAY_STEP_S, mean) for step, mean in steps if not math.isnan(mean)]
+
+
+class Series:
+    """A time series that keeps its newest `most` points, and a day at a coarser step. One thread adds points while
+    others read, which is safe because each change replaces the array."""
+
+    __slots__ = ("_flat", "_most", "day")
 
     def __init__(self, most: int = POINTS_MAX) -> None:
         self._flat = array("d")
         self._most = most
+        self.day = DayOfMeans()
 
     def add(self, at: float, value: float) -> None:
         self._flat = self._flat[2 - 2 * self._most :] + array("d", (at, value))
+        self.day.add(at, value)
 
     @property
     def last(self) -> float | None:
@@ -52,24 +96,28 @@ class Chart(NamedTuple):
     """The largest value of all lines."""
     top: float
     """The value at the top of the box. The bottom is 0."""
-    first_ms: int
-    last_ms: int
+    times_ms: list[int]
+    """The time of each point. All lines have their points at these times."""
+    values: list[list[float]]
+    """For each line, the value of each point."""
 
 
-def chart(series: Sequence[Series | None], most: int = 0) -> Chart | None:
-    """Return the chart of the newest `most` points of these series, or None until each series has two points."""
-    lines = [single_series.points(most) if single_series else [] for single_series in series]
-    if min(map(len, lines)) < 2:
+def chart(series: Sequence[Series | None], most: int = 0, *, day: bool = False) -> Chart | None:
+    """Return the chart of the newest `most` points of these series, or of their last `day`. It is None until all the
+    series have points at two times."""
+    by_time = [dict((line.day.points() if day else line.points(most)) if line else ()) for line in series]
+    times = sorted(set(by_time[0]).intersection(*by_time[1:]))
+    if len(times) < 2:
         return None
-    first, last = min(line[0][0] for line in lines), max(line[-1][0] for line in lines)
-    peak = max(value for line in lines for _, value in line)
+    values = [[line[at] for at in times] for line in by_time]
+    peak = max(map(max, values))
     top = _round_up(peak)
-    width = max(last - first, 0.001)
-    drawn = [
-        " ".join([f"{(at - first) / width * 100:.1f},{100 - value / top * 100:.1f}" for at, value in line])
-        for line in lines
+    across = [(at - times[0]) / (times[-1] - times[0]) * 100 for at in times]
+    lines = [
+        " ".join([f"{x:.1f},{100 - value / top * 100:.1f}" for x, value in zip(across, line, strict=True)])
+        for line in values
     ]
-    return Chart(drawn, peak, top, int(first * 1000), int(last * 1000))
+    return Chart(lines, peak, top, [int(at * 1000) for at in times], values)
 
 
 def _round_up(value: float) -> float:

@@ -112,6 +112,11 @@ class GroupRow(NamedTuple):
         return self._replace(status=max(self.status or Status.WARN, Status.WARN), rebalancing=warning)
 
     @property
+    def is_troubled(self) -> bool:
+        """Whether the group has a status, and that is not OK."""
+        return self.status not in (None, Status.OK)
+
+    @property
     def meaning(self) -> str:
         """The reason for `status` in words, or empty if there is no status."""
         worst = self.detail.worst

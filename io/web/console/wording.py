@@ -16,6 +16,7 @@ UNKNOWN = "–"
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 INVISIBLE = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u200b\u2028-\u202e\u2066-\u2069\ufeff\ud800-\udfff]")
 """Characters that cannot be seen, that reorder the text around them, or that cannot be encoded."""
+COMMAND = re.compile(r"`([^`]+)`")
 
 
 def number(value: float | None) -> str:
@@ -68,6 +69,11 @@ def visible(text: str) -> Markup:
     return Markup(
         INVISIBLE.sub(lambda found: f'<span class="unseen">{ascii(found[0])[1:-1]}</span>', str(escape(text)))
     )
+
+
+def with_commands(text: str) -> Markup:
+    """Return the text as `visible` does, with each part between backticks set as a command."""
+    return Markup(COMMAND.sub(r"<code>\1</code>", visible(text)))
 
 
 def highlighted(text: str) -> Markup:

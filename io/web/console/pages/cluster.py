@@ -17,7 +17,8 @@ def overview(visit: Visit) -> Response:
     snapshot = visit.snapshot()
     topics = [topic for topic in snapshot.topics.values() if not topic.internal]
     disks = [disk for node in snapshot.nodes for disk in node.disks]
-    behind = [group for group in snapshot.groups.values() if group.lag or group.rebalancing]
+    behind = [group for group in snapshot.groups.values() if group.lag or group.is_troubled]
+    behind.sort(key=lambda group: (group.status or group.detail.status, group.lag or 0), reverse=True)
     connect = visit.backend.kafka_connect
     return visit.render(
         "overview",
@@ -29,7 +30,8 @@ def overview(visit: Visit) -> Response:
         stored=total(disk.size for disk in disks),
         fullest=max((disk for disk in disks if disk.used is not None), key=lambda disk: disk.used or 0, default=None),
         largest=nlargest(SHOWN, topics, key=lambda topic: topic.size or 0),
-        behind=nlargest(SHOWN, behind, key=lambda group: (group.status or group.detail.status, group.lag or 0)),
+        behind=behind[:SHOWN],
+        left_out=behind[SHOWN:],
     )
 
 

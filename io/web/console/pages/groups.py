@@ -22,6 +22,7 @@ from odradek.io.tools.groups.offset_reset import SHIFT, new_offsets
 from odradek.io.tools.groups.rebalances import summarize
 from odradek.io.tools.lag.verdict import Status
 from odradek.io.web.console.errors import Rejected
+from odradek.io.web.console.group_events import with_rebalances_merged
 from odradek.io.web.console.listing import listing
 from odradek.io.web.console.rendering import url
 from odradek.io.web.console.snapshot import GroupRow, verdict
@@ -91,7 +92,13 @@ def _history(visit: Visit, group: GroupRow) -> dict[str, Any]:
         return {"history": sentence(error), "standstills": []}
     stopped = [partition for partition in found.partitions if partition.cause]
     stopped.sort(key=lambda partition: -max(partition.still_ms or 0, partition.longest_ms))
-    return {"history": found, "summary": summarize(found), "standstills": stopped, "shown_max": HISTORY_ROWS}
+    return {
+        "history": found,
+        "events": with_rebalances_merged(found.events)[::-1],
+        "summary": summarize(found),
+        "standstills": stopped,
+        "shown_max": HISTORY_ROWS,
+    }
 
 
 def reset(visit: Visit) -> Response:

@@ -1,4 +1,5 @@
-// Shortcuts, refresh, long searches, live tail, and aids to typing.  Everything else works without this file.
+// Shortcuts, refresh, the values of charts, long searches, live tail, and aids to typing.  Everything else works without
+// this file.
 // All markup comes from the server.
 "use strict";
 
@@ -34,14 +35,17 @@ function shortcuts() {
   });
 }
 
-async function refresh(seconds) {
+async function refresh(seconds, afterwards) {
   for (;;) {
     await sleep(seconds * 1000);
     if (document.hidden || !getSelection().isCollapsed) continue;
     try {
       const page = await load(location.search);
       if (one("#live:active")) continue; // A click is under way.
+      const wasOnChart = document.activeElement === one(".chart");
       for (const id of ["problems", "live", "age"]) replace(one(`#${id}`), one(`#${id}`, page));
+      afterwards();
+      if (wasOnChart) one(".chart")?.focus({ preventScroll: true });
       one("#offline").hidden = true;
     } catch {
       one("#offline").hidden = false;
@@ -62,6 +66,62 @@ function replace(old, fresh) {
   }
   fresh.querySelectorAll(".scroll").forEach((table, index) => (table.scrollLeft = scrolled[index] ?? 0));
   if (focused) one(`a[href="${CSS.escape(focused)}"]`, fresh)?.focus({ preventScroll: true });
+}
+
+// Shows the values of the chart's point that the mouse, a finger or the arrow keys choose.  For a screen reader, the
+// chart is a slider over its points.  Returns the function that shows the choice again after a refresh.
+function chartValues() {
+  let mouseX = null; // While the mouse is over the chart, the choice stays under it.
+  let chosenTime = null; // Otherwise it stays at this time, or follows the newest point.
+  const times = () => one(".chart").dataset.times.split(";");
+  const pointsOf = (line) => one("polyline", line).getAttribute("points").split(" ").map((point) => point.split(","));
+
+  function nearest(clientX) {
+    const box = one(".chart svg").getBoundingClientRect();
+    const distances = pointsOf(one(".chart g")).map(([x]) => Math.abs(box.left + (x / 100) * box.width - clientX));
+    return distances.indexOf(Math.min(...distances));
+  }
+
+  function show() {
+    const chart = one(".chart");
+    if (!chart) return;
+    const newest = times().length - 1;
+    if (mouseX !== null) chosenTime = times()[nearest(mouseX)];
+    const isChosen = chosenTime !== null;
+    const index = isChosen ? Math.max(0, times().indexOf(chosenTime)) : newest;
+    for (const part of document.querySelectorAll(".readout [data-texts]")) part.textContent = part.dataset.texts.split(";")[index];
+    for (const line of chart.querySelectorAll("g")) {
+      const [x, y] = pointsOf(line)[index];
+      one(".dot", line).setAttribute("d", isChosen ? `M${x} ${y}h0` : "");
+      one(".cursor", chart).setAttribute("d", isChosen ? `M${x} 0V100` : "");
+    }
+    const spoken = [...one(".readout").children].map((part) => part.textContent.trim()).join(", ");
+    const slider = { role: "slider", tabindex: 0, "aria-valuemin": 0, "aria-valuemax": newest, "aria-valuenow": index, "aria-valuetext": spoken };
+    for (const [name, value] of Object.entries(slider)) chart.setAttribute(name, value);
+  }
+
+  function point({ target, clientX, pointerType, type }) {
+    const isOnChart = target.closest?.(".chart");
+    if (!isOnChart && mouseX === null && type === "pointermove") return; // A choice by key or finger stays.
+    mouseX = isOnChart && pointerType === "mouse" ? clientX : null;
+    chosenTime = isOnChart ? times()[nearest(clientX)] : null;
+    show();
+  }
+
+  document.addEventListener("pointermove", point);
+  document.addEventListener("pointerdown", point);
+  document.addEventListener("keydown", (event) => {
+    if (!event.target.matches(".chart") || event.ctrlKey || event.metaKey || event.altKey) return;
+    const steps = { ArrowLeft: -1, ArrowDown: -1, ArrowRight: 1, ArrowUp: 1, PageDown: -12, PageUp: 12, Home: -Infinity, End: Infinity };
+    if (!(event.key in steps)) return;
+    event.preventDefault();
+    const index = Number(event.target.getAttribute("aria-valuenow")) + steps[event.key];
+    mouseX = null;
+    chosenTime = times()[Math.max(0, index)] ?? null;
+    show();
+  });
+  show();
+  return show;
 }
 
 // Continues a search that the server has paused, until its page is full, it reaches the end, or the user stops it.
@@ -210,6 +270,6 @@ shortcuts();
 if (one(".workbench")) workbench(one("#sql"));
 document.querySelectorAll("[data-sample]").forEach((link) => link.addEventListener("click", fillSample));
 one(".finder")?.addEventListener("change", ({ target }) => target.type === "checkbox" && target.form.submit());
-if (one("#live")) refresh(Number(document.body.dataset.interval));
+if (one("#live")) refresh(Number(document.body.dataset.interval), chartValues());
 if (one("[data-resume]")) search(one("#results"));
 if (one("button[data-tail]")) tail(one("button[data-tail]"));

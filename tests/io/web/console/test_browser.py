@@ -5,12 +5,10 @@ With SCREENSHOTS=DIR it keeps a picture of each page at both widths.
 
 import csv
 import json
-import os
 import re
 import time
 from datetime import datetime
-from functools import cache, partial
-from pathlib import Path
+from functools import partial
 from types import SimpleNamespace
 from urllib.parse import quote
 from uuid import UUID
@@ -39,19 +37,11 @@ from odradek.io.web.registry.service import SchemaRegistry
 from odradek.io.web.site import Site, bound
 from tests.io.cli.test_replay_compacted import latest, table
 from tests.io.tools.values.connect_data import change, envelope, struct
+from tests.io.web.console.browsing import follow, look, submit, wait_for_refresh
 from tests.io.web.console.connect_mock import ConnectMock
 from tests.io.web.console.console_scene import MARKUP, WAIT_S, ask, order, record, register, topic, write
 from tests.support.chromium import chromium
-from tests.support.peers import unavailable
 from tests.support.waiting import wait_until
-
-AXE = Path(__file__).parents[3] / "compat/node_modules/axe-core/axe.min.js"
-AUDIT = """async () => {
-  const rules = { "label-content-name-mismatch": { enabled: true } };
-  const { violations, passes } = await axe.run({ rules, resultTypes: ["violations"], preload: false });
-  const serious = violations.filter((rule) => ["serious", "critical"].includes(rule.impact));
-  return [passes.length > 10, serious.map((rule) => `${rule.id}: ${rule.nodes[0].html}`)];
-}"""
 
 CONFIG = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -114,50 +104,6 @@ def page(tab):
     assert tab.page_errors() == []
     assert [one.text for one in tab.console_messages() if "Content Security" in one.text] == []
     tab.context.clear_cookies()
-
-
-@cache
-def axe():
-    if not AXE.exists():
-        unavailable("the npm packages are not installed: run `npm ci` in tests/compat")
-    return AXE.read_text("utf-8")
-
-
-def audit(page, name):
-    """axe-core has checked the page, and found nothing serious."""
-    if page.evaluate("typeof axe") == "undefined":
-        page.evaluate(axe())
-    has_checked, serious = page.evaluate(AUDIT)
-    assert (has_checked, serious) == (True, []), name
-
-
-def look(page, name, *texts):
-    """The page has these texts, fits both widths, is accessible, and has no markup of a record."""
-    for text in texts:
-        expect(page.locator("main")).to_contain_text(text)
-    fields = "[...document.querySelectorAll('input:not([type=hidden]), select, textarea')]"
-    assert page.evaluate(f"document.images.length == 1 && {fields}.every(one => one.labels.length || one.ariaLabel)")
-    for width in sorted((380, 1280), key=page.viewport_size["width"].__ne__):  # Tests go on at each width in turn.
-        page.set_viewport_size({"width": width, "height": 800})
-        if folder := os.environ.get("SCREENSHOTS"):
-            page.screenshot(path=f"{folder}/{name}-{width}.png", caret="initial", full_page=True)
-        assert page.evaluate("document.documentElement.scrollWidth") <= width, name
-    audit(page, name)
-
-
-def submit(page, button, **fields):
-    lists = page.evaluate("[...document.querySelectorAll('select')].map(one => one.name)")
-    for name, value in fields.items():
-        field = page.locator(f"[name={name.rstrip('_')}]")
-        (field.select_option if name.rstrip("_") in lists else field.fill)(str(value))
-    with page.expect_navigation():
-        page.get_by_role("button", name=button, exact=True).click()
-
-
-def follow(page, link):
-    """In one step: a page that refreshes can replace the link while the mouse moves to it."""
-    with page.expect_navigation():
-        page.locator("main").get_by_role("link", name=link, exact=True).first.dispatch_event("click")
 
 
 def refused(page, text, button, **fields):
@@ -669,8 +615,7 @@ def test_a_failed_task_is_examined_and_restarted_and_the_page_outlasts_connect(p
     look(page, "connectors", "task failed", "password authentication failed", "165")
     follow(page, "warehouse")
     page.get_by_text("Stack trace").click()
-    page.evaluate("document.querySelector('#live').dataset.old = 1")
-    expect(page.locator("#live[data-old]")).to_have_count(0)
+    wait_for_refresh(page)
     expect(page.locator("details pre")).to_be_visible()
     look(page, "connector", "Failed: task 1")
     submit(page, "Restart task 1")

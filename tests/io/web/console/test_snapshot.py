@@ -11,8 +11,8 @@ from odradek.io.tools.health.judgement import judge
 from odradek.io.tools.lag.monitor import Report, judged
 from odradek.io.tools.lag.reading import Reading
 from odradek.io.web.console.agreement import corrected
-from odradek.io.web.console.history import DAY_S, History
-from odradek.io.web.console.series import POINTS_MAX
+from odradek.io.web.console.history import History
+from odradek.io.web.console.series import DAY_S, POINTS_MAX
 from odradek.io.web.console.snapshot import snapshot_of
 from odradek.io.web.console.survey import Survey
 
