@@ -79,7 +79,8 @@ def attach(run: Simulation) -> None:
 def _long_enough(plan: Plan) -> Plan:
     """Return the plan with a phase with faults of at least `LENGTH_MS_MIN`, and with clients that work for as long."""
     length_ms = max(plan.safety_ms, LENGTH_MS_MIN)
-    clients = [attrs.evolve(client, ops=client.ops * length_ms // plan.safety_ms) for client in plan.clients]
+    added_ms = length_ms - plan.safety_ms
+    clients = [attrs.evolve(client, ops=client.ops + added_ms // client.gap_ms) for client in plan.clients]
     return attrs.evolve(plan, safety_ms=length_ms, clients=tuple(clients))
 
 

@@ -7,12 +7,12 @@ from odradek.sim.canaries.overlaps import with_choices, with_one_bootstrap_serve
 from odradek.sim.canaries.scene_builder import Scene
 from odradek.sim.operating import maintenance
 from odradek.sim.operating.acts import OPERATOR
-from odradek.sim.plans.draw import draw_plan
+from odradek.sim.plans.draw import SAFETY_MS, SAFETY_MS_MIN, draw_plan
 from odradek.sim.plans.plan import from_json, to_json
 from odradek.sim.plans.sharing import shared_workloads, walkthroughs_of
 from odradek.sim.report.overview import overview
 from odradek.sim.run import OK, Run, perform
-from odradek.sim.workloads import hand_written, lasting_fault
+from odradek.sim.workloads import hand_written, lasting_fault, step_budget
 from odradek.sim.workloads.table import DRAWN, extended
 from odradek.sim.workloads.walkthroughs import load_walkthroughs
 from odradek.sim.world.host import WRONG_CLOCK_MS
@@ -41,6 +41,25 @@ def test_about_one_seed_in_ten_has_the_budget_of_a_long_run(drawn):
 
     assert min(budgets) > 0
     assert 5 < budgets.count(max(budgets)) < 30
+
+
+@pytest.mark.parametrize("name", ["bad-machine", "network-day"])
+def test_every_seed_whose_faults_are_seconds_apart_has_the_steps_and_the_time_of_a_long_run(name):
+    for seed in map(str, range(10)):
+        plan = draw_plan(seed, nodes=3, workloads=(name, "step-budget"))
+
+        assert plan.steps_max == step_budget.LONG_STEPS * len(plan.nodes)
+        assert plan.safety_ms == SAFETY_MS
+
+
+@pytest.mark.parametrize("more", [(), ("dense",)])
+def test_the_shortest_network_day_has_a_mishap_while_its_clients_work(more):
+    for seed in map(str, range(10)):
+        plan = draw_plan(seed, SAFETY_MS_MIN, nodes=3, workloads=("network-day", "step-budget", *more))
+        first_mishap_ms = min(fault.at_ms for fault in plan.faults)
+
+        assert first_mishap_ms < plan.safety_ms
+        assert any(client.start_ms + client.ops * client.gap_ms > first_mishap_ms for client in plan.clients)
 
 
 def test_faults_end_when_their_steps_are_used_up_and_a_wrong_clock_is_then_corrected():
