@@ -708,6 +708,12 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "NodeServes",
         "EveryoneFinishes",
     ),
+    "append-in-the-step-that-closes": _without(
+        "sim.checkers.refinement.logs",
+        'labels.append(("Stop", ()))\n        if removed:',
+        'labels.insert(0, ("Stop", ()))\n        if removed:',
+        "StepAllowed",
+    ),
     "snapshot-while-stopping": _without(
         "sim.checkers.refinement.quorum.snapshots",
         "self._download(member, snapshot)",

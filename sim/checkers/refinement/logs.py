@@ -378,8 +378,6 @@ class LogWalk:
             labels.append(("Flush", (fresh, durable)))
         if (promised := self._promised(log, leader)) > walk["hw"]:
             labels.append(("AdvanceHw", (promised,)))
-        if node.store.committer.refusal and node.stage in (Stage.STOPPING, Stage.HALTED) and walk["phase"] == "up":
-            labels.append(("Stop", ()))
         base = log.active.base if log.active is not None else log.end
         if log.start > walk["start"] or _has_dropped_purged_segment(walk, log):
             # Retention rolls before it deletes the active segment, and an append may follow in the same step.
@@ -391,6 +389,9 @@ class LogWalk:
             labels.append(("Retention" if isinstance(event, ev.Woke) and at_segment else "DeleteRecords", (log.start,)))
         if base != _appends(labels, "LeaderAppend", new, active):
             labels.append(("Roll", ()))
+        # A step may append and then close the directory: a new voter set can commit the end of a controlled shutdown.
+        if node.store.committer.refusal and node.stage in (Stage.STOPPING, Stage.HALTED) and walk["phase"] == "up":
+            labels.append(("Stop", ()))
         if removed:
             labels += _removals(walk, log, removed)
         if node.store.committer.refusal and node.store.dead and not walk["ioFailed"]:
