@@ -47,7 +47,7 @@ from odradek.core.replica.leader import Leader
 from odradek.core.requests import store_reloads
 from odradek.core.requests.declaration import Api
 from odradek.core.requests.dispatch import receive
-from odradek.core.requests.produce import single_partition
+from odradek.core.requests.produce import fast as fast_produce
 from odradek.core.requests.serving import (
     for_clients,
     for_controllers,
@@ -255,7 +255,7 @@ class Node:
             receive(self.broker, session, frame, now, out)
 
     def _offered(self, event: ev.Offered, now: Now, out: Out) -> None:
-        single_partition.take(self.broker, event.frames, now, out)
+        fast_produce.take(self.broker, event.frames, now, out)
 
     def _closed(self, event: ev.Closed, now: Now, out: Out) -> None:
         if event.conn < 0:

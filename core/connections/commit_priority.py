@@ -108,6 +108,11 @@ class CommitPriority:
         is_active = now.mono - active_at < RECENT_MS * MS and leader.consumer in self._broker.sessions
         return leader.followers is not None and is_active
 
+    @property
+    def is_pausing(self) -> bool:
+        """Whether a pause is going on. Only then does `admit` let a request wait."""
+        return self._pause_until is not None
+
     def admit(self, call: Call, leader: Leader, now: Now, out: Out) -> None:
         """Begin to measure a bulk request, whose first partition is that of `leader`. If the request must wait, this
         puts a gate into the scheduler, so call it before the task of the request is given to the scheduler."""

@@ -188,7 +188,7 @@ class Session:
         """The APIs that are served on that listener."""
         self.expected: object = None
         """A template of the client's earlier Produce requests, with which further requests of the same layout are
-        served without being decoded in full. It belongs to `requests/produce/single_partition.py`."""
+        served without being decoded in full. It belongs to `requests/produce/fast.py`."""
         self.tail_fetch: Any = None
         """If set, it serves the client's next fetches without decoding them in full (`requests/fetch/tail.py`)."""
         self.sessionless_fetch: Any = None

@@ -17,8 +17,8 @@ from odradek.core.limits import MIB
 from odradek.core.requests import clock_wait, node_traffic, versions
 from odradek.core.requests.fetch.replica_view import BY_CLIENTS
 from odradek.core.requests.fetch.tail import TailFetch
-from odradek.core.requests.produce import single_partition
-from odradek.core.requests.produce.single_partition import ExpectedProduce
+from odradek.core.requests.produce import fast as fast_produce
+from odradek.core.requests.produce.fast import ExpectedProduce
 from odradek.core.types import Now
 from odradek.core.wire.frames import API_VERSIONS, UnsupportedApi, decode_request, peek, peek_client_id
 from odradek.core.wire.keys import ApiKey
@@ -76,7 +76,7 @@ def receive(broker: Broker, session: Session, frame: memoryview, now: Now, out: 
     if may_wait and clock_wait.hold(broker, call, served, now):
         return
     if key == PRODUCE:
-        single_partition.learn(broker, call, served, len(frame))
+        fast_produce.learn(broker, call, served, len(frame))
     calls = session.calls
     if calls[0] is not call and (beside := served.overtakes) is not None:
         # If the previous call of the same API did not have to wait, this one need not wait either.

@@ -32,7 +32,7 @@ _MODULES_BY_PACKAGE: Final = {
     "core.replica": "context fetcher follower followers following leader progress replicas subscription topic view",
     "core.requests": "dispatch forward node_traffic pieces",
     "core.requests.fetch": "consumer_tail follower_tail general handler replica_view sessionless tail views",
-    "core.requests.produce": "general runs single_partition",
+    "core.requests.produce": "fast general runs",
     "core.wire": "frames full_fetch plain_fetch primitives produce_form",
     "io.broker": "disk driver files inbox net outbox",
 }

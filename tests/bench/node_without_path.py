@@ -7,16 +7,16 @@ import sys
 from unittest.mock import patch
 
 from odradek.core.requests.fetch import handler, sessionless
-from odradek.core.requests.produce import single_partition
-from odradek.core.requests.produce.single_partition import ExpectedProduce
+from odradek.core.requests.produce import fast
+from odradek.core.requests.produce.fast import ExpectedProduce
 from odradek.io.main import main
 
 needs_tail_fetch = handler.needs_tail_fetch
-take = single_partition.take
+take = fast.take
 
 REPLACEMENTS = {
     "ExpectedProduce": (ExpectedProduce, "serve", lambda *_: False),
-    "take": (single_partition, "take", lambda broker, offered, now, out: take(broker, {}, now, out)),
+    "take": (fast, "take", lambda broker, offered, now, out: take(broker, {}, now, out)),
     "ConsumerTailFetch": (
         handler,
         "needs_tail_fetch",

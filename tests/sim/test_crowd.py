@@ -6,7 +6,8 @@ import attrs
 import pytest
 
 from odradek.core.limits import Limits
-from odradek.core.requests.produce.runs import ProduceRun
+from odradek.core.requests.produce import fast
+from odradek.sim.canaries.edits import Edit, edited
 from odradek.sim.clients.options import COMBINES
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.plans.plan import configured
@@ -45,17 +46,16 @@ def test_an_explanation_names_the_requests_that_were_taken():
     assert any(line.count("Produce") > 1 for line in text.getvalue().splitlines())
 
 
-def test_batches_that_stay_staged_are_caught(monkeypatch):
-    monkeypatch.setattr(ProduceRun, "begin", ProduceRun.wait)
-
-    assert perform(plan(1)).code != OK
-
-
-def test_a_request_that_gets_the_offset_of_its_neighbour_is_caught(monkeypatch):
-    joined = ProduceRun.try_add
-    monkeypatch.setattr(ProduceRun, "try_add", lambda run, call, form, got: joined(run, call, form, run.calls[0][2]))
-
-    assert perform(plan(1)).code != OK
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        pytest.param("leader.log.write_staged(out)", "pass", id="batches stay staged"),
+        pytest.param("run.last_base_offset = base_offset", "pass", id="a neighbour's offset"),
+    ],
+)
+def test_a_mistake_in_sharing_is_caught(old, new):
+    with edited(fast.__name__, Edit(fast.__name__, old, new).source()):
+        assert perform(plan(1)).code != OK
 
 
 def test_a_run_in_which_a_later_segment_is_synced_first_is_not_reported():

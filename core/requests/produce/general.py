@@ -4,7 +4,7 @@
 A request has two phases.  `ProduceTask` validates and appends its batches, over several turns if that is much work.
 `ProduceCall` then waits until the leader of each partition reports that the records are safe, or lost. It has
 given the request's frame back by then.
-`single_partition.py` is a fast path for the most common requests.
+`fast.py` is a fast path for the most common requests. It may pass on a request whose first batches it has appended.
 
 Invariant: a success is sent only for records that have reached what `acks` and the durability in force promise.  If too
 many requests wait already, nothing is appended.  The batches of a connection are appended in their order, also when a

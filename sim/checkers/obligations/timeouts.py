@@ -14,7 +14,8 @@ OBLIGED: Final[dict[str, str]] = {
     "WaitHasATimer": "Acceptor AddressDelay ConnectionRate Links Login Muted ShardHost",
     "ParkedCallEnds": """ProduceCall ProduceRun FetchCall SessionlessFetch TailFetch Reading DeleteRecordsCall
         ListOffsetsCall CommitWait StableOffsetWait ForwardedCall LeaderlessCall MarkersCall MarkerWait TxnListings
-        CommitByName OffsetFetchCall ShareCall LateRefusal WaitsCall MirrorAppendCall RequestCheck Lookups""",
+        CommitByName OffsetFetchCall ShareCall LateRefusal WaitsCall MirrorAppendCall RequestCheck Lookups
+        MultiPartitionProduce""",
     "RequestAnswered": "ClockWait CommitPriority Scheduler",
     "WaitsEnd": "Leadership",
     # Storage

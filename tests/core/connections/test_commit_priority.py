@@ -166,3 +166,15 @@ def test_pauses_go_on_only_if_they_make_commits_faster(commit_ms_in_a_pause, is_
     assert work_for(450) == 0
     assert work_for(1_800) > 0
     assert (work_for(3_000) > 0) == is_paused
+
+
+@pytest.mark.parametrize(("duration_ms", "decoded"), [(20, 0), (50, 1)])
+def test_a_large_request_leaves_the_fast_path_only_during_a_pause(duration_ms, decoded):
+    shop = Shop()
+    session = shop.cluster.labs[shop.leader].node.broker.sessions[shop.producer.conn]
+    before = session.decoded_produces
+    shop.produce_in(duration_ms)
+
+    shop.send()
+
+    assert session.decoded_produces - before == decoded

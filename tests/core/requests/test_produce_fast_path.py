@@ -6,7 +6,7 @@ import pytest
 
 from odradek.core.effects import Append, Sync
 from odradek.core.limits import Limits
-from odradek.core.requests.produce import single_partition
+from odradek.core.requests.produce import fast
 from odradek.core.wire.metadata import MetadataRequest
 from tests.support.exchanges import altering, batch, creation, deletion, fetching, production
 from tests.support.secured import acl, grant, granting, limiting, revoking, secured
@@ -66,7 +66,7 @@ def test_both_ways_send_and_store_the_same(seed):
 
 @pytest.mark.interpreted
 def test_a_version_that_the_fast_path_does_not_name_is_always_decoded(monkeypatch):
-    monkeypatch.setattr(single_partition, "FORM_VERSIONS", (7,))
+    monkeypatch.setattr(fast, "FORM_VERSIONS", (7,))
 
     _, general = lived(1)  # This seed sends version 8.
 
