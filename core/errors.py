@@ -213,7 +213,7 @@ NO_SETTING = "none"
 
 class BoundExceeded(Refused):
     """A request is rejected only because it exceeds a bound. `message` names the bound with its value, and `setting` is
-    the setting that raises it. The node logs both (see `connections/bound_log.py`)."""
+    the setting that raises it. The node logs both (see `connections/refusals.py`)."""
 
     def __init__(self, code: ErrorCode, message: str, setting: str = NO_SETTING) -> None:
         super().__init__(code, message)

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from odradek.core import events as ev
 from odradek.core.base.machine import Out
-from odradek.core.connections.bound_log import close_for_bound
 from odradek.core.connections.ports import AcceptorServices
+from odradek.core.connections.refusals import close_for_bound
 from odradek.core.connections.reserve import Receive, Reserve
 from odradek.core.connections.session import Handlers, Session
 from odradek.core.types import MS, Instant, Now

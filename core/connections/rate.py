@@ -16,8 +16,8 @@ from typing import Final, NamedTuple
 from odradek.core.base.machine import Out
 from odradek.core.config.access import CONNECTION_RATE, limits_by_listener
 from odradek.core.config.values import BrokerConfig
-from odradek.core.connections.bound_log import close_for_bound
 from odradek.core.connections.ports import AcceptorServices
+from odradek.core.connections.refusals import close_for_bound
 from odradek.core.connections.session import Session
 from odradek.core.connections.throttling import SECOND, Allowance
 from odradek.core.controller.image import BROKER_RESOURCE

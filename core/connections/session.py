@@ -13,6 +13,7 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
+from odradek.core.base.client_notes import ClientIdentity
 from odradek.core.base.machine import Out
 from odradek.core.connections.backlog import Backlog, RequestPool
 from odradek.core.connections.served import ServedApi
@@ -82,6 +83,11 @@ class Call:
         """The encoded response; None until it is ready."""
         self.response_hooks: tuple[Callable[[Call, Any, Out], None], ...] = ()
         """Functions that change the handler's response before it is sent, in order."""
+
+    @property
+    def identity(self) -> ClientIdentity:
+        """The sender of the request, as the node's notes about clients name it."""
+        return ClientIdentity(self.session.principal, self.session.peer[0], self.client_id or "")
 
 
 class CallUnblocked(NamedTuple):

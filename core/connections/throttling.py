@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from odradek.core.base.machine import Out
 from odradek.core.base.timers import Timers
 from odradek.core.config.values import BrokerConfig
+from odradek.core.connections.throttle_notes import QuotaDelay, ThrottleNotes
 from odradek.core.effects import FileSlice
 from odradek.core.limits import Limits
 from odradek.core.security import quota
@@ -97,7 +98,7 @@ class Allowance:
 class Account:
     """The quota allowances of a connection. They are valid for one client id and one version of the quota rules."""
 
-    __slots__ = ("allowances", "changes", "client_id", "fetch_max_bytes")
+    __slots__ = ("allowances", "changes", "client_id", "fetch_delay", "fetch_max_bytes")
 
     def __init__(self, client_id: str | None, changes: int, *allowances: Allowance | None) -> None:
         self.client_id = client_id
@@ -106,6 +107,8 @@ class Account:
         """The allowances for produced bytes, fetched bytes and request time, in this order."""
         self.fetch_max_bytes = 0
         """The `max_bytes` of the last fetch, before the quota on fetched bytes lowered it."""
+        self.fetch_delay: QuotaDelay | None = None
+        """The delay of the fetch in progress for the quota on request time. It is noted with the response."""
 
 
 class Muted(NamedTuple):
@@ -128,6 +131,7 @@ class Throttler:
         "_config",
         "_limits",
         "_measuring",
+        "_notes",
         "_rules",
         "_sessions",
         "_swept",
@@ -136,13 +140,20 @@ class Throttler:
     )
 
     def __init__(
-        self, config: BrokerConfig, limits: Limits, rules: AccessRules, timers: Timers, sessions: dict[Any, Session]
+        self,
+        config: BrokerConfig,
+        limits: Limits,
+        rules: AccessRules,
+        timers: Timers,
+        sessions: dict[Any, Session],
+        notes: ThrottleNotes,
     ) -> None:
         self._config = config
         self._limits = limits
         self._rules = rules
         self._timers = timers
         self._sessions = sessions
+        self._notes = notes
         self._allowances: dict[tuple[str, quota.Entity, float], Allowance] = {}
         self._swept: Instant = -SECOND
         self._measuring = False
@@ -163,7 +174,7 @@ class Throttler:
         produce, fetch, time = account.allowances
         if meter is Meter.PRODUCED_BYTES:
             if produce is not None and produce.charge(size, now) > now:
-                self.delay(call, produce.paid_until, out)
+                self.delay(call, quota.PRODUCE_RATE, produce.paid_until, out)
         elif meter is Meter.FETCHED_BYTES and fetch is not None:
             saved = min(now - fetch.paid_until, fetch.burst)
             account.fetch_max_bytes = call.body.max_bytes
@@ -172,7 +183,8 @@ class Throttler:
         elif meter is Meter.CHANGED_PARTITIONS:
             call.response_hooks += (self._mute_for_mutations,)
         if time is not None and time.paid_until > now and (call.api_key != ApiKey.PRODUCE or call.body.acks):
-            self.delay(call, min(time.paid_until, now + self._config.quota_window_size_seconds * SECOND), out)
+            until = min(time.paid_until, now + self._config.quota_window_size_seconds * SECOND)
+            self.delay(call, quota.REQUEST_PERCENTAGE, until, out)
 
     def requested_max_bytes(self, call: Call) -> int:
         """Return the `max_bytes` with which the last fetch of a connection has arrived."""
@@ -211,13 +223,18 @@ class Throttler:
 
     def allowance_of(self, key: str, session: Session, client_id: str | None, now: Instant) -> Allowance | None:
         """The allowance of a client for one quota; None if it has no limit."""
-        entity_and_rate = quota.of_client(self._rules.quotas, key, session.principal.partition(":")[2], client_id or "")
-        return self._allowance(key, entity_and_rate, now)
+        return self._allowance(key, self._quota_of(key, session, client_id), now)
 
-    def delay(self, call: Call, until: Instant, out: Out) -> None:
-        """Mute the connection of a call until the instant `until`, and report the throttle time in the call's
-        response."""
-        self._mute(call.session, until, call.received, out)
+    def delay(self, call: Call, key: str, until: Instant, out: Out) -> None:
+        """Mute the connection of a call until the instant `until` for the quota `key`, and report the throttle time in
+        the call's response."""
+        delay = self._mute(call, key, until, out)
+        account = call.session.account
+        if delay is not None and account is not None and call.api_key in (ApiKey.FETCH, ApiKey.SHARE_FETCH):
+            account.fetch_delay = delay
+            call.response_hooks += (self._note_fetch_delay,)
+        elif delay is not None:
+            self._notes.note_request(call, delay)
         call.response_hooks += (_set_throttle_time,)
 
     def mute_for_memory(self, session: Session, until: Instant, out: Out) -> None:
@@ -243,11 +260,26 @@ class Throttler:
             session.muted_until = 0
             session.resume_if_drained(out)
 
-    def _mute(self, session: Session, until: Instant, now: Instant, out: Out) -> None:
-        if until > session.muted_until and not session.closing:
-            self.delayed_ms += (until - max(now, session.muted_until)) // MS
-            session.mute(until, out)
-            self._timers.set(Muted(self, session), min(until, now + SECOND))
+    def _mute(self, call: Call, key: str, until: Instant, out: Out) -> QuotaDelay | None:
+        """Mute the connection of a call for the quota `key`. Returns the further delay, if it has a millisecond."""
+        session, now = call.session, call.received
+        if until <= session.muted_until or session.closing:
+            return None
+        further_ms = (until - max(now, session.muted_until)) // MS
+        self.delayed_ms += further_ms
+        session.mute(until, out)
+        self._timers.set(Muted(self, session), min(until, now + SECOND))
+        entity_and_rate = self._quota_of(key, session, call.client_id)
+        return QuotaDelay(key, entity_and_rate and entity_and_rate[1], further_ms) if further_ms > 0 else None
+
+    def _quota_of(self, key: str, session: Session, client_id: str | None) -> tuple[quota.Entity, float] | None:
+        return quota.of_client(self._rules.quotas, key, session.principal.partition(":")[2], client_id or "")
+
+    def _note_fetch_delay(self, call: Call, response: Any, out: Out) -> None:
+        account = call.session.account
+        if account is not None and account.fetch_delay is not None:
+            self._notes.note_fetch(call, account.fetch_delay, response)
+            account.fetch_delay = None
 
     def _charge_fetched(self, call: Call, response: Any, out: Out) -> None:
         account = call.session.account
@@ -256,14 +288,16 @@ class Throttler:
         chunks = [chunk for topic in response.responses for part in topic.partitions for chunk in part.records or ()]
         size = sum(chunk.size if isinstance(chunk, FileSlice) else len(chunk) for chunk in chunks)
         if allowance is not None and allowance.charge(size, call.received) > call.received:
-            self._mute(call.session, allowance.paid_until, call.received, out)
+            if delay := self._mute(call, quota.FETCH_RATE, allowance.paid_until, out):
+                self._notes.note_fetch(call, delay, response)
             _set_throttle_time(call, response, out)
 
     def _mute_for_mutations(self, call: Call, response: Any, out: Out) -> None:
         """Stop reading from the client's connection for the throttle time in the controller's response. The controller
         enforces the quota on partition mutations, but only this node has the connection to the client."""
-        if response.throttle_time_ms:
-            self._mute(call.session, call.received + response.throttle_time_ms * MS, call.received, out)
+        until = call.received + response.throttle_time_ms * MS
+        if response.throttle_time_ms and (delay := self._mute(call, quota.MUTATION_RATE, until, out)):
+            self._notes.note_request(call, delay)
 
     def _account(self, session: Session, client_id: str | None, now: Instant, out: Out) -> Account:
         keys = (quota.PRODUCE_RATE, quota.FETCH_RATE, quota.REQUEST_PERCENTAGE)

@@ -22,7 +22,7 @@ from random import Random
 from typing import Any, Generic, NamedTuple, Protocol, TypeVar, runtime_checkable
 
 from odradek.core.base.machine import Out
-from odradek.core.connections.bound_log import log_refusal
+from odradek.core.connections.refusals import report_refusal
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.history import HistorySpan, ShardHistory
 from odradek.core.coordinator.loader import ShardLoader
@@ -286,10 +286,12 @@ class ShardHost(Generic[S]):
         too."""
         out.effects.extend(step.notes)
         out.facts.extend(step.facts)
-        if step.exceeded is not None:
-            ticket, exceeded = step.exceeded
+        for event in step.client_events:
+            self._broker.client_notes.add(event, now.mono)
+        if step.refusal is not None:
+            ticket, refusal = step.refusal
             if isinstance(ticket, ClientTicket):
-                log_refusal(ticket.call, exceeded, out)
+                report_refusal(self._broker.client_notes, ticket.call, refusal, out)
         refused: ErrorCode | None = None
         lost: list[ShardAppend] = []
         wrote = False

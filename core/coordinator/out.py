@@ -9,8 +9,9 @@ step and of all earlier steps of the same shard.
 from collections.abc import Callable, Hashable
 from typing import Any, Final, NamedTuple
 
+from odradek.core.base.client_notes import ClientEvent
 from odradek.core.effects import Note
-from odradek.core.errors import BoundExceeded
+from odradek.core.errors import Refused
 from odradek.core.types import WallMs
 
 Ticket = Hashable
@@ -57,7 +58,7 @@ class ShardAppend(NamedTuple):
 class ShardOut:
     """Collects the output of one step of a shard."""
 
-    __slots__ = ("acts", "exceeded", "facts", "notes", "steps")
+    __slots__ = ("acts", "client_events", "facts", "notes", "refusal", "steps")
 
     def __init__(self) -> None:
         self.acts: list[Reply | ShardAppend] = []
@@ -67,8 +68,10 @@ class ShardOut:
         self.steps: list[Any] = []
         """Continuations: the shard gets these values back when everything that it has appended so far is committed."""
         self.notes: list[Note] = []
-        self.exceeded: tuple[Ticket, BoundExceeded] | None = None
-        """A request that this step has refused, in whole or in part, because of a bound. The host logs it."""
+        self.client_events: list[ClientEvent] = []
+        """What the host adds to the node's notes about clients."""
+        self.refusal: tuple[Ticket, Refused] | None = None
+        """A request that this step has refused, in whole or in part. The host reports it (`report_refusal`)."""
 
     def reply(self, ticket: Ticket, body: Any, after_commit: bool = False, current: bool = False) -> None:
         """Send a response (see `Reply`)."""

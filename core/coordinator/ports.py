@@ -2,6 +2,7 @@
 
 from typing import Protocol
 
+from odradek.core.base.client_notes import ClientNotes
 from odradek.core.controller.ports import ImageServices
 from odradek.core.coordinator.pacer import Pacer
 from odradek.core.replica.ports import ReplicaServices
@@ -13,6 +14,7 @@ class CoordinatorServices(ImageServices, ReplicaServices, Protocol):
     topic."""
 
     topics: dict[str, Topic]
+    client_notes: ClientNotes
     pacer: Pacer
     """Runs the long work of all shards in slices."""
     compaction_enabled: bool

@@ -14,6 +14,7 @@ from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
+from odradek.core.base.client_notes import ClientNotes
 from odradek.core.base.facts import Returned, Soon
 from odradek.core.base.machine import FileReader, FileToken, FileWriter, Out
 from odradek.core.base.observations import Observations
@@ -28,7 +29,9 @@ from odradek.core.connections.backlog import Backlog
 from odradek.core.connections.commit_priority import CommitPriority
 from odradek.core.connections.fetch_sessions import FetchSessions, Key, PositionBudget
 from odradek.core.connections.session import Call, Handlers, Parked, Session
+from odradek.core.connections.throttle_notes import ThrottleNotes
 from odradek.core.connections.throttling import Throttler
+from odradek.core.connections.writers import Writers
 from odradek.core.controller.identity import Identity
 from odradek.core.coordinator.host import ShardHost
 from odradek.core.coordinator.hosts import ShardHosts
@@ -101,6 +104,7 @@ class Broker:
         "authorizer",
         "backlog",
         "certificates",
+        "client_notes",
         "clocked",
         "closed",
         "cluster_id",
@@ -151,6 +155,7 @@ class Broker:
         "uncreated",
         "uncreated_reported",
         "watchdog",
+        "writers",
     )  # fmt: skip
 
     # Set by `Node` and by the machines that it makes.
@@ -214,13 +219,17 @@ class Broker:
         self.trash: Trash | None = None
         self.access = AccessRules()
         """The committed ACLs and quotas: this object is a part of the metadata image."""
-        self.authorizer = Authorizer(config, limits, self.access)
-        self.throttler = Throttler(config, limits, self.access, self.timers, self.sessions)
+        self.topics: dict[str, Topic] = {}
+        self.topics_by_id: dict[TopicId, Topic] = {}
+        self.client_notes = ClientNotes(self.topics)
+        self.writers = Writers()
+        self.authorizer = Authorizer(config, limits, self.access, self.client_notes)
+        self.throttler = Throttler(
+            config, limits, self.access, self.timers, self.sessions, ThrottleNotes(self.client_notes, self.topics_by_id)
+        )
         self.clocked: list[Clocked] = [store.committer, self.links]
         """The machines that are busy so often that they keep their own `deadline` instead of using `timers`."""
         self.scheduler = Scheduler(limits, self.clocked)  # It runs work that takes too long for one step.
-        self.topics: dict[str, Topic] = {}
-        self.topics_by_id: dict[TopicId, Topic] = {}
         self.fetch_sessions, self.replica_sessions = _fetch_sessions(limits, Random(rng.getrandbits(64)), self.timers)
         self.position_budget = PositionBudget(limits.fetch_session_partitions)
         self.commit_priority = CommitPriority(self)

@@ -99,6 +99,7 @@ class Catalog:
             NodeId(broker.config.node_id), image.brokers, replica_config(broker.config, broker.limits)
         )
         self._context.announces_emptying = True
+        self._context.client_notes = broker.client_notes
         self._config_cache: dict[tuple[tuple[str, str], ...], TopicConfig] = {}
         """A cache of topic configurations by their overrides, valid for the current broker settings."""
         self._last_log_config = LogConfig()
@@ -380,6 +381,7 @@ class Catalog:
         broker = self._broker
         del broker.topics_by_id[topic.id]
         del broker.topics[topic.name]
+        broker.writers.remove_topic(topic.id)
         broker.deleted_traffic.add(topic.traffic)
         broker.copied.add(topic.copied)
         logs = []

@@ -8,6 +8,7 @@ Invariant: nothing above the high watermark is removed (KAFKA-5634).
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import EMPTIED_BY_RETENTION
 from odradek.core.base.work import Sweep
+from odradek.core.maintenance import retention_notes
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.ports import ReplicaServices
@@ -80,8 +81,11 @@ def retain(replica: Leader | Follower, now: Now, out: Out) -> None:
     """Apply retention to one log, and notify its readers if the log start offset has moved."""
     if replica.failure is None:
         start = replica.log.start
+        expired = retention_notes.expired_on_arrival(replica)
         replica.log.retain(now, replica.high_watermark, out)
+        retention_notes.note_if_blocked(replica, now)
         if replica.log.start != start:
+            retention_notes.note_deleted(replica, expired, start, now)
             replica.poke(out)
             if replica.log.earliest >= replica.log.end:
                 log_emptied(replica, start, out)

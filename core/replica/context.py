@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final, Protocol
 
+from odradek.core.base.client_notes import ClientNotes
 from odradek.core.replica.config import ReplicaConfig
 from odradek.core.replica.hand_overs import HandOvers
 from odradek.core.types import NodeId, Offset
@@ -40,6 +41,7 @@ class ReplicaContext:
     __slots__ = (
         "announces_emptying",
         "brokers",
+        "client_notes",
         "config",
         "disk_full",
         "epoch",
@@ -68,6 +70,8 @@ class ReplicaContext:
         delete its log until the controller has received the report."""
         self.brokers = brokers
         """The registrations by node id. This is the table of the metadata image itself, never a copy."""
+        self.client_notes = ClientNotes()
+        """Where replicas note what holds them back. A node puts its own table here."""
         self.config = config
         self.hand_overs = HandOvers(config.partitions_per_step)
         self.isr_shrinks = 0

@@ -25,7 +25,7 @@ from odradek.core.replica import compacted
 from odradek.core.replica.config import STALL_MS
 from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.labels import label
-from odradek.core.replica.throttle import Throttle
+from odradek.core.replica.throttle import FOLLOWER_RATE, Throttle
 from odradek.core.replica.view import ReadListener
 from odradek.core.types import MS, NO_EPOCH, Instant, Now, Offset, TopicPartition, made
 from odradek.core.wire.fetch import EpochEndOffset, FetchPartition, PartitionData
@@ -315,6 +315,9 @@ class Follower:
         throttle.record(size, now.mono)
         if self.log.end < high_watermark:
             self.backoff_until = throttle.free_at
+            if throttle.is_over(now.mono):
+                notes, partition = self.context.client_notes, self.partition.partition
+                throttle.note_held_back(notes, FOLLOWER_RATE, self.name, partition, self.context.id, now.mono)
 
     def _append(self, data: FetchResult, now: Now, out: Out) -> bool:
         """Append the leader's batches; returns whether the log accepted them."""

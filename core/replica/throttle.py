@@ -7,6 +7,7 @@ waits, but its bytes count.
 from collections.abc import Iterable
 from typing import Final
 
+from odradek.core.base.client_notes import ClientEvent, ClientNotes, NoteKind
 from odradek.core.types import MS, Instant
 
 UNLIMITED: Final = 2**63 - 1
@@ -16,17 +17,25 @@ second can still use its full rate."""
 DEBT_NS: Final = 11_000 * MS
 """The longest time by which one response delays the next, however low the rate is (Kafka's window of 11 seconds)."""
 
+LEADER_RATE: Final = "leader.replication.throttled.rate"
+FOLLOWER_RATE: Final = "follower.replication.throttled.rate"
+
+NOTES_PER_SECOND: Final = 32
+"""A throttle may hold back thousands of replicas with each fetch, so it notes only so many of them."""
+
 
 class Throttle:
     """A throttle limits the replication traffic of one node in one role, as leader or as follower."""
 
-    __slots__ = ("free_at", "rate")
+    __slots__ = ("_notes_left", "_notes_renewed_at", "free_at", "rate")
 
     def __init__(self) -> None:
         self.rate = UNLIMITED
         """Bytes per second."""
         self.free_at: Instant = 0
         """The time from which more bytes may pass."""
+        self._notes_left = 0
+        self._notes_renewed_at: Instant = -1000 * MS
 
     def limit(self, rate: int) -> None:
         """Set the rate, in bytes per second.  A new rate begins without credit or debt."""
@@ -43,6 +52,19 @@ class Throttle:
         if self.rate != UNLIMITED:
             cost = size * 1000 * MS // max(1, self.rate)
             self.free_at = min(max(self.free_at, now - CREDIT_NS) + cost, now + DEBT_NS)
+
+    def note_held_back(
+        self, notes: ClientNotes, setting: str, topic: str, partition: int, replica: int, now: Instant
+    ) -> None:
+        """Note that this throttle, whose rate is in `setting`, delays the lagging replica on the node `replica`."""
+        if now - self._notes_renewed_at >= 1000 * MS:
+            self._notes_renewed_at = now
+            self._notes_left = NOTES_PER_SECOND
+        if self._notes_left:
+            self._notes_left -= 1
+            numbers = {"replica": replica, "rate": self.rate}
+            kind = NoteKind.REPLICA_THROTTLED
+            notes.add(ClientEvent(kind, topic=topic, partition=partition, reason=setting, numbers=numbers), now)
 
 
 def throttled(named: Iterable[str], node: int, count: int) -> frozenset[int]:

@@ -76,6 +76,7 @@ from odradek.core.wire.keys import ApiKey
 _TRANSACTIONAL: Final = When("with a transactional id", lambda request, _: request.transactional_id is not None)
 _IDEMPOTENT: Final = When("without a transactional id", lambda request, _: request.transactional_id is None)
 _BY_REPLICA: Final = When("by a replica", lambda request, _: is_from_replica(request))
+_ABOUT_NODE: Final = When("about the node", lambda request, _: not request.about_clients)
 _BY_NAME: Final = When("by name", lambda _, topic: isinstance(topic, str) or topic.name is not None)
 _OF_GROUP: Final = When("of a group", lambda request, _: request.key_type == metadata.GROUP_KEY)
 _OF_TRANSACTION: Final = When("of a transaction", lambda request, _: request.key_type == metadata.TRANSACTION_KEY)
@@ -458,7 +459,13 @@ APIS: Final = (
         quota=REQUEST_TIME, level=AnyLevel("earlier releases ignore its file"), work=REQUEST_SIZE, order=IN_ORDER,
         audit=AUDITED),
     Api(ApiKey.DESCRIBE_NODE_STATE, Lazy(_describe_node_state), Listeners.BOTH, THIS_NODE,
-        rights=(on_cluster(Operation.DESCRIBE_CONFIGS),),
+        rights=(
+            Need(Operation.DESCRIBE_CONFIGS, ResourceType.CLUSTER, when=_ABOUT_NODE),
+            checked_by_handler(Operation.DESCRIBE, ResourceType.TOPIC, "for the notes about it"),
+            checked_by_handler(Operation.READ, ResourceType.TOPIC, "for its writers, and the notes about them"),
+            checked_by_handler(Operation.DESCRIBE, ResourceType.GROUP, "for the notes about it and its consumers"),
+            checked_by_handler(Operation.DESCRIBE, ResourceType.TRANSACTIONAL_ID, "to be named in a note or a writer"),
+        ),
         quota=REQUEST_TIME, level=STORES_NOTHING, work=_PARTITION_COUNT, order=IN_ORDER, audit=READS_ONLY),
     Api(ApiKey.CHECK_PEER, Lazy(_check_peer), Listeners.BOTH, THIS_NODE,
         rights=(on_cluster(Operation.CLUSTER_ACTION),),

@@ -26,7 +26,7 @@ from odradek.core.kernel.broker import Broker
 from odradek.core.replica.topic import Topic
 from odradek.core.requests.quorum import ENDPOINT_BROKERS, endpoint_error
 from odradek.core.requests.splicing import ListedResponse, fits_turn, reply_listed
-from odradek.core.requests.topics import create_missing, is_creatable_by, log_not_created
+from odradek.core.requests.topics import create_missing, is_creatable_by, report_not_created
 from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
 from odradek.core.security.quota import MUTATION_RATE
 from odradek.core.types import MS, NO_TOPIC_ID, Now
@@ -98,7 +98,7 @@ def metadata(broker: Broker, call: Call, now: Now, out: Out) -> None:
         _respond(broker, call, {}, out)
         return
     if not broker.config.auto_create_topics_enable:
-        log_not_created(call, unknown[0], "it does not exist, and auto.create.topics.enable is false", out)
+        report_not_created(broker, call, unknown[0], "it does not exist, and auto.create.topics.enable is false", out)
         _respond(broker, call, {}, out)
         return
     topics_max = broker.limits.auto_created_topics_per_request
@@ -116,7 +116,7 @@ def _charge(broker: Broker, call: Call, topics: int, now: Now, out: Out) -> None
     """Charge topics that are created automatically to the client's quota on partition mutations, at this broker."""
     allowance = broker.throttler.allowance_of(MUTATION_RATE, call.session, call.client_id, now.mono)
     if allowance is not None and allowance.charge(topics * broker.config.num_partitions, now.mono) > now.mono:
-        broker.throttler.delay(call, allowance.paid_until, out)
+        broker.throttler.delay(call, MUTATION_RATE, allowance.paid_until, out)
 
 
 def _created(denied: dict[str, ErrorCode], broker: Broker, call: Call, errors: dict[str, ErrorCode], out: Out) -> None:

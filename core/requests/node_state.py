@@ -2,7 +2,7 @@
 
 The report is the response to DescribeNodeState.  It is a JSON object; a later release may add fields.  The command
 judges the report.  The commands of release 0.3 request it as the pseudo-setting `NODE_STATE` of DescribeConfigs, which
-is still served, with the same right.
+is still served, with the same right.  `visible_notes.py` builds the response to a request about clients.
 
 The right on the cluster does not include the names of topics.  A topic that the client may not describe keeps its
 entries, so that the health check counts them, but under a placeholder name.  The names of Kafka's internal topics are
@@ -28,6 +28,7 @@ from odradek.core.controller.names import INTERNAL_TOPICS
 from odradek.core.kernel.broker import Broker
 from odradek.core.log.files.losses import Loss, LossList
 from odradek.core.replica.leader import Leader
+from odradek.core.requests.visible_notes import about_clients
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import HIDDEN_NAME, MS, NODE_STATE, Now
 from odradek.core.watchdog.disk import HUNG_MS
@@ -45,7 +46,11 @@ QUARANTINED_MAX: Final = 1000
 
 def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle a DescribeNodeState request (key 20031)."""
-    broker.reply(call, DescribeNodeStateResponse(state=_report(broker, call.session, now).encode()), out)
+    if call.body.about_clients:
+        state = about_clients(broker, call.session, call.body, now)
+    else:
+        state = _report(broker, call.session, now).encode()
+    broker.reply(call, DescribeNodeStateResponse(state=state), out)
 
 
 def _report(broker: Broker, session: Session, now: Now) -> str:

@@ -13,7 +13,7 @@ from typing import Any
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Interrupted, Sliced
-from odradek.core.connections.bound_log import close_for_bound
+from odradek.core.connections.refusals import close_for_bound
 from odradek.core.connections.session import Call
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused

@@ -18,7 +18,7 @@ from typing import Any, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Sliced
-from odradek.core.connections.bound_log import log_refusal
+from odradek.core.connections.refusals import report_refusal
 from odradek.core.connections.session import Call, Session
 from odradek.core.effects import Chunks
 from odradek.core.errors import BoundExceeded, ErrorCode
@@ -161,7 +161,12 @@ class PiecewiseCall:
         self.piece, self.advancing = piece, True
         if self.spliced.size > broker.limits.answer_bytes_max:
             bound = f"a response has at most {broker.limits.answer_bytes_max} bytes"
-            log_refusal(call, BoundExceeded(ErrorCode.POLICY_VIOLATION, bound, "socket.request.max.bytes"), out)
+            report_refusal(
+                broker.client_notes,
+                call,
+                BoundExceeded(ErrorCode.POLICY_VIOLATION, bound, "socket.request.max.bytes"),
+                out,
+            )
             broker.reply(piece, refusal(body, call.version, ErrorCode.POLICY_VIOLATION, TOO_LARGE), out)
         else:
             self.handler(broker, piece, now, out)

@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Scheduler, Sliced
-from odradek.core.connections.bound_log import close_for_bound
+from odradek.core.connections.refusals import close_for_bound
 from odradek.core.connections.session import Call
 from odradek.core.kernel.broker import Broker
 from odradek.core.types import Now

@@ -8,6 +8,7 @@ Invariant: a success is sent when every live broker knows of the change, or afte
 
 from collections.abc import Callable
 
+from odradek.core.base.client_notes import ClientEvent, NoteKind
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import TOPIC_NOT_CREATED
 from odradek.core.cluster.links import RequestFailure
@@ -21,7 +22,7 @@ from odradek.core.kernel.broker import Broker
 from odradek.core.requests.decisions import settle
 from odradek.core.requests.mirror_guard import REFUSAL, is_closed_to
 from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
-from odradek.core.types import Now
+from odradek.core.types import Now, TopicId
 from odradek.core.wire.topics import (
     CreatableTopicResult,
     CreatePartitionsRequest,
@@ -142,7 +143,10 @@ class AutoCreateCall:
             code = result.error_code
             lacks_brokers = code == ErrorCode.INVALID_REPLICATION_FACTOR and result.name not in INTERNAL_TOPICS
             if lacks_brokers or code == ErrorCode.POLICY_VIOLATION:
-                log_not_created(self.call, result.name, result.error_message or "", out)
+                report_not_created(self.broker, self.call, result.name, result.error_message or "", out)
+            elif not code and result.name not in INTERNAL_TOPICS:
+                created = ClientEvent(NoteKind.TOPIC_CREATED, self.call.identity, result.name, is_for_readers=True)
+                self.broker.client_notes.add(created, now.mono, TopicId(bytes(result.topic_id)))
         self.resume(self.broker, self.call, errors, out)
 
     def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
@@ -150,11 +154,13 @@ class AutoCreateCall:
         self.resume(self.broker, self.call, dict.fromkeys(self.names, ErrorCode.LEADER_NOT_AVAILABLE), out)
 
 
-def log_not_created(call: Call, name: str, why: str, out: Out) -> None:
-    """Log why a missing topic that a client has named is not created. A Metadata response has no field for the reason,
-    and a producer reports only a timeout."""
+def report_not_created(broker: Broker, call: Call, name: str, why: str, out: Out) -> None:
+    """Log and note why a missing topic that a client has named is not created. A Metadata response has no field for the
+    reason, and a producer reports only a timeout."""
     client = call.session.log_fields(call.client_id)
     out.note(TOPIC_NOT_CREATED, level="warning", **client, topic=name[:NAME_CHARS_MAX], why=why)
+    event = ClientEvent(NoteKind.TOPIC_NOT_CREATED, call.identity, name, is_for_readers=True, message=why)
+    broker.client_notes.add(event, call.received)
 
 
 def is_creatable_by(broker: Broker, call: Call, name: str, out: Out) -> bool:

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final, Protocol
 
+from odradek.core.base.client_notes import ClientEvent, ClientIdentity, ClientNotes, NoteKind
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import ACCESS_DENIED
 from odradek.core.config.values import BrokerConfig
@@ -34,7 +35,7 @@ NOT_LOADED: Final = "this node does not have the ACLs yet: the principals of nod
 CACHED_CHARS_MAX: Final = 256
 """Decisions about resource names longer than this are not cached."""
 
-_UNNAMED: Final = "\U0010ffff"
+ANY_NAME: Final = "\U0010ffff"
 """A Unicode noncharacter. A prefix with this appended stands for an arbitrary resource under that prefix: it matches
 only the patterns that cover all such resources."""
 
@@ -42,9 +43,12 @@ only the patterns that cover all such resources."""
 class AclSubject(Protocol):
     """This protocol has the fields of a client's connection that ACLs are matched against."""
 
-    principal: str
-    peer: tuple[str, int]
-    """The host and the port of the client."""
+    @property
+    def principal(self) -> str: ...
+
+    @property
+    def peer(self) -> tuple[str, int]:
+        """The host and the port of the client."""
 
 
 class AuthorizedRequest(Protocol):
@@ -66,6 +70,7 @@ class Authorizer:
         "_cache_max",
         "_default",
         "_loaded",
+        "_notes",
         "_rules",
         "_seen",
         "_super_users",
@@ -75,7 +80,7 @@ class Authorizer:
         "on_denial",
     )
 
-    def __init__(self, config: BrokerConfig, limits: Limits, rules: AccessRules) -> None:
+    def __init__(self, config: BrokerConfig, limits: Limits, rules: AccessRules, notes: ClientNotes) -> None:
         self.enabled = bool(config.authorizer_class_name)
         """Whether `authorizer.class.name` is set. If it is not, everything is allowed."""
         self.denials = 0
@@ -84,6 +89,7 @@ class Authorizer:
         self._super_users = frozenset(user.strip() for user in config.super_users.split(";"))
         self._default = EVERYTHING if config.allow_everyone_if_no_acl_found else 0
         self._rules = rules
+        self._notes = notes
         self.is_current: Callable[[], bool] = lambda: False
         """Returns whether this node has the ACLs that were committed before this process started."""
         self._loaded = False
@@ -112,6 +118,13 @@ class Authorizer:
             if _is_for(acl, session.principal, session.peer[0])
         )
 
+    def grants(self, session: AclSubject, operation: int, resource_type: int, name: str) -> bool:
+        """Whether the operation is allowed to this session in particular, and not only because the resource has no ACL
+        and `allow.everyone.if.no.acl.found` is set."""
+        return self.allows(session, operation, resource_type, name) and (
+            session.principal in self._super_users or bool(self._rules.covering(resource_type, name))
+        )
+
     def operations(self, session: AclSubject, resource_type: int, name: str) -> int:
         """Return the bit set of all operations that the session may perform on a resource, for the
         authorized-operations fields of KIP-430."""
@@ -121,8 +134,8 @@ class Authorizer:
         return allowed & APPLICABLE[resource_type]
 
     def admits(self, call: AuthorizedRequest, operation: int, resource_type: int, name: str | None, out: Out) -> bool:
-        """Whether the call may perform the operation on a resource that its request names. Unlike `allows`, this counts
-        and logs a denial."""
+        """Whether the call may perform the operation on a resource that its request names. Unlike `allows`, this
+        counts, logs and notes a denial."""
         if self.allows(call.session, operation, resource_type, name):
             return True
         self.denials += 1
@@ -133,6 +146,8 @@ class Authorizer:
         )
         why = f"needs {right(operation, resource_type)}" if self._loaded else NOT_LOADED
         out.note(ACCESS_DENIED, level="warning", principal=principal, peer=host, resource=resource, why=why)
+        if self._loaded:
+            self._notes.add(_denial(call, operation, resource_type, name or ""), call.received)
         if self.on_denial is not None:
             self.on_denial(call, resource_type, name or WILDCARD, why, out)
         return False
@@ -170,7 +185,21 @@ class Authorizer:
         resource from `host`, it may use at least one of these. This decides checks such as "may write to some
         topic"."""
         own = [acl for acl in self._rules.acls if acl.resource_type == resource_type and _is_for(acl, principal, host)]
-        return [_UNNAMED, *(acl.name + _UNNAMED * (acl.pattern_type == PatternType.PREFIXED) for acl in own)]
+        return [ANY_NAME, *(acl.name + ANY_NAME * (acl.pattern_type == PatternType.PREFIXED) for acl in own)]
+
+
+def _denial(call: AuthorizedRequest, operation: int, resource_type: int, name: str) -> ClientEvent:
+    topic = name if resource_type == ResourceType.TOPIC else ""
+    return ClientEvent(
+        NoteKind.ACCESS_DENIED,
+        ClientIdentity(call.session.principal, call.session.peer[0], call.client_id or ""),
+        topic=topic,
+        group=name if resource_type == ResourceType.GROUP else "",
+        transactional_id=name if resource_type == ResourceType.TRANSACTIONAL_ID else "",
+        reason=Operation(operation).name,
+        is_for_readers=bool(topic) and operation == Operation.WRITE,
+        numbers={"api_key": call.api_key},
+    )
 
 
 def _is_for(acl: Acl, principal: str, host: str) -> bool:

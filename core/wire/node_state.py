@@ -1,15 +1,27 @@
-"""DescribeNodeState, an API of Odradek's own: what a node reports about itself to `odradek cluster health`."""
+"""DescribeNodeState, an API of Odradek's own: what a node reports about itself to `odradek cluster health`, and
+from version 1 on, what it has noted about clients."""
 
 from __future__ import annotations
 
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.registry import body_of
-from odradek.core.wire.schema import bytes_, int16, int32, string
+from odradek.core.wire.schema import array, boolean, bytes_, int16, int32, string
+
+ABOUT_CLIENTS_SINCE = 1
 
 
 @body_of(ApiKey.DESCRIBE_NODE_STATE)
 class DescribeNodeStateRequest:
-    """Request the state of the node that gets the request.  Every listener serves it, also without a quorum."""
+    """Request the state of the node that gets the request.  Every listener serves it, also without a quorum.
+
+    With `about_clients`, the response has the node's notes about clients instead: those about `topics` (None: all),
+    about `groups`, and about neither.  With `include_writers` it also has the recent writers of these topics.
+    """
+
+    about_clients: bool = boolean(since=ABOUT_CLIENTS_SINCE)
+    topics: tuple[str, ...] | None = array(string, since=ABOUT_CLIENTS_SINCE, default=None, nullable=True)
+    groups: tuple[str, ...] = array(string, since=ABOUT_CLIENTS_SINCE)
+    include_writers: bool = boolean(since=ABOUT_CLIENTS_SINCE)
 
 
 @body_of(ApiKey.DESCRIBE_NODE_STATE)

@@ -213,6 +213,7 @@ APIS: Final = (
         rights=(
             on_group(Operation.DESCRIBE),
             checked_by_handler(Operation.DESCRIBE, ResourceType.TOPIC, "to be named in the history"),
+            checked_by_handler(Operation.DESCRIBE, ResourceType.TRANSACTIONAL_ID, "to be named in the history"),
         ),
         quota=REQUEST_TIME, level=STORES_NOTHING, work=BoundedBy("the limits on a history"), order=IN_ORDER,
         audit=READS_ONLY),

@@ -24,7 +24,7 @@ from typing import Any, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Sliced, Task
-from odradek.core.connections.bound_log import log_refusal
+from odradek.core.connections.refusals import report_refusal
 from odradek.core.connections.session import Call
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
 from odradek.core.features.groups.handlers.share_handlers import check_shares
@@ -398,7 +398,7 @@ class ShareCall:
             try:
                 partition, required_request = self._use(topic_partition, now, out)
             except Refused as refused:
-                log_refusal(self.call, refused, out)
+                report_refusal(self.broker.client_notes, self.call, refused, out)
                 result = self.result(topic_partition)
                 self.failed |= refused.code not in LASTING_ERRORS
                 result.error_code, result.error_message = refused.code, refused.message
@@ -654,7 +654,7 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
         named = _named(broker, body)
         session = _session_of(broker, call, named, now, out)
     except Refused as refused:
-        log_refusal(call, refused, out)
+        report_refusal(broker.client_notes, call, refused, out)
         kind = _FETCHED if is_fetch else _ACKNOWLEDGED
         late = LateRefusal(broker, call, kind[0](error_code=refused.code, error_message=refused.message))
         waits = refused.code is ErrorCode.SHARE_SESSION_LIMIT_REACHED and body.max_wait_ms > 0

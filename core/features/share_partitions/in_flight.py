@@ -62,12 +62,16 @@ class FlightPick(NamedTuple):
 class Flight(SpanTable):
     """The window of records in flight of one share partition."""
 
-    __slots__ = ("labels", "review_from")
+    __slots__ = ("exhausted", "labels", "last_exhausted", "review_from")
 
     def __init__(self, start: Offset) -> None:
         super().__init__(start)
         self.review_from: Offset | None = None
         """The offset from which `review` has yet to apply the group's settings; None if it has no work."""
+        self.exhausted = 0
+        """How many records have used up their deliveries since the share partition last noted that."""
+        self.last_exhausted: Offset = 0
+        """The offset of the latest of these records."""
         self.labels: list[tuple[Any, ...]] | None = None
         """A trace of all actions. It is None unless a checker compares this class with its specification."""
 
@@ -231,8 +235,14 @@ class Flight(SpanTable):
     def _release(self, span: FlightSpan, settings: ShareSettings, now: Instant) -> None:
         spent = ARCHIVING if settings.dead_letters else ARCHIVED
         self._set(span, AVAILABLE if span.count < settings.delivery_limit else spent, "Release")
+        if span.state != AVAILABLE:
+            self._count_exhausted(span)
         if settings.backoff_ms and span.state == AVAILABLE:
             self._pause(span, settings, now)
+
+    def _count_exhausted(self, span: FlightSpan) -> None:
+        self.exhausted += span.after - span.first
+        self.last_exhausted = span.after - 1
 
     def review(self, settings: ShareSettings, now: Instant) -> bool:
         """Apply new settings to the next spans from `review_from` on. Returns whether there is something to store.
@@ -249,6 +259,7 @@ class Flight(SpanTable):
         for span in spans:
             if span.state == AVAILABLE and span.count >= settings.delivery_limit:
                 self._set(span, ARCHIVING if settings.dead_letters else ARCHIVED, "Retire")
+                self._count_exhausted(span)
                 exhausted.append(span)
             elif span.state == AVAILABLE and span.due and span.due > now + settings.pause_ms(span.count) * MS:
                 self._pause(span, settings, now)

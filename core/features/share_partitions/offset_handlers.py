@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any, Final
 
 from odradek.core.base.machine import Out
-from odradek.core.connections.bound_log import log_refusal
+from odradek.core.connections.refusals import report_refusal
 from odradek.core.connections.session import Call
 from odradek.core.controller.ports import ImageServices
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
@@ -87,7 +87,7 @@ class ShareOffsetsView:
         try:
             named = self._named(topics)
         except Refused as refused:
-            log_refusal(self.call, refused, out)
+            report_refusal(self.broker.client_notes, self.call, refused, out)
             self.entry.error_code, self.entry.error_message = refused.code, refused.message
             self.ticket.on_shard_response(self.entry, out)
             return 1
@@ -213,7 +213,7 @@ def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
         and (topic_partition := _topic_partition(broker, topic.topic_name, partition.partition_index)) is not None
     }
     if (change := _change(broker, call, _altered, out)) is not None:
-        call.response_hooks += (resets.log_share_reset,)
+        call.response_hooks += (partial(resets.log_share_reset, broker.client_notes),)
         change.reset(starts, now, out)
 
 
@@ -245,7 +245,7 @@ def _altered(call: Call, change: Provision) -> wire.AlterShareGroupOffsetsRespon
 def delete(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle a DeleteShareGroupOffsets request (key 92)."""
     if (change := _change(broker, call, _deleted, out)) is not None:
-        call.response_hooks += (resets.log_deleted_share_offsets,)
+        call.response_hooks += (partial(resets.log_deleted_share_offsets, broker.client_notes),)
         change.delete([_id_of(broker, topic.topic_name) for topic in call.body.topics], now, out)
 
 

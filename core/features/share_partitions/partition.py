@@ -18,6 +18,7 @@ from collections.abc import Sequence
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
+from odradek.core.base.client_notes import ClientEvent, NoteKind
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import SHARE_LIMIT_REACHED
 from odradek.core.config.shares import duration_ms
@@ -241,6 +242,7 @@ class SharePartition:
             pick = flight.pick(min(max_records, records), new_records, end, self.settings.delivery_limit)
         if pick is None and (limit := self.limit_reached):
             out.note(SHARE_LIMIT_REACHED, level="warning", **self._log_fields(), limit=limit, paused=flight.paused)
+            self._note(NoteKind.SHARE_LIMIT_REACHED, now, reason=limit)
         return pick
 
     @property
@@ -263,8 +265,14 @@ class SharePartition:
         if count := flight.skip(first, after):
             skipped = {"first": first, "last": after - 1, "offsets": count}
             out.note(DELETED_RECORDS_SKIPPED, level="warning", start=flight.start, **self._log_fields(), **skipped)
+            self._note(NoteKind.SHARE_RECORDS_LOST, now, amount=count, first=first, last=after - 1)
             self.changed(now, out)
         return now.mono >= self.next_slice_at
+
+    def _note(self, kind: NoteKind, now: Now, *, reason: str = "", amount: int = 0, **numbers: int) -> None:
+        """Add an event of this share partition to the node's notes about clients."""
+        event = ClientEvent(kind, topic=self.leader.name, partition=self.key.partition, group=self.key.group)
+        self.shares.broker.client_notes.add(event._replace(reason=reason, numbers=numbers, amount=amount), now.mono)
 
     def _log_fields(self) -> dict[str, Any]:
         return {"group": self.key.group[:255], "topic": self.leader.name, "partition": self.key.partition}
@@ -426,6 +434,11 @@ class SharePartition:
 
     def changed(self, now: Now, out: Out) -> None:
         """Schedule a write because `flight` has changed, and wake the waiting fetches."""
+        flight = self.flight
+        if flight is not None and flight.exhausted:
+            numbers = {"last": flight.last_exhausted, "delivery_limit": self.settings.delivery_limit}
+            self._note(NoteKind.SHARE_DELIVERY_FAILED, now, reason="", amount=flight.exhausted, **numbers)
+            flight.exhausted = 0
         self.dirty = True
         self._wake_after_pause()
         self._update_weight()
@@ -596,6 +609,8 @@ class SharePartition:
         elif self.state is not SharePartitionState.ENDED:
             chosen = {"reset": self.settings.reset, "start": start, "skipped": max(0, start - self.leader.log.earliest)}
             out.note("first offset of a share partition chosen", **self._log_fields(), **chosen)
+            if (skipped := start - self.leader.log.earliest) > 0:
+                self._note(NoteKind.SHARE_RECORDS_SKIPPED, now, reason=self.settings.reset, amount=skipped, start=start)
             self._set_flight(Flight(start), now, out)
         self.settle(now, out)
 

@@ -7,7 +7,7 @@ Invariant: any broker responds to both requests at once.
 """
 
 from odradek.core.base.machine import Out
-from odradek.core.connections.bound_log import log_refusal
+from odradek.core.connections.refusals import report_refusal
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.telemetry.key import TELEMETRY
@@ -43,7 +43,7 @@ def push(broker: Broker, call: Call, now: Now, out: Out) -> None:
     try:
         _telemetry(broker).push(call, broker.config.telemetry_max_bytes)
     except Refused as refused:
-        log_refusal(call, refused, out)
+        report_refusal(broker.client_notes, call, refused, out)
         code = refused.code
     broker.reply(call, PushTelemetryResponse(error_code=code), out)
 

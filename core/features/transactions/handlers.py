@@ -10,10 +10,11 @@ Invariant: a client gets no error code that its version lacks (KAFKA-9911).
 
 from typing import Any, Final
 
+from odradek.core.base.client_notes import ClientEvent, NoteKind
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import FENCED_PRODUCER_REFUSED
-from odradek.core.connections.bound_log import log_refusal
 from odradek.core.connections.newest import drop_delayed, sender_of
+from odradek.core.connections.refusals import report_refusal
 from odradek.core.connections.session import Call, CallUnblocked
 from odradek.core.controller import level
 from odradek.core.controller.names import OFFSETS_TOPIC
@@ -87,7 +88,7 @@ class TxnCall:
         """Respond to the client with the shard's result, or obtain the producer id that the shard needs."""
         call = self.call
         if body.code is FENCED:
-            _log_fenced(call, call.body.transactional_id, out)
+            _report_fenced(self.broker, call, call.body.transactional_id, out)
         if body.needs_id:
             out.emit(CallUnblocked(call, self._want_id))
         elif call.api_key == ADD_OFFSETS:
@@ -114,10 +115,13 @@ class TxnCall:
         self.on_shard_response(TxnResponse(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS), out)
 
 
-def _log_fenced(call: Call, txn_id: str, out: Out) -> None:
+def _report_fenced(broker: Broker, call: Call, txn_id: str, out: Out) -> None:
     client = call.session.log_fields(call.client_id)
     why = "another producer has started with this transactional.id, or the transaction has timed out"
     out.note(FENCED_PRODUCER_REFUSED, level="warning", **client, transactional_id=txn_id[:300], why=why)
+    broker.client_notes.add(
+        ClientEvent(NoteKind.PRODUCER_FENCED, call.identity, transactional_id=txn_id), call.received
+    )
 
 
 def _code_for_version(call: Call, code: ErrorCode) -> ErrorCode:
@@ -147,7 +151,7 @@ def init(broker: Broker, call: Call, now: Now, out: Out) -> None:
     elif not 0 < body.transaction_timeout_ms <= broker.config.transaction_max_timeout_ms:
         code = ErrorCode.INVALID_TRANSACTION_TIMEOUT
         bound = f"A timeout has 1 to {broker.config.transaction_max_timeout_ms} ms, not {body.transaction_timeout_ms}."
-        log_refusal(call, BoundExceeded(code, bound, "transaction.max.timeout.ms"), out)
+        report_refusal(broker.client_notes, call, BoundExceeded(code, bound, "transaction.max.timeout.ms"), out)
         ticket.on_shard_response(TxnResponse(code), out)
     else:
         ticket.send(broker, call, now, out)
@@ -228,7 +232,7 @@ class AddPartitionsCall:
     def on_shard_response(self, body: TxnResponse, out: Out) -> None:
         """Turn the shard's response into a result for each partition."""
         if body.code is FENCED and self.call.version < BATCHES_SINCE:  # A leader that asks logs the rejection itself.
-            _log_fenced(self.call, self.call.body.v3_and_below_transactional_id, out)
+            _report_fenced(self.part.gathering.broker, self.call, self.call.body.v3_and_below_transactional_id, out)
         topics = []
         for name, indexes in by_topic(self.request.partitions):
             results = []

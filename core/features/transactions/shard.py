@@ -12,9 +12,11 @@ its record is committed.
 from collections import Counter
 from typing import Any, Final, NamedTuple
 
+from odradek.core.base.client_notes import TOPICS_PER_EVENT, ClientEvent, NoteKind
 from odradek.core.base.facts import Returned
 from odradek.core.base.notes import TRANSACTION_TIMED_OUT, TRANSACTIONAL_ID_EXPIRED
 from odradek.core.base.timers import Timers
+from odradek.core.controller.names import OFFSETS_TOPIC
 from odradek.core.coordinator.error_codes import coordinator_error
 from odradek.core.coordinator.memory import CoordinatorMemory, family_of
 from odradek.core.coordinator.out import Budget, Record, Reply, ShardAppend, ShardOut, Ticket
@@ -200,7 +202,7 @@ class TxnShard:
             out.note("no memory for more open transactions", level="warning", id=txn_id[:300])
             bound = f"The open transactions of a broker may take {self.context.limits.txn_open_bytes_total} bytes."
             exceeded = BoundExceeded(ErrorCode.CONCURRENT_TRANSACTIONS, bound, "limits.open.transactions.bytes")
-            out.exceeded = (ticket, exceeded)
+            out.refusal = (ticket, exceeded)
             entry, response = None, TxnResponse(ErrorCode.CONCURRENT_TRANSACTIONS)
 
         if entry is not None:
@@ -331,6 +333,7 @@ class TxnShard:
             self._write(txn_id, entry._replace(updated=now.wall), now, out)  # The log refused it in `_open`.
         else:
             out.note(TRANSACTION_TIMED_OUT, level="warning", id=txn_id[:300], timeout_ms=entry.timeout_ms)
+            out.client_events += _timeout_events(txn_id, entry)
             self._write(txn_id, rules.fenced(entry, entry.epoch, now.wall), now, out)
 
     def _arm(self, txn_id: str, entry: TxnEntry | None, now: Now) -> None:
@@ -496,3 +499,13 @@ def next_slice(names: list[str]) -> list[str]:
         taken.append(names.pop())
         chars += len(taken[-1])
     return taken
+
+
+def _timeout_events(txn_id: str, entry: TxnEntry) -> list[ClientEvent]:
+    """Return what the node notes about a transaction that has timed out: one event for each of its first topics."""
+    topics = list(dict.fromkeys([topic for topic, _ in entry.partitions if topic != OFFSETS_TOPIC]))
+    numbers = {"timeout_ms": entry.timeout_ms, "producer_id": entry.producer_id}
+    return [
+        ClientEvent(NoteKind.TRANSACTION_TIMED_OUT, topic=topic, transactional_id=txn_id, numbers=numbers)
+        for topic in topics[:TOPICS_PER_EVENT] or [""]
+    ]

@@ -22,6 +22,7 @@ from functools import partial
 from operator import attrgetter
 from typing import Final, NamedTuple
 
+from odradek.core.base.client_notes import NOTES_PER_KIND, ClientEvent, NoteKind
 from odradek.core.base.machine import FileToken, Out
 from odradek.core.base.notes import FETCH_OUT_OF_RANGE
 from odradek.core.base.work import Computation, Task
@@ -98,6 +99,7 @@ class FetchCall:
         "incremental",
         "is_full",
         "max_bytes",
+        "noted_offsets",
         "overdue",
         "passed_over",
         "probes",
@@ -129,6 +131,7 @@ class FetchCall:
         self.is_full = False
         """Whether the response has records, and can take no more of some partition."""
         self.has_logged_offset = False
+        self.noted_offsets = 0
         """Whether an offset that is out of range was logged. A fetch logs one, however many partitions it has."""
         self.probes: dict[int, tuple[Replica, Probe | Unchecked]] = {}
         """The file reads, by ticket, that must complete before the fetch reads its partitions again."""
@@ -291,7 +294,7 @@ class FetchCall:
             data.diverging_epoch = EpochEndOffset(epoch=diverging[0], end_offset=diverging[1])
             return 0
         if not data.log_start_offset <= partition.fetch_offset <= log.end:
-            self._log_out_of_range(replica, partition.fetch_offset, out)
+            self._report_out_of_range(replica, partition.fetch_offset, out)
             raise Refused(ErrorCode.OFFSET_OUT_OF_RANGE)
         is_client = isinstance(self.view, ClientView)
         if not is_client and is_out_of_reach(log, partition.fetch_offset, partition.last_fetched_epoch):
@@ -329,10 +332,15 @@ class FetchCall:
         self._probe(replica, result, out)
         return result.wanted if isinstance(result, Unchecked) else 0
 
-    def _log_out_of_range(self, replica: Replica, offset: Offset, out: Out) -> None:
-        """Log a consumer's offset that is outside of the log. Most consumers then jump to another offset, and report
-        no error."""
-        if self.has_logged_offset or self.call.is_node_traffic or not isinstance(self.view, ClientView):
+    def _report_out_of_range(self, replica: Replica, offset: Offset, out: Out) -> None:
+        """Note a consumer's offset that is outside of the log, and log the first one of a request. Most consumers then
+        jump to another offset, and report no error."""
+        if self.call.is_node_traffic or not isinstance(self.view, ClientView):
+            return
+        if self.noted_offsets < NOTES_PER_KIND and offset >= 0:
+            self.noted_offsets += 1
+            self._note_out_of_range(replica, offset)
+        if self.has_logged_offset:
             return
         self.has_logged_offset = True
         log = replica.log
@@ -347,6 +355,19 @@ class FetchCall:
             end=log.end,
             why="the records before start were deleted" if offset < log.earliest else "the partition ends before it",
         )
+
+    def _note_out_of_range(self, replica: Replica, offset: Offset) -> None:
+        notes, log = self.broker.client_notes, replica.log
+        event = ClientEvent(
+            NoteKind.READ_BELOW_START if offset < log.earliest else NoteKind.READ_BEYOND_END,
+            self.call.identity,
+            self.broker.topics_by_id[replica.partition.topic_id].name,
+            replica.partition.partition,
+            numbers={"offset": offset, "start": log.earliest, "end": log.end},
+        )
+        earlier = notes.latest_like(event)
+        counted_until = offset if earlier is None else max(offset, earlier.numbers["start"])
+        notes.add(event._replace(amount=max(0, log.earliest - counted_until)), self.call.received)
 
     def _authorize(self, key: Key, out: Out) -> None:
         """Check the right to READ the topic. A session keeps its partitions when an ACL is deleted."""

@@ -9,8 +9,8 @@ rejected.
 """
 
 from odradek.core.base.machine import Out
-from odradek.core.connections.bound_log import log_refusal
 from odradek.core.connections.fetch_sessions import FetchSession, SessionOwner, is_sessionless
+from odradek.core.connections.refusals import report_refusal
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
@@ -45,7 +45,7 @@ def _serve_consumer(broker: Broker, call: Call, now: Now, out: Out) -> None:
     try:
         session, incremental = broker.fetch_sessions.open(call.body, call.version >= 13, now.mono, existing=existing)
     except Refused as refused:
-        log_refusal(call, refused, out)
+        report_refusal(broker.client_notes, call, refused, out)
         broker.reply(call, FetchResponse(error_code=refused.code, session_id=0), out)
         return
     if not is_confirmation_request(call.body):  # The fast path would give the next ones the rules of a client.

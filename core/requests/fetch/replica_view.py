@@ -18,6 +18,7 @@ from odradek.core.kernel.broker import Broker
 from odradek.core.replica.follower import reports_loss
 from odradek.core.replica.followers import Followers
 from odradek.core.replica.leader import Leader
+from odradek.core.replica.throttle import LEADER_RATE
 from odradek.core.requests.fetch.views import Replica
 from odradek.core.types import NO_EPOCH, Instant, NodeId, Now, Offset, TopicPartition
 from odradek.core.wire.fetch import FetchPartition
@@ -111,6 +112,9 @@ class ReplicaView:
         if throttle is not None and throttle.is_over(self.fetched_at):
             assert isinstance(replica, Leader), "only a leader serves followers"
             if self.node not in replica.isr:
+                if follower.end < replica.log.written:
+                    notes, partition = replica.context.client_notes, replica.partition.partition
+                    throttle.note_held_back(notes, LEADER_RATE, replica.name, partition, self.node, self.fetched_at)
                 return follower.end
         return replica.log.written
 

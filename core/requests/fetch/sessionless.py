@@ -284,20 +284,25 @@ class SessionlessFetch:
         if not self._body.min_bytes <= size < min(self._body.max_bytes, limits.fetch_bytes_max) // 2:
             return False
 
-        slices = []
         for position, replica, records, end in found:
             position.topic.advance(position, replica, records, end)
-            slices.append(records)
             if isinstance(replica, Leader):
                 replica.consumed(call.session.conn, call.received)
-        self._send_records(slices, out)
+        self._send_records(found, out)
         return True
 
-    def _send_records(self, slices: list[FileSlice], out: Out) -> None:
-        """Respond when all positions are idle. Some may just have advanced over the records in `slices`."""
+    def _send_records(self, found: list[tuple[Position, Replica, FileSlice, Offset]], out: Out) -> None:
+        """Respond when all positions are idle. Some may just have advanced over the records in `found`."""
         response = None
-        if self.call.response_hooks:  # They only add up the sizes of records, so one partition stands in for all.
-            response = _response(responses=(_topic(partitions=(_data(records=tuple(slices)),)),))
+        if self.call.response_hooks:  # They look only at the records, and at the partitions that have some.
+            topics = [
+                _topic(
+                    topic=replica.name,
+                    partitions=(_data(partition_index=replica.partition.partition, records=(records,)),),
+                )
+                for _, replica, records, _ in found
+            ]
+            response = _response(responses=tuple(topics))
         self.send(response, out)
 
     def send(self, response: FetchResponse | None, out: Out) -> None:

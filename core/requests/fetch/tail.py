@@ -376,8 +376,15 @@ class TailFetch(ABC):
 
 def _charge(call: Call, topics: dict[bytes, list[SentResult]], out: Out) -> int:
     """Show the records of a response to the hooks that quotas have put on its call, and return the throttle time."""
-    slices = [records for results in topics.values() for *_, records in results if records is not None]
-    response = FetchResponse(responses=(FetchableTopicResponse(partitions=(PartitionData(records=tuple(slices)),)),))
+    responses = []
+    for topic_id, results in topics.items():
+        partitions = [
+            PartitionData(partition_index=index, records=(records,))
+            for index, *_, records in results
+            if records is not None
+        ]
+        responses.append(FetchableTopicResponse(topic_id=topic_id, partitions=tuple(partitions)))
+    response = FetchResponse(responses=tuple(responses))
     for amend in call.response_hooks:
         amend(call, response, out)
     return response.throttle_time_ms

@@ -18,6 +18,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.work import Interrupted
 from odradek.core.connections.served import ServedApi
 from odradek.core.connections.session import Call, Session
+from odradek.core.connections.writers import REPEAT_NS
 from odradek.core.effects import Taken
 from odradek.core.errors import Refused
 from odradek.core.kernel.broker import Broker
@@ -29,7 +30,7 @@ from odradek.core.requests.node_traffic import claims_to_be_node
 from odradek.core.requests.produce.general import TOPIC_IDS_SINCE, WRITTEN_BYTES_PER_WORK, ProduceTask
 from odradek.core.requests.produce.runs import RUN_BYTES_MAX, MultiPartitionProduce, ProduceRun
 from odradek.core.security.acl import Operation, ResourceType
-from odradek.core.types import NO_TIMESTAMP, ConnId, Now, made
+from odradek.core.types import NO_TIMESTAMP, ConnId, Instant, Now, made
 from odradek.core.wire.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from odradek.core.wire.produce_form import (
     DECODED_PARTITION_BYTES,
@@ -103,7 +104,7 @@ def _write_and_wait(runs: OpenRuns, now: Now, out: Out) -> None:
 class ExpectedProduce:
     """This is what a connection remembers of one Produce, in order to serve later requests of the same form."""
 
-    __slots__ = ("acks_and_timeout", "body", "broker", "client_id", "decoded_bytes", "form", "served")
+    __slots__ = ("acks_and_timeout", "body", "broker", "client_id", "decoded_bytes", "form", "served", "writer_due")
 
     def __init__(self, broker: Broker, call: Call, served: ServedApi, frame_bytes: int) -> None:
         body: ProduceRequest = call.body
@@ -111,7 +112,11 @@ class ExpectedProduce:
         self.served = served
         self.client_id = call.client_id
         self.form = ProduceForm(body, call.version, call.client_id)
-        self.body = ProduceRequest(acks=body.acks, timeout_ms=body.timeout_ms)
+        topic_data = TopicProduceData(name=self.form.name, topic_id=self.form.topic_id)
+        self.body = ProduceRequest(acks=body.acks, timeout_ms=body.timeout_ms, topic_data=(topic_data,))
+        """The request without its partitions. The note about a throttled client takes the topic from it."""
+        self.writer_due: Instant = 0
+        """From when the next batch makes the connection report its client as a writer of the topic."""
         self.acks_and_timeout: tuple[int, int] = (body.acks, body.timeout_ms)
         further_partitions = len(body.topic_data[0].partition_data) - 1
         self.decoded_bytes = call.size - frame_bytes - further_partitions * DECODED_PARTITION_BYTES
@@ -166,6 +171,9 @@ class ExpectedProduce:
                 break
             if session.paused:
                 break
+        if now.mono >= self.writer_due and taken and topic is not None:
+            self.writer_due = now.mono + REPEAT_NS
+            broker.writers.report(topic.id, session, self.client_id, None, now.mono)
         return taken
 
     def _stage_batch(

@@ -14,6 +14,7 @@ request takes several turns.
 from collections.abc import Iterator
 from typing import Any, Final, Protocol
 
+from odradek.core.base.client_notes import ClientEvent, NoteKind
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import RECORDS_REJECTED
 from odradek.core.base.work import Interrupted, Sliced
@@ -284,11 +285,22 @@ class ProduceTask:
                 except Interrupted:
                     return False
                 has_appended = True
+            writers = broker.writers
+            if topic is not None and (
+                now.mono >= writers.reported_until or (self.lane, topic.id) not in writers.reported
+            ):
+                self._report_writer(topic, now)
             topic_response = _topic_response(name=data.name, topic_id=data.topic_id, partition_responses=tuple(results))
             pending.topics.append(topic_response)
             self.results = []
         self._finish(now, out)
         return True
+
+    def _report_writer(self, topic: Topic, now: Now) -> None:
+        """Count the client among the writers of a topic, if one of its batches for that topic was taken."""
+        call = self.pending.call
+        if any(not result.error_code for result in self.results):
+            self.broker.writers.report(topic.id, call.session, call.client_id, self.body.transactional_id, now.mono)
 
     def _rules(self, topic: Topic | None) -> Rules | None:
         """Return the rules for this request's batches in a topic, or None if all of them get the `_refusal`."""
@@ -419,6 +431,8 @@ class ProduceTask:
         _count_refusal(topic, data, refused.code)
         if pending.acks == 0 or not (refused.code in ROUTINE or isinstance(refused, RoutineRefusal)):
             self._log_rejection(topic, data.index, refused, out)
+            if topic is not None and refused.code not in ROUTINE:
+                self._note_rejection(topic, data, refused, now)
         pending.misdirected |= refused.code is ErrorCode.NOT_LEADER_OR_FOLLOWER
         if refused.code in FINAL and pending.acks != 0:
             assert topic is not None, "a leader gave this verdict"
@@ -440,6 +454,20 @@ class ProduceTask:
             error=refused.code.name,
             why=refused.message or "",
         )
+
+    def _note_rejection(self, topic: Topic, data: PartitionProduceData, refused: Refused, now: Now) -> None:
+        event = ClientEvent(
+            NoteKind.RECORDS_REJECTED,
+            self.pending.call.identity,
+            topic.name,
+            data.index,
+            transactional_id=self.body.transactional_id or "",
+            reason=refused.code.name,
+            is_for_readers=True,
+            message=refused.message or "",
+            numbers={"bytes": len(data.records or b""), "acks": self.pending.acks},
+        )
+        self.broker.client_notes.add(event, now.mono)
 
     def _begin_validation(
         self, topic: Topic, batch: memoryview, header: Header, rules: Rules, now: Now, out: Out

@@ -7,6 +7,7 @@ Invariant: texts of clients are passed on unchanged, so the caller must escape t
 """
 
 import json
+from collections.abc import Iterable
 from typing import Any, NamedTuple
 
 from odradek.core.errors import ErrorCode
@@ -15,6 +16,7 @@ from odradek.core.wire.group_history import DescribeGroupHistoryRequest, Describ
 from odradek.core.wire.groups import DescribeGroupsRequest
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import describe_group
+from odradek.io.client.admin.notes import ClientNote, read_notes
 from odradek.io.client.errors import ClientError, Unsupported, check
 from odradek.io.client.link import Link
 
@@ -71,6 +73,18 @@ class PartitionStandstills(NamedTuple):
         return TopicPartition(self.topic, self.partition)
 
 
+class PendingOffset(NamedTuple):
+    """A `PendingOffset` is an offset that an open transaction has sent for a group. Until that transaction ends, a
+    member that requires stable offsets cannot begin to read the partition."""
+
+    topic: str
+    partition: int
+    offset: int
+    producer_id: int
+    transactional_id: str = ""
+    """Empty if the coordinator does not know it, or if the user may not describe it."""
+
+
 class Explanation(NamedTuple):
     """An `Explanation` is the state and the history of one group."""
 
@@ -90,6 +104,9 @@ class Explanation(NamedTuple):
     partitions: list[PartitionStandstills]
     hidden_partitions: int = 0
     """How many partitions are left out because the user may not describe their topics."""
+    notes: tuple[ClientNote, ...] = ()
+    """The coordinator's notes about the group, the latest first. `describe_notes` also reads those of other nodes."""
+    pending_offsets: tuple[PendingOffset, ...] = ()
 
 
 def explain_group(client: Client, name: str) -> Explanation:
@@ -142,6 +159,17 @@ def _read(group: DescribeGroupHistoryResponse, address: str) -> Explanation:
     )
     head = group.group_id, history["type"], group.group_state, history["members"], address
     hidden_partitions = int(history.get("hidden_partitions", 0))
-    return Explanation(
+    explanation = Explanation(
         *head, history["now"], history["dropped"], history["partial"], events, partitions, hidden_partitions
     )
+    return explanation._replace(
+        notes=tuple(read_notes(history.get("notes", ()))),
+        pending_offsets=_pending_offsets(history.get("pending_offsets", ())),
+    )
+
+
+def _pending_offsets(listed: Iterable[list[Any]]) -> tuple[PendingOffset, ...]:
+    """Read the pending offsets of a history, in which only the first of each producer has its transactional id."""
+    offsets = [PendingOffset(*values[: len(PendingOffset._fields)]) for values in listed]
+    ids = {offset.producer_id: offset.transactional_id for offset in reversed(offsets)}
+    return tuple([offset._replace(transactional_id=ids[offset.producer_id]) for offset in offsets])

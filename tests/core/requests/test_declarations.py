@@ -46,10 +46,10 @@ IN_OTHER_TESTS = (Without.HIDDEN, Without.NO_SETTINGS)
 
 EVERY = [(key, False) for key in CLIENT_APIS] + [(key, True) for key in CONTROLLER_APIS]
 
-OF_MEMBERS = [(key, need) for key in (15, 69, 77, 78, 79, 88, 89, 20011, 20020) for need in RIGHTS[key][1:]]
+OF_MEMBERS = [(key, need) for key in (15, 69, 77, 78, 79, 88, 89, 20011, 20020, 20031) for need in RIGHTS[key][1:]]
 OF_MEMBERS += [(20002, RIGHTS[20002][0])]
-"""They need a group with members, or a mirrored or tiered topic: see `test_hidden_topics.py`, and the tests of their
-handlers."""
+"""They need a group with members, a note, or a mirrored or tiered topic: see `test_hidden_topics.py`,
+`test_visible_notes.py`, and the tests of their handlers."""
 
 
 def versions(key):

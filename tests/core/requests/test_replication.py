@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from odradek.core.base.client_notes import NoteKind
 from odradek.core.base.machine import Out
 from odradek.core.controller.image import PartitionImage, RegisteredBroker
 from odradek.core.effects import Read
@@ -26,6 +27,7 @@ from tests.support.exchanges import (
     values,
 )
 from tests.support.lab import Client
+from tests.support.noted import noted
 from tests.support.tailing import transact
 
 ME, OTHER = NodeId(0), NodeId(1)
@@ -205,6 +207,23 @@ def test_a_throttled_replica_gets_no_more_than_its_share_until_it_is_in_sync() -
     pair.isr(ME)
     pair.lab.sleep(2_000)
     assert values(pair.fetch(1)) == [b"b"]
+
+
+def test_a_throttle_is_noted_only_when_it_holds_back_a_replica_that_lags() -> None:
+    pair = Pair(ME)
+    alter(pair.client, 2, "t", leader_replication_throttled_replicas="0:0")
+    alter(pair.client, 4, "0", leader_replication_throttled_rate="100")
+    produce(pair.client, "t", batch(b"a" * 1000), acks=1)
+    pair.fetch(0)
+    assert noted(pair.client) == []
+
+    produce(pair.client, "t", batch(b"b"), acks=1)
+    pair.isr(ME)
+    assert values(pair.fetch(1)) == []
+
+    (note,) = noted(pair.client, NoteKind.REPLICA_THROTTLED)
+    assert (note.topic, note.partition, note.reason) == ("t", 0, "leader.replication.throttled.rate")
+    assert note.numbers == {"replica": OTHER, "rate": 100}
 
 
 def test_throttled_replicas_are_only_those_that_are_named() -> None:

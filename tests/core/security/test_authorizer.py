@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from odradek.core.base.client_notes import ClientNotes
 from odradek.core.config.values import parse_broker
 from odradek.core.limits import Limits
 from odradek.core.security.access import AccessRules, acl_record
@@ -22,7 +23,7 @@ def having(*acls, open_by_default=False, current=lambda: True, rules=None):
     for number, one in enumerate(acls):
         rules.apply(acl_record(one, number.to_bytes(16)))
     config = parse_broker(SETTINGS | {"allow.everyone.if.no.acl.found": str(open_by_default)})
-    authorizer = Authorizer(config, Limits(access_decisions=40), rules)
+    authorizer = Authorizer(config, Limits(access_decisions=40), rules, ClientNotes())
     authorizer.is_current = current
 
     def may(operation, name, user="app", host="127.0.0.1"):

@@ -20,6 +20,7 @@ from odradek.core.features.groups.classic.rebalance import (
     fail_sync,
     forget_pending,
     maybe_prepare,
+    note_member,
     prepare,
     report_revoking,
     try_complete,
@@ -107,7 +108,7 @@ def join(ctx: ShardContext, group: Group, attempt: Join) -> None:
     member_id = attempt.request.member_id
     if not _size_allows(ctx, group, member_id):
         _reject_as_full(ctx, group, member_id)
-        ctx.out.exceeded = (attempt.waiting.ticket, _group_full(ctx))
+        ctx.out.refusal = (attempt.waiting.ticket, _group_full(ctx))
         ctx.out.reply(attempt.waiting.ticket, join_error(ErrorCode.GROUP_MAX_SIZE_REACHED, attempt.version))
         return
     _check_bytes(ctx, group, attempt)
@@ -253,6 +254,7 @@ def _replace(ctx: ShardContext, group: Group, attempt: Join, member: GroupMember
     same_topics = _same_topics(group, member, attempt.protocols)
     ctx.report(group, events.REPLACED, member=member.id, old=old_id, instance=member.instance_id)
     _refresh(ctx, group, attempt, member)
+    note_member(ctx, group, member, events.REPLACED)
     ctx.arm(Timer(SESSION, group.id, member.id), NEW_MEMBER_JOIN_MS if member.is_new else member.session_timeout_ms)
 
     if group.state is not GroupState.STABLE:

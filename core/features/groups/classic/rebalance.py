@@ -17,6 +17,7 @@ from odradek.core.features.groups.classic.responses import join_error, joined, s
 from odradek.core.features.groups.classic.states import REBALANCES, GroupState
 from odradek.core.features.groups.context.shard_context import PENDING, REJOIN, SESSION, SYNC, ShardContext, Timer
 from odradek.core.features.groups.history import events
+from odradek.core.features.groups.history.member_notes import member_event
 from odradek.core.features.groups.ledger.schema import GroupKey, group_change
 from odradek.core.features.groups.ledger.subscription import CONSUMER, assigned_partitions, owned_partitions
 from odradek.core.types import MS
@@ -106,6 +107,7 @@ def complete(ctx: ShardContext, group: Group) -> None:
     late = [member for member in group.members.values() if member.join is None and member.instance_id is None]
     for member in late:
         ctx.report(group, events.LATE, member=member.id)
+        note_member(ctx, group, member, events.LATE)
         forget(ctx, group, member)
     group.delay_left = None
     if group.members and not group.elect_joined_leader():
@@ -183,6 +185,14 @@ def forget_pending(ctx: ShardContext, group: Group, member_id: str) -> None:
 # Timers ----------------------------------------------------------------------------------------------------------
 
 
+def note_member(ctx: ShardContext, group: Group, member: GroupMember, event: str, message: str | None = None) -> None:
+    """Add the removal of a member, or its replacement of another, to the node's notes about clients."""
+    timeouts_ms = {"session_timeout_ms": member.session_timeout_ms, "rebalance_timeout_ms": member.rebalance_timeout_ms}
+    ctx.out.client_events.append(
+        member_event(group.id, event, member.client.id, member.client.host, member.instance_id, message, **timeouts_ms)
+    )
+
+
 def session_ended(ctx: ShardContext, group: Group, member_id: str) -> None:
     """Remove a member whose session timeout has expired. A member with a parked request cannot send heartbeats, so it
     stays, unless it is new."""
@@ -193,6 +203,7 @@ def session_ended(ctx: ShardContext, group: Group, member_id: str) -> None:
         return
     silence = {} if member.is_new else {"silent_ms": member.session_timeout_ms}
     ctx.report(group, events.TIMED_OUT, member=member_id, new=member.is_new, **silence)
+    note_member(ctx, group, member, events.TIMED_OUT)
     expel(ctx, group, member, events.TIMED_OUT)
 
 
@@ -227,6 +238,7 @@ def sync_ended(ctx: ShardContext, group: Group) -> None:
     silent = list(group.unsynced)
     for member_id in silent:
         ctx.report(group, events.NEVER_SYNCED, member=member_id)
+        note_member(ctx, group, group.members[member_id], events.NEVER_SYNCED)
         forget(ctx, group, group.members[member_id])
     ctx.label(group.id, "SyncTimeout", silent, group.leader)
     prepare(ctx, group, "members never synced")

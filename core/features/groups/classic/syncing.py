@@ -12,6 +12,7 @@ from odradek.core.features.groups.classic.rebalance import (
     expel,
     fail_sync,
     forget_pending,
+    note_member,
     prepare,
     rearm,
     report_moves,
@@ -98,7 +99,7 @@ def _assign(ctx: ShardContext, group: Group, request: SyncGroupRequest) -> None:
         waiting = group.members[request.member_id].sync
         if waiting is not None:
             exceeded = ctx.batch_exceeded(ErrorCode.UNKNOWN_SERVER_ERROR, "The generation of the group")
-            ctx.out.exceeded = (waiting.ticket, exceeded)
+            ctx.out.refusal = (waiting.ticket, exceeded)
         reset_assignments(ctx, group, ErrorCode.UNKNOWN_SERVER_ERROR)
         prepare(ctx, group, "assignment too large to store")
         return
@@ -180,5 +181,6 @@ def _remove_member(ctx: ShardContext, group: Group, identity: MemberIdentity) ->
     except Refused as refused:
         return refused.code
     ctx.report(group, events.LEFT, member=member.id, instance=member.instance_id, reason=identity.reason)
+    note_member(ctx, group, member, events.LEFT, identity.reason)
     expel(ctx, group, member, "member left")
     return ErrorCode.NONE

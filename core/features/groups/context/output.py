@@ -4,7 +4,7 @@ and the actions that a checker compares with the specification."""
 from typing import Any, Final, NamedTuple
 
 from odradek.core.coordinator.out import ShardOut, Ticket
-from odradek.core.errors import BoundExceeded, ErrorCode, Refused
+from odradek.core.errors import ErrorCode, Refused
 
 FINAL: Final = (
     ErrorCode.FENCED_INSTANCE_ID,
@@ -36,6 +36,5 @@ def refuse(out: ShardOut, ticket: Ticket, body: Any, refused: Refused) -> None:
     group: otherwise a fail-over could bring the group back.
     """
     code = refused.code
-    if isinstance(refused, BoundExceeded):
-        out.exceeded = (ticket, refused)
+    out.refusal = (ticket, refused)
     out.reply(ticket, body, code is ErrorCode.GROUP_ID_NOT_FOUND, code in FINAL)

@@ -29,7 +29,7 @@ from odradek.core.features.groups.shard.explain import as_described_group
 from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.kernel.broker import Broker
 from odradek.core.requests.gathering import Combine, GatheredCall, GatheredPart
-from odradek.core.security.acl import Operation, ResourceType
+from odradek.core.security.acl import ResourceType
 from odradek.core.types import HISTORY_QUERY, Now
 from odradek.core.wire.group_history import DescribeGroupHistoryResponse
 from odradek.core.wire.groups import (
@@ -143,10 +143,12 @@ def describe_history(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def _request_history(broker: Broker, call: Call, group_id: str, combine: Combine, now: Now, out: Out) -> None:
-    may_describe = partial(broker.authorizer.allows, call.session, Operation.DESCRIBE, ResourceType.TOPIC)
+    from odradek.core.requests.visible_notes import NoteViewer  # noqa: PLC0415 - start-up time
+
+    viewer = NoteViewer(broker, call.session, (group_id,), now)
 
     def explain(shard: Shard, group: str, ticket: GatheredPart, step: ShardOut) -> None:
-        shard.explain(group, may_describe, ticket, now, step)
+        shard.explain(group, viewer, ticket, now, step)
 
     run_for_each_group(broker, call, [group_id], combine, DescribeGroupHistoryResponse, explain, now, out)
 
@@ -170,7 +172,7 @@ def _described(broker: Broker, call: Call, parts: list[DescribedGroup]) -> Descr
 def delete(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle a DeleteGroups request (key 42)."""
     body: DeleteGroupsRequest = call.body
-    call.response_hooks += (resets.log_deleted_groups,)
+    call.response_hooks += (partial(resets.log_deleted_groups, broker.client_notes),)
 
     def run_on_shard(shard: Shard, group: str, ticket: GatheredPart, step: ShardOut) -> None:
         if group in shard.groups and shard.groups[group].kind == "share":

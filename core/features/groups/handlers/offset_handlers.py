@@ -234,7 +234,7 @@ def commit(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
     def run_on_shard(shard: Shard, step: ShardOut) -> None:
         if body.generation_id_or_member_epoch < 0:
-            resets.watch_commit(shard, call)
+            resets.watch_commit(broker.client_notes, shard, call)
             if isinstance(ticket, CommitByName):
                 ticket.compare_with(shard)
         shard.commit(body, call.version, ticket, now, step)
@@ -377,7 +377,6 @@ def _fetched(call: Call, parts: list[Any]) -> OffsetFetchResponse:
 def delete(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle an OffsetDelete request (key 47, KIP-496)."""
     body: OffsetDeleteRequest = call.body
-    call.response_hooks += (resets.log_deleted_offsets,)
     ticket = PartitionOutcomes(broker, call)
     topic_responses = []
     for requested in body.topics:
@@ -393,6 +392,7 @@ def delete(broker: Broker, call: Call, now: Now, out: Out) -> None:
     body.topics = tuple(kept_topic for kept_topic in body.topics if kept_topic.partitions)
 
     def run_on_shard(shard: Shard, step: ShardOut) -> None:
+        resets.watch_deletion(broker.client_notes, shard, call)
         shard.delete_offsets(body, ticket, now, step)
 
     run_in_shard(

@@ -1,4 +1,5 @@
-"""This module logs the requests with which administrators reset or delete the offsets of groups.
+"""This module logs the requests with which administrators reset or delete the offsets of groups. It also adds them,
+with the former offsets, to the node's notes about clients.
 
 A reset is an OffsetCommit from outside the group. So is every commit of a consumer that assigns its partitions itself,
 and the protocol does not distinguish the two. But such a consumer commits again and again on one connection, and only
@@ -10,9 +11,11 @@ The functions that take a response are hooks of their call (`Call.response_hooks
 from functools import partial
 from typing import Any, Final
 
+from odradek.core.base.client_notes import MAY_BE_COMMIT, ClientEvent, ClientNotes, NoteKind, OffsetChange
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.features.groups.shard.shard import Shard
+from odradek.core.types import NO_OFFSET
 
 OFFSETS_RESET: Final = "offsets of a group reset"
 OFFSETS_DELETED: Final = "offsets of a group deleted"
@@ -22,26 +25,27 @@ Moves = dict[int, tuple[int, int]]
 """The old and the new offset of some partitions of one topic, by partition index."""
 
 
-def watch_commit(shard: Shard, call: Call) -> None:
+def watch_commit(notes: ClientNotes, shard: Shard, call: Call) -> None:
     """Arrange for an OffsetCommit from outside the group to be logged if it is a reset. Call this before the shard
     applies the commit."""
     group = shard.groups.get(call.body.group_id)
     if group is None:
         return
     committed = shard.committed_offsets(group.id)
-    is_reset = not call.session.has_moved_offsets
+    moves_back = False
     moves: dict[str, Moves] = {}
     for topic in call.body.topics:
         for partition in topic.partitions:
             old = committed.get((topic.name, partition.partition_index))
             if old is not None and old.offset != partition.committed_offset:
                 moves.setdefault(topic.name, {})[partition.partition_index] = (old.offset, partition.committed_offset)
-                is_reset |= partition.committed_offset < old.offset
-    if moves and is_reset:
-        call.response_hooks += (partial(_log_moves, moves),)
+                moves_back |= partition.committed_offset < old.offset
+    if moves and (moves_back or not call.session.has_moved_offsets):
+        reason = "" if moves_back or group.protocol_type else MAY_BE_COMMIT
+        call.response_hooks += (partial(_log_moves, notes, moves, reason),)
 
 
-def _log_moves(moves: dict[str, Moves], call: Call, response: Any, out: Out) -> None:
+def _log_moves(notes: ClientNotes, moves: dict[str, Moves], reason: str, call: Call, response: Any, out: Out) -> None:
     names = {topic.topic_id: topic.name for topic in call.body.topics}
     for topic in response.topics:
         name = topic.name or names.get(topic.topic_id, "")
@@ -51,9 +55,10 @@ def _log_moves(moves: dict[str, Moves], call: Call, response: Any, out: Out) -> 
             call.session.has_moved_offsets = True
             offsets = ",".join([f"{index}:{old}->{new}" for index, old, new in moved])
             _log(OFFSETS_RESET, call, call.body.group_id, out, topic=name, offsets=offsets)
+            _note(notes, NoteKind.OFFSETS_RESET, call, name, [OffsetChange(*move) for move in moved], reason)
 
 
-def log_share_reset(call: Call, response: Any, out: Out) -> None:
+def log_share_reset(notes: ClientNotes, call: Call, response: Any, out: Out) -> None:
     """Log an AlterShareGroupOffsets request. Only the share coordinator knows the old offsets."""
     starts = {
         (topic.topic_name, partition.partition_index): partition.start_offset
@@ -64,31 +69,57 @@ def log_share_reset(call: Call, response: Any, out: Out) -> None:
         offsets = ",".join([f"{index}:{starts[topic.topic_name, index]}" for index in _succeeded(topic)])
         if offsets and not response.error_code:
             _log(OFFSETS_RESET, call, call.body.group_id, out, topic=topic.topic_name, offsets=offsets)
+            changes = [OffsetChange(index, NO_OFFSET, starts[topic.topic_name, index]) for index in _succeeded(topic)]
+            _note(notes, NoteKind.OFFSETS_RESET, call, topic.topic_name, changes)
 
 
-def log_deleted_offsets(call: Call, response: Any, out: Out) -> None:
-    """Log an OffsetDelete request."""
+def watch_deletion(notes: ClientNotes, shard: Shard, call: Call) -> None:
+    """Arrange for an OffsetDelete to be logged. Call this before the shard applies it."""
+    committed = shard.committed_offsets(call.body.group_id)
+    requested = [(topic.name, part.partition_index) for topic in call.body.topics for part in topic.partitions]
+    former = {partition: committed[partition].offset for partition in requested if partition in committed}
+    call.response_hooks += (partial(_log_deleted_offsets, notes, former),)
+
+
+def _log_deleted_offsets(
+    notes: ClientNotes, former: dict[tuple[str, int], int], call: Call, response: Any, out: Out
+) -> None:
     for topic in response.topics:
         if partitions := _succeeded(topic):
             _log(OFFSETS_DELETED, call, call.body.group_id, out, topic=topic.name, partitions=partitions)
+        changes = [
+            OffsetChange(index, former[topic.name, index]) for index in partitions if (topic.name, index) in former
+        ]
+        if changes:
+            _note(notes, NoteKind.OFFSETS_DELETED, call, topic.name, changes)
 
 
-def log_deleted_share_offsets(call: Call, response: Any, out: Out) -> None:
+def log_deleted_share_offsets(notes: ClientNotes, call: Call, response: Any, out: Out) -> None:
     """Log a DeleteShareGroupOffsets request."""
     for topic in response.responses:
         if not topic.error_code and not response.error_code:
             _log(OFFSETS_DELETED, call, call.body.group_id, out, topic=topic.topic_name)
+            _note(notes, NoteKind.OFFSETS_DELETED, call, topic.topic_name, [])
 
 
-def log_deleted_groups(call: Call, response: Any, out: Out) -> None:
-    """Log a DeleteGroups request."""
-    for result in response.results:
-        if not result.error_code:
-            _log(GROUP_DELETED, call, result.group_id, out)
+def log_deleted_groups(notes: ClientNotes, call: Call, response: Any, out: Out) -> None:
+    """Log a DeleteGroups request. The notes about the groups go with them, like their histories."""
+    deleted = {result.group_id: None for result in response.results if not result.error_code}
+    for group in deleted:
+        _log(GROUP_DELETED, call, group, out)
+    if deleted:
+        notes.remove_groups(deleted)
 
 
 def _succeeded(topic: Any) -> list[int]:
     return [partition.partition_index for partition in topic.partitions if not partition.error_code]
+
+
+def _note(
+    notes: ClientNotes, kind: NoteKind, call: Call, topic: str, changes: list[OffsetChange], reason: str = ""
+) -> None:
+    event = ClientEvent(kind, call.identity, topic, group=call.body.group_id, reason=reason, offsets=tuple(changes))
+    notes.add(event, call.received)
 
 
 def _log(text: str, call: Call, group: str, out: Out, **fields: object) -> None:

@@ -8,7 +8,7 @@ Invariant: a client can neither subscribe to a topic that it may not describe, n
 from functools import partial
 
 from odradek.core.base.machine import Out
-from odradek.core.connections.bound_log import log_refusal
+from odradek.core.connections.refusals import report_refusal
 from odradek.core.connections.session import Call
 from odradek.core.controller.features import SHARE_VERSION
 from odradek.core.coordinator.host import ShardRequester
@@ -53,7 +53,7 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
             check_may_describe(broker, call, (body.subscribed_topic_names or ())[:NAMES_MAX], out)
         heartbeats.check(body, broker.limits)
     except Refused as refused:
-        log_refusal(call, refused, out)
+        report_refusal(broker.client_notes, call, refused, out)
         broker.reply(call, _refusal(refused.code, refused.message), out)
         return
     incoming = heartbeats.ShareHeartbeat(body, client_of(call), ticket := ShardCall(broker, call))

@@ -11,7 +11,7 @@ from functools import cache, partial
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.new_topics import CREATE_MS
-from odradek.core.connections.bound_log import log_refusal
+from odradek.core.connections.refusals import report_refusal
 from odradek.core.connections.session import Call
 from odradek.core.controller.features import STREAMS_VERSION
 from odradek.core.coordinator.out import ShardOut
@@ -61,7 +61,7 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
         if body.topology is not None:
             check_may_describe(broker, call, topology.topics_of(body.topology.subtopologies), out)
     except Refused as refused:
-        log_refusal(call, refused, out)
+        report_refusal(broker.client_notes, call, refused, out)
         broker.reply(call, _refusal(refused.code, refused.message), out)
         return
     ticket = ShardCall(broker, call)

@@ -8,6 +8,7 @@ Invariant: after `write` or `discard`, the group in memory matches the rows in t
 
 from typing import Any
 
+from odradek.core.base.client_notes import ClientEvent
 from odradek.core.coordinator.out import Ticket
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.context.kinds import RecordGroup
@@ -28,7 +29,7 @@ class Draft:
     records only in `write`.
     """
 
-    __slots__ = ("changes", "ctx", "events", "first", "group")
+    __slots__ = ("changes", "client_events", "ctx", "events", "first", "group")
 
     def __init__(self, ctx: ShardContext, group: RecordGroup) -> None:
         self.ctx = ctx
@@ -40,6 +41,8 @@ class Draft:
         """The unwritten changes: the latest one for each record whose value now differs from the stored value."""
         self.events: list[tuple[str, dict[str, Any]]] = []
         """The events of these changes, each with its fields.  A draft that is discarded reports none of them."""
+        self.client_events: list[ClientEvent] = []
+        """What the node's notes about clients get together with these events."""
 
     def report(self, event: str, **fields: Any) -> None:
         """Add an event (see `events`), which reaches the group's history and the log when the draft is written."""
@@ -50,7 +53,9 @@ class Draft:
         not be discarded."""
         for event, fields in self.events:
             self.ctx.report(self.group, event, **fields)
+        self.ctx.out.client_events += self.client_events
         self.events = []
+        self.client_events = []
 
     def put(self, kind: int, name: str, value: Any) -> None:
         """Set the value of a record; None deletes it. The value must not be changed afterwards. Only the last value of
@@ -118,6 +123,7 @@ class Draft:
             apply_record(self.group, key, stored_records.get(key))
         self.first, self.changes = [], {}
         self.events = []
+        self.client_events = []
 
 
 def apply_record(group: RecordGroup, key: RecordKey, data: bytes | None) -> bool:

@@ -23,6 +23,7 @@ from odradek.core.coordinator.out import Ticket
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.context.shard_context import ShardContext
 from odradek.core.features.groups.history import events
+from odradek.core.features.groups.history.member_notes import member_event
 from odradek.core.features.groups.ledger.state_records import RecordKey
 from odradek.core.features.groups.modern import epochs
 from odradek.core.features.groups.modern.drafts import Draft
@@ -104,12 +105,26 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
         if event == events.TIMED_OUT:
             fields["silent_ms"] = epochs.session_timeout_ms(draft.ctx, group, member)
         draft.report(event, **self._identity(member), **fields)
+        self._note_member(draft, group, member, event, fields.get("reason"))
         self._report_released(draft, group, member)
         self._label(draft.ctx, group, "Remove", member.id)
         self._erase(draft, group, member.id)
         self._forget(draft.ctx, group, member.id)
         self._metadata_dropped(draft, group, metadata)
         self.begin_epoch(draft, group, event, member=member.id)
+
+    def _note_member(self, draft: Draft, group: Group, member: Member, event: str, message: str | None = None) -> None:
+        """Add the removal of a member, or its replacement of another, to the node's notes about clients."""
+        metadata = member.metadata
+        timeouts_ms = {
+            "session_timeout_ms": epochs.session_timeout_ms(draft.ctx, group, member),
+            "rebalance_timeout_ms": getattr(metadata, "rebalance_timeout_ms", -1),  # Share groups have none.
+        }
+        draft.client_events.append(
+            member_event(
+                group.id, event, metadata.client_id, metadata.client_host, member.instance_id, message, **timeouts_ms
+            )
+        )
 
     def _erase(self, draft: Draft, group: Group, member_id: str) -> None:
         kinds = group.KINDS
@@ -257,6 +272,7 @@ class ExclusiveMembership(Membership[Group, Member, Metadata]):
         self._forget(draft.ctx, group, predecessor.id)
         self._label(draft.ctx, group, "Replace", predecessor.id, member_id, inheritance.keeps_assignment)
         draft.report(events.REPLACED, member=member_id, old=predecessor.id, instance=self._instance_id(metadata))
+        self._note_member(draft, group, group.members[member_id], events.REPLACED)
         return old_metadata
 
     def _identity(self, member: Member) -> dict[str, str | None]:

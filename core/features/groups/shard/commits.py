@@ -92,7 +92,7 @@ def commit(
         topics.append(OffsetCommitResponseTopic(name=topic.name, topic_id=topic.topic_id, partitions=tuple(parts)))
     body = OffsetCommitResponse(topics=tuple(topics))
     if growth.exceeded is not None:
-        ctx.out.exceeded = (ticket, growth.exceeded)
+        ctx.out.refusal = (ticket, growth.exceeded)
     if not changes:
         ctx.out.reply(ticket, body)
     elif ctx.fits(changes):

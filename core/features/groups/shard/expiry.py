@@ -6,6 +6,7 @@ Invariant: an offset does not expire while a member subscribes to its topic, nor
 cannot be read, nor while an open transaction may replace it.
 """
 
+from odradek.core.base.client_notes import ClientEvent, NoteKind, OffsetChange
 from odradek.core.coordinator.out import Budget
 from odradek.core.features.groups.context.kinds import AnyGroup
 from odradek.core.features.groups.context.shard_context import ShardContext
@@ -60,9 +61,25 @@ def _expired(ctx: ShardContext, group: AnyGroup, partitions: list[TopicAndPartit
         if where in committed and where not in pending and _has_expired(ctx, group, committed[where])
     ]
     log_dropped_offsets(ctx, changes, "offsets.retention.minutes has passed")
+    _note_expired(ctx, group.id, changes)
     if len(changes) == len(committed) and group.is_idle and not pending:
         return ctx.ledger.tombstones(group.id)
     return changes
+
+
+def _note_expired(ctx: ShardContext, group_id: str, tombstones: list[LedgerChange]) -> None:
+    """Add the offsets that these tombstones will delete to the node's notes about clients."""
+    committed = ctx.ledger.offsets_of(group_id)
+    by_topic: dict[str, list[OffsetChange]] = {}
+    for key, _, _ in tombstones:
+        assert isinstance(key, OffsetKey)
+        change = OffsetChange(key.partition, committed[key.topic, key.partition].offset)
+        by_topic.setdefault(key.topic, []).append(change)
+    numbers = {"retention_ms": ctx.config.offsets_retention_ms}
+    ctx.out.client_events += [
+        ClientEvent(NoteKind.OFFSETS_EXPIRED, topic=topic, group=group_id, numbers=numbers, offsets=tuple(changes))
+        for topic, changes in by_topic.items()
+    ]
 
 
 def log_dropped_offsets(ctx: ShardContext, tombstones: list[LedgerChange], why: str) -> None:

@@ -8,34 +8,75 @@ only.
 """
 
 import json
-from collections.abc import Callable
-from typing import Any
+from collections.abc import Callable, Mapping
+from itertools import islice
+from typing import Any, Protocol
 
+from odradek.core.base.client_notes import NAME_BYTES_MAX, NoteKind
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.classic.states import GroupState
 from odradek.core.features.groups.context.kinds import AnyGroup
 from odradek.core.features.groups.history.events import GroupEvent, GroupHistory
+from odradek.core.features.groups.history.standstills import PARTITIONS_MAX
+from odradek.core.features.groups.ledger.ledger import Offers, TopicAndPartition
 from odradek.core.types import HISTORY_QUERY, WallMs
 from odradek.core.wire.group_history import DescribeGroupHistoryResponse
 from odradek.core.wire.groups import DescribedGroup, DescribedGroupMember
+
+
+class HistoryViewer(Protocol):
+    """This protocol says what the client that requests a history may see (`requests/visible_notes.py`)."""
+
+    def may_describe_topic(self, name: str) -> bool: ...
+
+    def visible_transactional_id(self, name: str) -> str:
+        """Return the id, or an empty text if the client may not describe it."""
+
+    def notes_of_group(self, group: str) -> list[dict[str, object]]:
+        """Return the node's notes about a group that the client may see, as JSON objects."""
+
+
+PendingOffset = tuple[str, int, int, int, str]
+"""The topic, the partition and the offset that an open transaction holds, its producer id and its transactional id."""
+
+
+def pending_offsets(
+    pending: Mapping[TopicAndPartition, Offers], txn_ids: Mapping[int, str], viewer: HistoryViewer
+) -> list[PendingOffset]:
+    """Return the latest offset that an open transaction holds for each partition of a group, as the client may see it.
+    A transactional id is listed only with the first of its offsets, because it may be long."""
+    listed = []
+    named: set[int] = set()
+    for (topic, partition), offers in islice(pending.items(), PARTITIONS_MAX):
+        if viewer.may_describe_topic(topic):
+            producer_id, value = offers[-1]
+            txn_id = "" if producer_id in named else txn_ids.get(producer_id, "")
+            txn_id = viewer.visible_transactional_id(txn_id) if len(txn_id) <= NAME_BYTES_MAX else ""
+            named.add(producer_id)
+            listed.append((topic, partition, value.offset, producer_id, txn_id))
+    return listed
 
 
 def explained(
     group_id: str,
     group: AnyGroup | None,
     history: GroupHistory | None,
-    may_describe: Callable[[str], bool],
+    pending: list[PendingOffset],
+    viewer: HistoryViewer,
     now: WallMs,
 ) -> DescribeGroupHistoryResponse:
     """The response that carries a group's history.
 
-    A group that no longer exists may still have a history.  `may_describe` says whether the client may see a topic: the
-    partitions of other topics are only counted.
+    A group that no longer exists may still have a history, or a note about the offsets that it has lost.  The
+    partitions of topics that the client may not describe are only counted.
     """
-    if history is None:
-        if group is None:
-            return DescribeGroupHistoryResponse(group_id=group_id, error_code=ErrorCode.GROUP_ID_NOT_FOUND)
+    notes, may_describe = viewer.notes_of_group(group_id), viewer.may_describe_topic
+    if history is None and group is not None:
         history = group.history
+    if history is None:
+        if not any(note["kind"] in (NoteKind.OFFSETS_EXPIRED, NoteKind.OFFSETS_DELETED) for note in notes):
+            return DescribeGroupHistoryResponse(group_id=group_id, error_code=ErrorCode.GROUP_ID_NOT_FOUND)
+        history = GroupHistory(0)
     partitions = _partitions(history, may_describe, now)
     hidden_partitions = len(history.standstills.partitions) - len(partitions)
     document = {
@@ -47,6 +88,8 @@ def explained(
         "events": [_visible_part(event, may_describe, hidden_partitions > 0) for event in history],
         "partitions": partitions,
         "hidden_partitions": hidden_partitions,
+        "notes": notes,
+        "pending_offsets": pending,
     }
     data = json.dumps(document, separators=(",", ":"), default=str).encode()
     return DescribeGroupHistoryResponse(

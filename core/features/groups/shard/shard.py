@@ -60,7 +60,7 @@ from odradek.core.features.groups.ledger.uncommitted import UncommittedChanges, 
 from odradek.core.features.groups.modern.drafts import apply_record
 from odradek.core.features.groups.shard import commits, expiry
 from odradek.core.features.groups.shard import describe as viewing
-from odradek.core.features.groups.shard.explain import explained
+from odradek.core.features.groups.shard.explain import HistoryViewer, explained, pending_offsets
 from odradek.core.features.groups.shard.rules import rules_of
 from odradek.core.limits import Limits
 from odradek.core.log.producers.producer_txns import outcome_in
@@ -415,9 +415,7 @@ class Shard:
         body = viewing.description(group_id, version, None if group is None else (group, group.state))
         out.show(ticket, body, partial(self._described_committed, self.context(NEVER, out), group_id, version))
 
-    def explain(
-        self, group_id: str, may_describe: Callable[[str], bool], ticket: Ticket, now: Now, out: ShardOut
-    ) -> None:
+    def explain(self, group_id: str, viewer: HistoryViewer, ticket: Ticket, now: Now, out: ShardOut) -> None:
         """Handle DescribeGroupHistory, Odradek's own API that returns the recent events of a group of any type."""
         if not self.serving:
             out.reply(
@@ -426,7 +424,8 @@ class Shard:
             )
             return
         history = self.table.histories.get(group_id)
-        out.reply(ticket, explained(group_id, self.groups.get(group_id), history, may_describe, now.wall))
+        pending = pending_offsets(self.ledger.pending_of(group_id), self.txn_ids, viewer)
+        out.reply(ticket, explained(group_id, self.groups.get(group_id), history, pending, viewer, now.wall))
 
     def _described_committed(self, ctx: ShardContext, group_id: str, version: int) -> DescribedGroup:
         try:
