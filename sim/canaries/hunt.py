@@ -21,6 +21,7 @@ from odradek.sim.canaries.guard_rails import GUARD_RAIL_CANARIES
 from odradek.sim.canaries.mirror import MIRROR_CANARIES
 from odradek.sim.canaries.misbehaviour import MISBEHAVIOUR_CANARIES
 from odradek.sim.canaries.omissions import OMISSION_CANARIES
+from odradek.sim.canaries.outages import OUTAGE_CANARIES
 from odradek.sim.canaries.overlaps import OVERLAP_CANARIES
 from odradek.sim.canaries.planted import SINGLE_NODE_CANARIES, TIED, Canary, planted
 from odradek.sim.canaries.read_bounds import READ_BOUND_CANARIES
@@ -58,6 +59,7 @@ CANARIES: Final = (
     *OMISSION_CANARIES,
     *SELF_HARM_CANARIES,
     *OVERLAP_CANARIES,
+    *OUTAGE_CANARIES,
 )
 SURVIVED: Final = 2
 STEPS_MAX: Final = 25_000

@@ -31,12 +31,14 @@ from odradek.sim.plans.plan import PORT, QUORUM_PORT, ClientPlan
 from odradek.sim.world import Violation, World
 from odradek.sim.world.disturbances import DAMAGE_SENT, Part
 from odradek.sim.world.net import CONNECT_TIMEOUT_MS, Conn, Net
-from odradek.sim.world.randomness import between
+from odradek.sim.world.randomness import between, chosen
 
 FINAL_OPS: Final = 15
 SETTLED_TIMEOUT_MS: Final = 30_000
 """A cluster that has settled after the faults (every partition has a leader, and all live replicas are in sync) must
 respond to every request within this time, which is the default of `request.timeout.ms`."""
+HURRIED_GAP_MS: Final = 200
+"""The longest pause between two operations of a client that hurries."""
 QUICK_RETRIES: Final = 20
 BACKOFF_MAX: Final = 32
 """The largest factor by which a client with back-off lengthens its delay before a retry. The delay doubles with each
@@ -115,6 +117,13 @@ class Client:
         self.metadata.node_of = net.names.owner_of
         self.coordinators: dict[str, str] = {}
         """The node that FindCoordinator reported for each group id or transactional id."""
+        self.bootstrap_nodes: tuple[str, ...] = ()
+        """While one machine stays broken, the other brokers. The client then sends each look-up to a random one of
+        them, and repeats its look-ups after a request without a response."""
+        self._expired: set[NamedPartition | str] = set()
+        """The partitions, groups and transactional ids whose node is looked up again before their next request."""
+        self.longest_timeout_ms = 0
+        """The longest timeout that any request of this client has had."""
         self.responses: list[Any] = []
         self.missing = 0
         self.operation_number = 0
@@ -131,6 +140,8 @@ class Client:
         """The number of remaining operations."""
         self.final = False
         """Whether the liveness phase has begun, in which a few more operations follow without faults."""
+        self.is_hurried = False
+        """Whether the run waits for an operation of this client, although a fault still lasts (see `hurry`)."""
         self.settled = False
         """Whether the faults are over and the cluster has settled (every partition has a leader, and all live replicas
         are in sync). A request that times out then fails the run. Otherwise a successful retry could hide that a node
@@ -144,6 +155,8 @@ class Client:
         """The factor for the pauses between operations, until the liveness phase begins."""
         self._slow_gap_operation = -1
         """The value of `operation_number` for the last pause that `slowdown` has made longer."""
+        self._gap_operation = -1
+        """The value of `operation_number` for the last pause between two operations."""
         self.retries = 0
         self.furthest: dict[object, int] = {}
         self.advances = 0
@@ -239,6 +252,7 @@ class Client:
             self._later(1, lambda: self.responses)
             return
         timeout_ms = max(operation.timeout_ms, SETTLED_TIMEOUT_MS) if self.settled else operation.timeout_ms
+        self.longest_timeout_ms = max(self.longest_timeout_ms, self._limited(timeout_ms))
         self._waiting_operation, self._expires = self.operation_number, self.world.now + self._limited(timeout_ms) * MS
         self._arm()
 
@@ -260,6 +274,8 @@ class Client:
             self._arm()
             return
         self.world.count("question timed out")
+        if self.bootstrap_nodes:
+            self.expire_lookups()
         for to in [to for to, channel in self.channels.items() if channel.pending]:
             if self.settled:
                 api = APIS[self.channels[to].pending[0].key].name
@@ -310,6 +326,21 @@ class Client:
         if self._slow_gap_operation == self.operation_number:  # That pause could outlast the whole phase.
             self._later(1, lambda: None)
 
+    def hurry(self) -> None:
+        """Until `relax`, behave as after the faults, but keep all remaining operations: pause only briefly, always
+        retry, and neither stall nor crash."""
+        self.final = self.is_hurried = True
+        if self._gap_operation == self.operation_number:
+            self._later(1, lambda: None)
+
+    def relax(self) -> None:
+        """Return from `hurry` to the behaviour that the plan has drawn."""
+        self.final = self.is_hurried = False
+
+    def expire_lookups(self) -> None:
+        """Look up each leader and coordinator again before its next request, as after `metadata.max.age.ms`."""
+        self._expired = {*self.metadata.leaders, *self.coordinators}
+
     # Operations for programs -------------------------------------------------------------------------------------
 
     def has_read(self, log: object, offset: int) -> None:
@@ -323,6 +354,9 @@ class Client:
     def gap(self) -> Sleep:
         """Return a random pause between two operations."""
         most = 20 if self.final else 2 * self.plan.gap_ms * self.slowdown
+        if self.is_hurried:
+            most = HURRIED_GAP_MS
+        self._gap_operation = self.operation_number
         if self.slowdown > 1:
             self._slow_gap_operation = self.operation_number
         return made(Sleep, (between(self.rng, 1, max(1, most)),))
@@ -369,8 +403,8 @@ class Client:
     def connected(self) -> Generator[ClientOperation, Any, str]:
         """Wait until connected to any node; returns it."""
         while True:
-            connected = next(iter(self.channels), "")
-            node = connected or self.nodes[between(self.rng, 0, len(self.nodes) - 1)]
+            node = chosen(self.rng, self.bootstrap_nodes) if self.bootstrap_nodes else next(iter(self.channels), "")
+            node = node or self.nodes[between(self.rng, 0, len(self.nodes) - 1)]
             if (yield from self.reached(node)):
                 return node
             yield self.pause()
@@ -383,6 +417,9 @@ class Client:
 
     def leader(self, place: NamedPartition) -> Generator[ClientOperation, Any, str]:
         """Wait until connected to the leader of a partition; returns it."""
+        if place in self._expired:
+            self._expired.remove(place)
+            self.metadata.forget(place)
         while True:
             lead = self.metadata.leaders.get(place)
             if lead is not None and (self._is_ready(lead.node) or (yield from self.reached(lead.node))):
@@ -406,6 +443,9 @@ class Client:
         if self._detour and (detour := (yield from self._take_detour())):
             self.coordinators[group] = detour
             return detour
+        if group in self._expired:
+            self._expired.remove(group)
+            self.coordinators.pop(group, None)
         while True:
             node = self.coordinators.pop(group, None)
             if node is not None and (self._is_ready(node) or (yield from self.reached(node))):

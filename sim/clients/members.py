@@ -345,6 +345,7 @@ def member(client: Client, model: Model, owners: Owners) -> Program:
             client.world.count("member began anew")
             group_member = Member(client, model, owners)
             yield Sleep(between(client.rng, 10, 3 * group_member.session_ms))
+        was_hurried = client.is_hurried
         joined = yield from group_member.join()
         if not joined:
             yield from group_member.goes_on()
@@ -355,6 +356,8 @@ def member(client: Client, model: Model, owners: Owners) -> Program:
         if late_commits and client.rng.random() < late_commits:
             yield from group_member.commit_late()
         while client.more() and not group_member.fenced:
+            if client.is_hurried and not was_hurried:
+                break  # The run waits for a whole generation, from JoinGroup on.
             client.activity = f"{client.left} polls left, generation {group_member.generation} of {group_member.group}"
             if not (yield from _one_round(client, group_member)) or not (yield from group_member.goes_on()):
                 break

@@ -73,6 +73,8 @@ class StandardProducer(Producer):
         self.process = client.history.process()
         self.generated = 0
         """The number of records generated so far, which makes the text of each record unique."""
+        self.padding_bytes = 0
+        """The padding that each record gets in addition to its drawn one."""
         self.known: dict[NamedPartition, int] = {}
         """The partitions that have accepted a batch of this producer id and epoch, each with the offset of the newest
         such batch."""
@@ -119,7 +121,8 @@ class StandardProducer(Producer):
         payloads, times = [], []
         for _ in range(between(rng, 1, options["records_max"])):
             self.generated += 1
-            payloads.append(made(Payload, (f"{client.name}-{self.generated}", between(rng, 0, options["pad_max"]))))
+            padding_bytes = self.padding_bytes + between(rng, 0, options["pad_max"])
+            payloads.append(made(Payload, (f"{client.name}-{self.generated}", padding_bytes)))
             times.append(now_ms - (between(rng, 0, spread_ms) if spread_ms else 0))
         if len(set(times)) > 1:
             client.world.count("batches whose records differ in time")

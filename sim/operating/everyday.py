@@ -23,6 +23,7 @@ from odradek.sim.checkers.model import Model, NamedPartition
 from odradek.sim.clients import messages
 from odradek.sim.clients.admins import creation
 from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation
+from odradek.sim.clients.consumer import Consumer
 from odradek.sim.clients.standard_producer import StandardProducer
 from odradek.sim.operating.acts import REQUEST_MS, Operator
 from odradek.sim.plans.plan import REPLICAS_MAX, Options, Plan, TopicPlan, configured
@@ -34,6 +35,7 @@ Attempt = Generator[ClientOperation, Any, bool]
 
 OPTIONS: Final[Options] = {"acks": -1, "records_max": 1, "pad_max": 0, "request_timeout_ms": REQUEST_MS}
 """The options that the plan of an everyday client needs."""
+READ_LIMITS: Final = messages.FetchLimits(max_wait_ms=500, min_bytes=1, part_bytes=1 << 16)
 GROUP_KEY: Final = 0
 TRANSACTION_KEY: Final = 1
 """The key types of FindCoordinator."""
@@ -55,18 +57,44 @@ class EverydayClient:
     def __init__(self, client: Client, operator: Operator, model: Model) -> None:
         self.client = client
         self.operator = operator
+        self._model = model
         self._producer = StandardProducer(client, model)
         self._refusals = 0
         """How many requests in a row were refused for too few brokers, although there were enough."""
 
     def write(self, partition: NamedPartition) -> Attempt:
-        """Write a record with `acks=all` to a partition of the plan."""
+        """Write a record with `acks=all` to a partition of the plan, at the leader in the committed metadata."""
         leader = self.operator.leader_of(partition)
         self.client.activity = "it has no leader"
         if leader is None or not (yield from self.client.reached(leader)):
             return False
         self.client.activity = f"its leader is {leader}"
         return (yield from self._producer.send_once(partition, leader))
+
+    def find_and_write(self, partition: NamedPartition, padding_bytes: int) -> Attempt:
+        """Look up the leader of a partition of the plan, and write a record with `acks=all` and this padding."""
+        leader = yield from self._find_leader(partition)
+        self._producer.padding_bytes = padding_bytes
+        return bool(leader) and (yield from self._producer.send_once(partition, leader))
+
+    def find_and_read(self, partition: NamedPartition) -> Attempt:
+        """Look up the leader of a partition and its end offset, and fetch the last record."""
+        client = self.client
+        leader = yield from self._find_leader(partition)
+        if not leader:
+            return False
+        response = yield from client.request(messages.list_offsets([partition], messages.LATEST), REQUEST_MS, at=leader)
+        if response is None:
+            return False
+        ((_, code, end),) = messages.listed(response)
+        if not self._is_granted(code, f"ListOffsets at {leader}"):
+            return False
+        client.activity = f"{leader} does not return offset {end - 1}"
+        part = yield from Consumer(client).fetch_one(partition, max(0, end - 1), READ_LIMITS, leader)
+        if part is None:
+            return False
+        was_deleted = part.error_code == ErrorCode.OFFSET_OUT_OF_RANGE and self._model.partitions[partition].shrinks
+        return was_deleted or (not part.error_code and (bool(part.records) or not end))
 
     def commit_offset(self) -> Attempt:
         """Commit an offset. If no group has done so yet, the cluster must first create `__consumer_offsets`."""
@@ -119,6 +147,22 @@ class EverydayClient:
         if not (yield from self.client.reached(node)):
             return None
         return (yield from self.client.request(body, REQUEST_MS, at=node))
+
+    def _find_leader(self, partition: NamedPartition) -> Generator[ClientOperation, Any, str]:
+        """Request the metadata from a healthy broker, and connect to the leader that it names. Return that node, or an
+        empty string if either fails."""
+        client, metadata = self.client, self.client.metadata
+        metadata.track([partition])
+        metadata.forget(partition)
+        response = yield from self._request(metadata.request())
+        if response is not None:
+            metadata.update(response, sender="")
+        leader = metadata.leaders.get(partition)
+        client.activity = "Metadata names no leader"
+        if leader is None or not (yield from client.reached(leader.node)):
+            return ""
+        client.activity = f"its leader is {leader.node}"
+        return leader.node
 
     def _request_at_coordinator(self, key_type: int, body: Any, version: int) -> Generator[ClientOperation, Any, Any]:
         """Find the client's coordinator, and send it a request. Return None if either fails."""

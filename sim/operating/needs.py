@@ -8,6 +8,7 @@ Other checkers judge each change of an ISR, of the eligible replicas and of a re
 """
 
 from collections.abc import Collection, Iterator
+from typing import Final
 
 from odradek.core.controller.image import Image, PartitionImage
 from odradek.core.raft.voters import ReplicaKey, VoterSet
@@ -16,6 +17,10 @@ from odradek.sim.checkers.quorum import votes
 from odradek.sim.operating.acts import Operator
 from odradek.sim.plans.plan import IN_SYNC_MIN, REPLICAS_MAX
 from odradek.sim.world.host import Host
+
+LACKING_MS: Final = 3000
+"""A request is given up for good once the healthy nodes have lacked something for this long without a break. After a
+shorter lack, as while a change of the voters commits, it must still succeed."""
 
 
 def healthy_hosts(operator: Operator, broken: Collection[Host]) -> list[Host]:

@@ -10,6 +10,7 @@ import textwrap
 from odradek.sim.checkers.account.ledger import ACCOUNT
 from odradek.sim.operating.acts import OPERATOR
 from odradek.sim.report.account import account_lines
+from odradek.sim.report.service import service_lines
 from odradek.sim.report.unchecked import SPEC, compared_steps, unchecked
 from odradek.sim.run import CRASH, OK, STUCK, WRONG, Outcome
 from odradek.sim.world import TOOK_EFFECT
@@ -64,6 +65,7 @@ def summary(outcome: Outcome, cpu_s: float, *, with_details: bool = False) -> li
         *_labelled("operator", _ranked(_with_prefix(tallies, OPERATOR))),
         *_labelled("account", account_lines(tallies)),
         *_labelled("lost", [f"{count:,} of {what}" for what, count in outcome.losses.items()]),
+        *_labelled("clients", service_lines(tallies)),
         *_labelled("spec steps", _ranked(compared_steps(tallies))),
         *_labelled("not checked", unchecked(tallies, with_names=with_details)),
     ]

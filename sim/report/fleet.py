@@ -25,6 +25,7 @@ from odradek.sim.report.corpus import Corpus
 from odradek.sim.report.exploration import exploration_lines
 from odradek.sim.report.marks import marks
 from odradek.sim.report.reached import unreached
+from odradek.sim.report.service import service_lines
 from odradek.sim.run import OK, UNFINISHED, Outcome, perform
 from odradek.sim.workloads import dense
 from odradek.sim.workloads.table import DRAWN, IN_FLEETS, WORKLOADS
@@ -203,6 +204,7 @@ def table(results: list[SeedResult], jobs: int, nodes: int, wall_s: float) -> li
         ("spent", f"{cpu_h * 3600:,.0f} CPU s in {wall_s:,.0f} s with {jobs} processes"),
         ("specifications", tie(results)),
         ("time excused", excused_shares(tallies)),
+        *[("clients", line) for line in service_lines(tallies)],
         ("terms", f"{terms(nodes)}, full wire codec on both sides, all checkers on"),
     ]
     lines = [f"{name:<22} {text}" for name, text in rows]

@@ -43,6 +43,7 @@ from odradek.sim.workloads import (
     held_files,
     hung_reads,
     index_files,
+    innocent,
     insync,
     lasting_fault,
     least_rights,
@@ -176,6 +177,7 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "hand-written": Workload(hand_written.extend, share=0.8, fits=hand_written.fits, is_background=True),
     "hung-reads": Workload(hung_reads.extend, share=0.25),
     "index-files": Workload(index_files.extend, share=0.3),
+    "innocent": Workload(innocent.extend, innocent.attach, share=0.9, fits=innocent.fits, is_background=True),
     "insync": Workload(insync.extend, insync.attach, share=0.25, fits=insync.fits),
     "lasting-fault": Workload(
         lasting_fault.extend, lasting_fault.attach, share=1.0, fits=lasting_fault.fits, is_background=True

@@ -117,7 +117,7 @@ def test_two_machines_serve_while_the_third_stays_broken(fault):
 
     tallies = passed(with_choices(writing().plan, "lasting-fault", fault=fault, role="controller", requests=requests))
 
-    assert tallies[lasting_fault.SERVED] == 1 + len(requests)
+    assert tallies[lasting_fault.SERVED] == len(["write", "read", *requests])
 
 
 def test_no_service_is_demanded_while_the_only_voter_is_broken():
