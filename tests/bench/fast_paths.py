@@ -24,6 +24,7 @@ from typing import Any, NamedTuple
 
 from odradek.core.wire.frames import decode_response, encode_request
 from odradek.core.wire.metadata import MetadataRequest, MetadataRequestTopic
+from odradek.core.wire.produce import PartitionProduceData
 from odradek.core.wire.registry import NAMES
 from odradek.io.client import Client
 from odradek.io.client.admin.topics import create_topics
@@ -31,7 +32,7 @@ from odradek.io.testing import Broker, Cluster
 from tests.bench import gauge, node_without_path, sides
 from tests.bench.command_line import listed
 from tests.bench.table import figure, markdown
-from tests.support.exchanges import batch, produced, production
+from tests.support.exchanges import batch, production
 from tests.support.tailing import SteadyConsumer
 
 TOPIC = "bench"
@@ -88,16 +89,25 @@ class Clients:
         self._sequences: Counter[int] = Counter()
 
     def produce(self, indexes: list[int], records: int = 1) -> None:
+        """Write a batch to each of these partitions, each in a request of its own."""
+        self.produce_together([[index] for index in indexes], records)
+
+    def produce_together(self, indexes_by_request: list[list[int]], records: int = 1) -> None:
         """Write a batch to each of these partitions as an idempotent producer, with all requests in flight at once."""
         requests = []
-        for index in indexes:
-            producer = {"producer_id": 1, "producer_epoch": 0, "base_sequence": self._sequences[index]}
-            self._sequences[index] += records
-            data = batch(*[VALUE] * records, ts=int(time.time() * 1000), **producer)
-            requests.append(production("", data, index, topic_id=self.topic.id, timeout_ms=WAIT_S_MAX * 1000))
+        for indexes in indexes_by_request:
+            request = production("", b"", topic_id=self.topic.id, timeout_ms=WAIT_S_MAX * 1000)
+            request.topic_data[0].partition_data = tuple(self._next_batch(index, records) for index in indexes)
+            requests.append(request)
         self._producer.send_together(requests, PRODUCE_VERSION)
         for _ in requests:
-            assert produced(self._producer.take()).error_code == 0
+            assert {result.error_code for result in self._producer.take().responses[0].partition_responses} == {0}
+
+    def _next_batch(self, index: int, records: int) -> PartitionProduceData:
+        producer = {"producer_id": 1, "producer_epoch": 0, "base_sequence": self._sequences[index]}
+        self._sequences[index] += records
+        data = batch(*[VALUE] * records, ts=int(time.time() * 1000), **producer)
+        return PartitionProduceData(index=index, records=data)
 
 
 Step = Callable[[int], None]
@@ -108,6 +118,11 @@ def writing(clients: Clients, in_flight: int) -> Step:
     """The producer has so many requests in flight, each with one record."""
     partitions = len(clients.topic.leaders)
     return lambda number: clients.produce([(number + request) % partitions for request in range(in_flight)])
+
+
+def writing_to_all(clients: Clients, in_flight: int) -> Step:
+    """The producer has so many requests in flight, each with one record for each partition."""
+    return lambda number: clients.produce_together([list(range(len(clients.topic.leaders)))] * in_flight)
 
 
 def tailing(clients: Clients, kind: dict[str, Any]) -> Step:
@@ -148,6 +163,7 @@ class Load(NamedTuple):
 LOADS = {
     "ExpectedProduce": Load(partial(writing, in_flight=1), partitions=1, steps=500),
     "take": Load(partial(writing, in_flight=32), partitions=4, steps=100),
+    "MultiPartitionProduce": Load(partial(writing_to_all, in_flight=5), partitions=12, steps=100),
     "ConsumerTailFetch": Load(partial(tailing, kind=JAVA), partitions=12, steps=100),
     "FollowerTailFetch": Load(partial(writing, in_flight=1), partitions=12, steps=100, nodes=3),
     "SessionlessFetch": Load(partial(tailing, kind=LIBRDKAFKA), partitions=12, steps=100),

@@ -14,12 +14,14 @@ from typing import NamedTuple
 
 from tests.bench.table import figure, markdown
 from tests.bench.versus.builds import RELEASE
-from tests.bench.versus.published import LAST_RELEASE, Result
+from tests.bench.versus.published import COMPILED, LAST_RELEASE, Result
 
 Run = dict[str, Result]
 """The result of each load in one run."""
 
 NOT_MEASURED = "not measured"
+AS_INTERPRETED = "no clear change"
+"""The cell of a compiled figure that was above the interpreted one in one run, and below it in another."""
 RATES = ("records_per_s", "per_s")
 """The names that the kinds of trials have for their records per second. Only in these fields is more better."""
 
@@ -63,6 +65,8 @@ SIDES = {
     "Odradek, `sync`": "sync",
     "Kafka that syncs": "kafka-flush",
 }
+COMPILED_COLUMN = "`sync`, compiled"
+"""The column with the compiled request path. A table has it only if that changes one of its figures."""
 RELEASE_COLUMN = f"`sync` / release {RELEASE}"
 """The last column of each of `TABLES`. It has a ratio, because the speed of a machine changes more between two trials
 than a release changes it."""
@@ -97,13 +101,14 @@ TABLES = {
     },
 }
 """The rows of each table of absolute figures, by the heading of its section. Its columns are the measured `SIDES`,
-and `RELEASE_COLUMN`. The load `full` runs at full speed, and the load `fixed` at a fixed rate."""
+`COMPILED_COLUMN` and `RELEASE_COLUMN`. The load `full` runs at full speed, and the load `fixed` at a fixed rate."""
 
 RATIOS_HEADING = "Ratios to Apache Kafka"
 RATIO_COLUMNS = {
     "`replicated` / Kafka": ("replicated", "kafka"),
     "`sync` / Kafka that syncs": ("sync", "kafka-flush"),
     "`sync` / Kafka": ("sync", "kafka"),
+    "`sync`, compiled / Kafka": (COMPILED, "kafka"),
 }
 RATIO_ROWS = {
     "three nodes as in production": Row("full", "records_per_s"),
@@ -120,6 +125,7 @@ RATIO_ROWS = {
 HEADLINE_COLUMNS = {
     "without waiting for the disk, as Kafka does": "`replicated` / Kafka",
     "with Odradek's default, which survives a power cut": "`sync` / Kafka",
+    "the same after [`odradek compile`](docs/operating/compiled.md)": "`sync`, compiled / Kafka",
 }
 HEADLINE_ROWS = {
     "three nodes with TLS, ACLs and a consumer group": "three nodes as in production",
@@ -139,11 +145,22 @@ def tables(runs: list[Run]) -> dict[str, str]:
 
 def _absolute(runs: list[Run], rows: dict[str, Row]) -> str:
     sides = {title: side for title, side in SIDES.items() if any(row.values(runs[0], side) for row in rows.values())}
-    lines = [["", *sides, RELEASE_COLUMN]]
+    compiled = {title: _compiled_cell(runs, row) for title, row in rows.items()}
+    has_compiled = bool(set(compiled.values()) - {NOT_MEASURED, AS_INTERPRETED})
+    lines = [["", *sides, *([COMPILED_COLUMN] if has_compiled else []), RELEASE_COLUMN]]
     for title, row in rows.items():
         cells = [_cell(row.medians(runs, side), _three_digits) for side in sides.values()]
+        if has_compiled:
+            cells.append(compiled[title])
         lines.append([title, *cells, _cell(row.ratios(runs, "sync", LAST_RELEASE), "{:.2f}".format)])
     return markdown(lines)
+
+
+def _compiled_cell(runs: list[Run], row: Row) -> str:
+    if not (medians := row.medians(runs, COMPILED)):
+        return NOT_MEASURED
+    ratios = row.ratios(runs, COMPILED, "sync")
+    return AS_INTERPRETED if min(ratios) <= 1 <= max(ratios) else _cell(medians, _three_digits)
 
 
 def _three_digits(value: float) -> str:
@@ -161,9 +178,10 @@ def headline_table(ratios_table: str) -> str:
     """Return the README's table, which has some medians of the table of ratios."""
     head, _, *rows = (line[2:-2].split(" | ") for line in ratios_table.splitlines())
     cells = {row[0]: dict(zip(head, row, strict=True)) for row in rows}
-    chosen = [["load", *HEADLINE_COLUMNS]]
+    columns = {title: column for title, column in HEADLINE_COLUMNS.items() if column in head}
+    chosen = [["load", *columns]]
     for title, row in HEADLINE_ROWS.items():
-        chosen.append([title, *(cells[row][column].split()[0] for column in HEADLINE_COLUMNS.values())])
+        chosen.append([title, *(cells[row][column].split()[0] for column in columns.values())])
     return markdown(chosen)
 
 

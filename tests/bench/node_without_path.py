@@ -9,6 +9,7 @@ from unittest.mock import patch
 from odradek.core.requests.fetch import handler, sessionless
 from odradek.core.requests.produce import fast
 from odradek.core.requests.produce.fast import ExpectedProduce
+from odradek.core.wire.produce_form import ProduceForm
 from odradek.io.main import main
 
 needs_tail_fetch = handler.needs_tail_fetch
@@ -17,6 +18,7 @@ take = fast.take
 REPLACEMENTS = {
     "ExpectedProduce": (ExpectedProduce, "serve", lambda *_: False),
     "take": (fast, "take", lambda broker, offered, now, out: take(broker, {}, now, out)),
+    "MultiPartitionProduce": (ProduceForm, "_read_several", lambda *_: None),
     "ConsumerTailFetch": (
         handler,
         "needs_tail_fetch",

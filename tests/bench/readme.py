@@ -1,8 +1,10 @@
 """Measures every figure of docs/reference/benchmarks.md, beside Odradek's last release and Apache Kafka, and writes
 them there with the commit and the machine. Only the OpenMessaging Benchmark is left out. README.md gets a few ratios.
 
-The command measures everything in three separate runs, each of about half an hour. It needs Java, Maven, Go and a
-machine on which nothing else runs. At its end, it names the figures that have become worse than those of that release.
+The installation must have the interpreted request path, as after the README's commands. The command compiles that path
+into a directory of its own, and measures both forms. It makes three separate runs, each of about 35 minutes. It needs
+Java, Maven, Go, a C compiler, and a machine on which nothing else runs. At its end, it names the figures that have
+become worse than those of that release.
 
 Invariant: the page names the commit that was measured. So the checkout must have no changes, and the installed sources
 of core/ and io/ must equal those of the checkout.
@@ -21,31 +23,37 @@ from pathlib import Path
 from statistics import median
 
 from odradek.core.records.fields import COMPILED
-from odradek.io.broker.compiled import ROOT, chosen_build
+from odradek.io.broker.compiled import MANIFEST, ROOT, chosen_build
 from tests.bench import figures, terms
-from tests.bench.command_line import listed
+from tests.bench.command_line import listed, progress
 from tests.bench.sides import CHECKOUT, scratch
-from tests.bench.versus import published
+from tests.bench.versus import builds, published
 from tests.docs.markdown import wrapped
+from tests.support import peers
 from tests.support.jvm import jars
 from tests.support.releases import GIT_TIMEOUT_S
 
 README = "README.md"
 BENCHMARKS = "docs/reference/benchmarks.md"
 RUNS = 3
+KNOWN_STARTS_S = (0.3, 1.0)
+"""The start of a node on the fastest and on the slowest machine on which it was measured. Machines differ far more than
+the runs on one, so the README states this range. A measurement outside of it widens it."""
 
 TABLE_PATTERN = r"^\|.*?\n(?!\|)"
 PARAGRAPH_PATTERN = r"^[^#\n].*?\n(?=\n)"
 README_PARAGRAPH = """\
-A node starts in {start_s:.1f} s, and takes {memory_mb:.0f} MB of memory. The table divides Odradek's throughput by \
-that of Apache Kafka {kafka} with its defaults, so **below 1, Kafka wins**. All nodes and clients shared {cores} cores.
+A node starts in {fastest_s:.1f} to {slowest_s:.1f} s, depending on the machine, and takes {memory_mb:.0f} MB of \
+memory. The table divides Odradek's throughput by that of Apache Kafka {kafka} with its defaults, so **below 1, Kafka \
+wins**. All nodes and clients shared {cores} cores.
 """
 MEASUREMENT_HEADING = "The measurement"
 MEASUREMENT = """\
 `python -m tests.bench.readme` measured all figures except those of the OpenMessaging Benchmark at commit {commit}, \
 beside Apache Kafka {kafka}. A cell has the median of {runs} separate runs, and in brackets their range. **All nodes \
 and clients shared {cores} cores** of the type {processor}, with {file_system} and CPython {python}. The \
-[record kernel](../operating/compiled.md) was {kernel}, and the request path {request_path}. Kafka's JIT compilers \
+[record kernel](../operating/compiled.md) was {kernel}. The request path was interpreted, except in the columns \
+*compiled*, which show what `odradek compile` or a release wheel gives. Kafka's JIT compilers \
 still took up to {jit_percent:.0f} % of its processor time, and the tables subtract that time.
 """
 
@@ -66,11 +74,21 @@ def measured_commit(checkout: Path, package: Path) -> str:
     return git("rev-parse", "--short=8", "HEAD").strip()
 
 
-def measured_run(loads: list[str], quick: bool, folder: Path) -> figures.Run:
+def compile_request_path(directory: Path, quick: bool) -> None:
+    """Run `odradek compile`, unless the directory has a build already. Exits if the installation has one of its own."""
+    if chosen_build() is not None:
+        raise SystemExit("the tables lead with the interpreted request path: use an installation that is not compiled")
+    if not (directory / MANIFEST).exists():
+        progress("compiling the request path")
+        python = builds.present("MYPYC_OPT_LEVEL=0") if quick else builds.present()
+        peers.run([*python, *builds.MAIN, "compile", directory], builds.BUILD_TIMEOUT_S)
+
+
+def measured_run(loads: list[str], quick: bool, folder: Path, compiled: Path) -> figures.Run:
     """Measure those of the loads that have no result in the folder yet, and return all results in it."""
     folder.mkdir(parents=True, exist_ok=True)
     files = {load: folder / f"{load}.pickle" for load in published.LOADS}
-    for load, result in published.measure([load for load in loads if not files[load].exists()], quick):
+    for load, result in published.measure([load for load in loads if not files[load].exists()], quick, compiled):
         print(result.tables, end="\n\n", flush=True)
         files[load].write_bytes(pickle.dumps(result))
     return {load: pickle.loads(file.read_bytes()) for load, file in files.items() if file.exists()}
@@ -90,7 +108,6 @@ def measurement(runs: list[figures.Run], commit: str, kafka_version: str) -> str
         file_system=terms.file_system(tempfile.gettempdir()),
         python=platform.python_version(),
         kernel="compiled" if COMPILED else "interpreted",
-        request_path="compiled" if chosen_build() else "interpreted",
         jit_percent=max(jit_shares),
     )
     return wrapped(text)
@@ -118,9 +135,15 @@ def pages(runs: list[figures.Run], commit: str, kafka_version: str) -> dict[str,
         benchmarks = replaced(benchmarks, heading, TABLE_PATTERN, table)
     headlines = figures.headline_table(tables[figures.RATIOS_HEADING])
     readme = replaced((CHECKOUT / README).read_text("utf-8"), "Figures", TABLE_PATTERN, headlines)
-    start_ms, memory_mb = (median(row.medians(runs, "sync")) for row in figures.START.values())
-    cores = os.cpu_count()
-    text = README_PARAGRAPH.format(start_s=start_ms / 1000, memory_mb=memory_mb, kafka=kafka_version, cores=cores)
+    starts_ms, memories_mb = (row.medians(runs, "sync") for row in figures.START.values())
+    starts_s = [*KNOWN_STARTS_S, median(starts_ms) / 1000]
+    text = README_PARAGRAPH.format(
+        fastest_s=min(starts_s),
+        slowest_s=max(starts_s),
+        memory_mb=median(memories_mb),
+        kafka=kafka_version,
+        cores=os.cpu_count(),
+    )
     return {README: replaced(readme, "Figures", PARAGRAPH_PATTERN, wrapped(text)), BENCHMARKS: benchmarks}
 
 
@@ -156,7 +179,10 @@ def main() -> None:
     version = kafka_version()
     with scratch() as temporary:
         folder = (options.keep or temporary) / (f"{commit}-quick" if options.quick else commit)
-        runs = [measured_run(options.loads, options.quick, folder / str(run)) for run in range(options.runs)]
+        compiled = folder / "compiled"
+        compile_request_path(compiled, options.quick)
+        folders = [folder / str(number) for number in range(options.runs)]
+        runs = [measured_run(options.loads, options.quick, of_run, compiled) for of_run in folders]
     if absent := [load for load in published.LOADS if any(load not in run for run in runs)]:
         print(f"no page is changed: the tables also need the loads {','.join(absent)}")
         return

@@ -6,28 +6,29 @@ These tests give it made-up trials.
 import re
 import shutil
 import subprocess
+from pathlib import Path
 
 import pytest
 
 from tests.bench import figures, readme
 from tests.bench.sides import CHECKOUT
 from tests.bench.versus import idle, listings, published, rates, windows
-from tests.bench.versus.__main__ import chosen_options
 from tests.docs.markdown import long_lines
 
 VALUES = {"replicated": (300, 900, 800), "sync": (50, 150, 400), "kafka": (100, 200, 400), "kafka-flush": (10, 50, 100)}
 VALUES[published.LAST_RELEASE] = VALUES["sync"]
+VALUES[published.COMPILED] = (40, 100, 400)
 TRIALS = {"idle": idle.Start, "listings": listings.Trial, "rates": rates.Trial}
 
 
 def made_up_run(sync_factor=1):
     """A run of the real loads and sides, in which each field of a trial has one of `VALUES`."""
     run = {}
-    for load, arguments in published.LOADS.items():
-        options = chosen_options(arguments.split())
+    for load in published.LOADS:
+        options = published.options_of(load, quick=False, compiled=Path("build"))
         kind = TRIALS.get(options.measure, windows.Trial)
         by_side = {}
-        for side in ("sync", published.LAST_RELEASE) if load == "start" else options.sides:
+        for side in options.sides:
             factor = sync_factor if side == "sync" else 1
             by_side[side] = [kind(*[value * factor] * len(kind._fields)) for value in VALUES[side]]
         keys = [f"produce {load}", f"consume {load}"] if options.measure == "rates" else [load]
@@ -67,15 +68,40 @@ def checkout(tmp_path):
 def test_a_ratio_has_the_median_and_the_range_of_separate_runs():
     head, *rows = cells(table_of(written(), figures.RATIOS_HEADING))
 
-    assert head[1:] == ["`replicated` / Kafka", "`sync` / Kafka that syncs", "`sync` / Kafka"]
-    assert [row[1:] for row in rows] == [["3.00", "8.00 (4.00 to 16.00)", "1.50 (0.75 to 3.00)"]] * 9
+    assert head[1:] == [
+        "`replicated` / Kafka",
+        "`sync` / Kafka that syncs",
+        "`sync` / Kafka",
+        "`sync`, compiled / Kafka",
+    ]
+    assert [row[1:] for row in rows] == [["3.00", "8.00 (4.00 to 16.00)", "1.50 (0.75 to 3.00)", "0.50"]] * 9
 
 
 def test_a_figure_stands_beside_those_of_kafka_and_of_the_last_release():
     head, first, *_ = cells(table_of(written(), "Small traffic"))
 
-    assert head[1:] == ["Kafka", "Odradek, `sync`", "`sync` / release 0.9.0"]
-    assert first[1:] == ["200", "300 (150 to 600)", "2.00 (1.00 to 4.00)"]
+    assert head[1:] == ["Kafka", "Odradek, `sync`", "`sync`, compiled", "`sync` / release 0.9.0"]
+    assert first[1:] == ["200", "300 (150 to 600)", "100", "2.00 (1.00 to 4.00)"]
+
+
+def test_a_compiled_figure_stands_only_where_all_runs_agree_that_it_differs():
+    runs = [made_up_run(), made_up_run(0.5)]
+    for run in runs:
+        by_side = run["partitions"].trials["partitions"]
+        by_side[published.COMPILED] = [trial._replace(p99_ms=1) for trial in by_side[published.COMPILED]]
+
+    tables = figures.tables(runs)
+
+    head, *rows = cells(tables["Many clients"])
+    assert [row[head.index(figures.COMPILED_COLUMN)] for row in rows] == [figures.AS_INTERPRETED] * 5 + ["1"]
+    assert [heading for heading in figures.TABLES if figures.COMPILED_COLUMN in tables[heading]] == ["Many clients"]
+
+
+def test_an_installation_with_a_compiled_request_path_is_refused(tmp_path, monkeypatch):
+    monkeypatch.setattr(readme, "chosen_build", object)
+
+    with pytest.raises(SystemExit, match="lead with the interpreted"):
+        readme.compile_request_path(tmp_path, quick=True)
 
 
 def test_every_load_is_published_and_no_quantity_twice():
@@ -95,17 +121,17 @@ def test_a_figure_is_reported_only_if_it_is_worse_than_the_last_release_by_more_
 
 
 def test_a_late_failure_loses_no_result_and_the_next_run_measures_only_the_rest(tmp_path, monkeypatch, capsys):
-    def measure_only_the_first(loads, quick):
+    def measure_only_the_first(loads, quick, compiled):
         yield loads[0], published.Result({}, f"the tables of {loads[0]}")
         if loads[1:]:
             raise SystemExit("a client has failed")
 
     monkeypatch.setattr(published, "measure", measure_only_the_first)
     with pytest.raises(SystemExit):
-        readme.measured_run(["readers", "full"], False, tmp_path)
+        readme.measured_run(["readers", "full"], False, tmp_path, tmp_path)
     assert capsys.readouterr().out == "the tables of readers\n\n"
 
-    found = readme.measured_run(["readers", "full"], False, tmp_path)
+    found = readme.measured_run(["readers", "full"], False, tmp_path, tmp_path)
 
     assert [result.tables for result in found.values()] == ["the tables of readers", "the tables of full"]
 
@@ -137,8 +163,14 @@ def test_the_command_replaces_every_figure_and_commit_but_those_of_the_openmessa
 def test_the_readme_gets_the_medians_of_both_durabilities_against_the_default_of_kafka():
     _, *rows = cells(table_of(written(readme.README), "Figures"))
 
-    assert rows == [[title, "3.00", "1.50"] for title in figures.HEADLINE_ROWS]
-    assert "A node starts in 0.3 s, and takes 300 MB" in written(readme.README)
+    assert rows == [[title, "3.00", "1.50", "0.50"] for title in figures.HEADLINE_ROWS]
+    assert "A node starts in 0.3 to 1.0 s, depending on the machine, and takes 300 MB" in written(readme.README)
+
+
+def test_a_start_outside_of_the_known_range_widens_it():
+    slow = readme.pages([made_up_run(10), made_up_run(10)], "0123abcd", "4.4.0")[readme.README]
+
+    assert "A node starts in 0.3 to 1.5 s" in slow
 
 
 def test_the_figures_of_the_readme_are_those_of_the_manual():

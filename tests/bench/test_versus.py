@@ -54,6 +54,7 @@ def test_production_measures_and_counts_the_records_that_reach_the_group():
     assert all(number(times[name]) > 0 for name in ("records/s", "µs/record", "p50 ms"))
     assert all(number(counts[name]) > 0 for name in ("requests", "Produce", "FetchFollower", "OffsetCommit", "steps"))
     assert number(counts["Produce"]) <= number(counts["batches"]) <= 1000
+    assert 0 < number(counts["Produce on the fast path, %"]) <= 100
     if "System calls and syncs were not counted" in output:
         assert counts["system calls"] == counts["syncs"] == "not counted"
     else:

@@ -1,14 +1,15 @@
 """This module counts the work of all nodes of a broker: requests, batches, steps, system calls and syncs.
 
-Requests and batches come from the broker's metrics, steps from `counted_node.py`, and system calls from the kernel's
-tracepoints through `perf stat`. None of these stops a process, as a tracer would, but the last two slow it.
+Requests and batches come from the broker's metrics, steps and the paths of Produce from `counted_node.py`, and system
+calls from the kernel's tracepoints through `perf stat`. None of these stops a process, as a tracer would, but the last
+two slow it.
 
 Invariant: what cannot be counted is absent from the result, and is never reported as zero.
 """
 
 import re
+import struct
 import subprocess
-import sys
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
@@ -30,7 +31,10 @@ TRACEPOINTS = {
     "syscalls:sys_enter_fdatasync": "syncs",
 }
 FROM_METRICS = ("requests", *REQUESTS, "batches")
-COLUMNS = (*FROM_METRICS, "steps", *dict.fromkeys(TRACEPOINTS.values()))
+GENERAL_PRODUCES = "Produce on the general path"
+FAST_SHARE = "Produce on the fast path, %"
+"""The share of the Produce requests whose batches were all appended by the fast path."""
+COLUMNS = (*FROM_METRICS, FAST_SHARE, "steps", *dict.fromkeys(TRACEPOINTS.values()))
 PERF = ("env", "LC_ALL=C", "perf", "stat", "--field-separator=,", f"--event={','.join(TRACEPOINTS)}")
 
 KAFKA_QUERY = "?kafka.network:name=RequestsPerSec,"
@@ -50,7 +54,7 @@ def perf_failure() -> str | None:
 
 @contextmanager
 def counting(broker: Running, steps_directory: Path | None, is_kafka: bool) -> Iterator[Counter[str]]:
-    """Count during the block. Afterwards the yielded counter has the results, under the names in `COLUMNS`.
+    """Count during the block. Afterwards the yielded counter has the results, for `per_thousand`.
 
     Without the directory of `counted_node.py`, only the metrics are read, which costs nothing during the block.
     """
@@ -65,13 +69,22 @@ def counting(broker: Running, steps_directory: Path | None, is_kafka: bool) -> I
             found["batches"] = sum(map(int, batches))
         if steps_directory:
             files = (steps_directory / str(pid) for pid in broker.pids)
-            found["steps"] = sum(int.from_bytes(file.read_bytes(), sys.byteorder) for file in files)
+            by_node = [struct.unpack("QQ", file.read_bytes()) for file in files]
+            found["steps"], found[GENERAL_PRODUCES] = map(sum, zip(*by_node, strict=True))
         return found
 
     counts.subtract(totals())
     with _system_calls(broker.pids, counts) if steps_directory else nullcontext():
         yield counts
     counts.update(totals())
+
+
+def per_thousand(counts: Counter[str], records: float) -> dict[str, float]:
+    """Return the counts for 1,000 records, and `FAST_SHARE`, under the names in `COLUMNS`."""
+    found = {name: 1000 * count / records for name, count in counts.items()}
+    if GENERAL_PRODUCES in counts and counts["Produce"]:
+        found[FAST_SHARE] = 100 * (1 - counts[GENERAL_PRODUCES] / counts["Produce"])
+    return found
 
 
 def _metrics(broker: Running, query: str) -> str:

@@ -202,7 +202,7 @@ class Contest(NamedTuple):
             with counts.counting(traffic.cluster, self.steps_directory, SIDES[side].broker == "kafka") as counted:
                 trial, all_records = traffic.trial(seconds)
             if traffic.cluster.roles() == roles:
-                return trial._replace(counts={name: 1000 * count / all_records for name, count in counted.items()})
+                return trial._replace(counts=counts.per_thousand(counted, all_records))
             progress(f"{side} had an election, or an ISR has changed: the trial does not count")
         raise SystemExit(f"{side} has changed its roles in {ATTEMPTS} trials in a row")
 

@@ -7,6 +7,7 @@ clusters, and the loads that warm a JVM fastest come first.
 from argparse import Namespace
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import closing
+from pathlib import Path
 from typing import Any, NamedTuple
 
 from tests.bench.versus import builds, crowd, idle, listings, production, rates, windows
@@ -14,23 +15,25 @@ from tests.bench.versus.__main__ import chosen_options
 from tests.bench.versus.brokers import USUAL_CLEANER, JavaClient, started
 
 LAST_RELEASE = f"{builds.RELEASE}-sync"
-ALL_SIDES = f"{LAST_RELEASE},sync,replicated,kafka,kafka-flush"
+COMPILED = "compiled-sync"
+SYNCING_SIDES = f"{LAST_RELEASE},sync,{COMPILED}"
+ALL_SIDES = f"{SYNCING_SIDES},replicated,kafka,kafka-flush"
 RATES = f"rates --sides {ALL_SIDES} --trials 3 --seconds 1.5 --warm-s 15"
 CROWD = f"crowd --sides {ALL_SIDES} --trials 3 --warm-s 40"
-LISTINGS = f"listings --sides {LAST_RELEASE},sync,kafka --warm-s 30"
+LISTINGS = f"listings --sides {LAST_RELEASE},sync,kafka --warm-s 30"  # Their handlers are never compiled.
 LOADS = {
-    "start": "idle",
+    "start": f"idle --sides {SYNCING_SIDES}",
     "1k": RATES,
     "large-batches": f"{RATES} --warm-s 6",  # The load `1k` has run the same code.
     "100b": RATES,
     "one-by-one": RATES,
-    "requests": f"{CROWD} --sides {LAST_RELEASE},sync,replicated,kafka",
+    "requests": f"{CROWD} --sides {SYNCING_SIDES},replicated,kafka",
     "batches": f"{CROWD} --trials 5",
     "readers": CROWD,
-    "real-readers": f"{CROWD} --sides {LAST_RELEASE},sync,kafka",
+    "real-readers": f"{CROWD} --sides {SYNCING_SIDES},kafka",
     "partitions": CROWD,
     "full": f"production --sides {ALL_SIDES} --trials 5 --seconds 4 --warm-s 240",
-    "fixed": f"production --sides {LAST_RELEASE},sync,kafka --trials 3 --seconds 3 --warm-s 60",
+    "fixed": f"production --sides {SYNCING_SIDES},kafka --trials 3 --seconds 3 --warm-s 60",
     "metadata": LISTINGS,
     "offsets": LISTINGS,
     "configs": LISTINGS,
@@ -44,10 +47,16 @@ class Result(NamedTuple):
     tables: str
 
 
-def measure(loads: Collection[str], quick: bool) -> Iterator[tuple[str, Result]]:
-    """Yield each of these loads with its result, as soon as it is measured."""
+def options_of(load: str, quick: bool, compiled: Path) -> Namespace:
+    """Return the options of a load. `compiled` is the directory of `odradek compile` for the side `COMPILED`."""
     size = ["--quick"] if quick else []
-    chosen = {load: chosen_options([*arguments.split(), *size]) for load, arguments in LOADS.items() if load in loads}
+    build = ["--compiled", str(compiled)] if COMPILED in LOADS[load] else []
+    return chosen_options([*LOADS[load].split(), *size, *build])
+
+
+def measure(loads: Collection[str], quick: bool, compiled: Path) -> Iterator[tuple[str, Result]]:
+    """Yield each of these loads with its result, as soon as it is measured."""
+    chosen = {load: options_of(load, quick, compiled) for load in LOADS if load in loads}
 
     def of_measures(*measures: str) -> dict[str, Namespace]:
         return {load: options for load, options in chosen.items() if options.measure in measures}
@@ -66,8 +75,9 @@ def measure(loads: Collection[str], quick: bool) -> Iterator[tuple[str, Result]]
 
 
 def _starts(load: str, options: Namespace) -> Result:
-    found = idle.beside(builds.RELEASE, options.trials)
-    return Result({load: {"sync": found["present"], LAST_RELEASE: found[builds.RELEASE]}}, idle.table(found))
+    found = idle.beside(builds.RELEASE, options.trials, options.compiled)
+    by_side = {"sync": found["present"], COMPILED: found["compiled"], LAST_RELEASE: found[builds.RELEASE]}
+    return Result({load: by_side}, idle.table(found))
 
 
 def _with_all_sides(loads: dict[str, Namespace]) -> Namespace:
@@ -78,7 +88,7 @@ def _with_all_sides(loads: dict[str, Namespace]) -> Namespace:
 
 def _on_one_node(java: JavaClient, loads: dict[str, Namespace]) -> Iterator[tuple[str, Result]]:
     shared = _with_all_sides(loads)
-    with started(shared.sides, quick=shared.quick, settings=USUAL_CLEANER) as brokers:
+    with started(shared.sides, quick=shared.quick, compiled=shared.compiled, settings=USUAL_CLEANER) as brokers:
         rates.warm(java, brokers, rates.ROWS["1k"], shared.warm_s)  # A new JVM needs twice as long.
         for load, options in loads.items():
             if options.measure == "crowd":
