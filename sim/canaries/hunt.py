@@ -17,6 +17,7 @@ from odradek.sim.canaries.clusters import CLUSTER_CANARIES
 from odradek.sim.canaries.compaction import COMPACTION_CANARIES
 from odradek.sim.canaries.consumer_groups import CONSUMER_GROUP_CANARIES
 from odradek.sim.canaries.data_loss import DATA_LOSS_CANARIES
+from odradek.sim.canaries.fast_produce import FAST_PRODUCE_CANARIES
 from odradek.sim.canaries.guard_rails import GUARD_RAIL_CANARIES
 from odradek.sim.canaries.mirror import MIRROR_CANARIES
 from odradek.sim.canaries.misbehaviour import MISBEHAVIOUR_CANARIES
@@ -52,6 +53,7 @@ CANARIES: Final = (
     *GUARD_RAIL_CANARIES,
     *MIRROR_CANARIES,
     *DATA_LOSS_CANARIES,
+    *FAST_PRODUCE_CANARIES,
     *READ_BOUND_CANARIES,
     *SHARE_CANARIES,
     *SHARE_WAIT_CANARIES,

@@ -7,7 +7,9 @@ import pytest
 
 from odradek.core.limits import Limits
 from odradek.core.requests.produce import fast
+from odradek.core.requests.produce.runs import MultiPartitionProduce
 from odradek.sim.canaries.edits import Edit, edited
+from odradek.sim.canaries.scene_builder import CLIENT_OPTIONS, Scene
 from odradek.sim.clients.options import COMBINES
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.plans.plan import configured
@@ -15,6 +17,8 @@ from odradek.sim.report.explain import explained
 from odradek.sim.report.fleet import quickly
 from odradek.sim.run import OK, perform
 from odradek.sim.workloads.crowd import MET, POSTPONED, SHARED, TOGETHER
+from odradek.sim.workloads.table import DRAWN
+from tests.support.patches import count_calls
 
 
 def plan(nodes, *more, seed="5"):
@@ -37,6 +41,33 @@ def test_requests_that_share_their_work_break_no_rule(nodes, more, seed):
     assert outcome.tallies[MET] > 0
     assert outcome.tallies[TOGETHER] > 0
     assert outcome.tallies[POSTPONED] > 0
+
+
+def test_plain_seeds_reach_the_fast_path_with_several_partitions(monkeypatch):
+    responded = count_calls(monkeypatch, MultiPartitionProduce, "succeed")
+
+    for seed in range(1, 13):
+        outcome = quickly(draw_plan(str(seed), nodes=1, workloads=(DRAWN,)))
+        assert outcome.code == OK, f"seed {seed}: {outcome.rule}: {outcome.what}"
+        if responded:
+            break
+
+    assert responded
+
+
+def test_requests_with_several_partitions_break_no_rule_when_their_leaders_are_cut_off(monkeypatch):
+    scene = Scene("1", 3, 9000, partitions=6, topic={"min.insync.replicas": "2"})
+    for _ in range(2):
+        scene.client("producer", 150, idempotent=True, **CLIENT_OPTIONS["plain"], **{COMBINES: 1.0})
+    for other in (0, 1):
+        scene.fault(2500, "part", "n1", other=other, way="both", ms=4000, overlaps=True)
+    scene.change(short_ending=True, tied=True)
+    failed = count_calls(monkeypatch, MultiPartitionProduce, "to_general")
+
+    outcome = perform(scene.plan, hashed=False)
+
+    assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"
+    assert failed
 
 
 def test_an_explanation_names_the_requests_that_were_taken():

@@ -5,6 +5,7 @@ from random import Random
 
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Append
 from odradek.core.errors import ErrorCode
 from odradek.core.events import Woke
@@ -97,6 +98,31 @@ def test_a_request_that_exceeds_the_work_of_a_turn_takes_turns_and_is_not_overta
         crowd.lab.mono += 1
         crowd.lab.feed(Woke())
     assert outcomes(crowd, 0) == [list(range(3 * per_turn)), [3 * per_turn]]
+
+
+@pytest.mark.parametrize("code", [ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.KAFKA_STORAGE_ERROR])
+def test_a_leader_that_fails_takes_only_its_own_partition_with_it(code):
+    crowd = Crowd()
+    crowd.stall()
+    send(crowd, 0, [(0, batch(b"v")), (1, batch(b"v")), (1, batch(b"v"))])
+    crowd.offer()
+    crowd.lab.feed()
+
+    crowd.broker.leader_of("t", 1).fail(code, Out())
+    assert len(crowd.broker.parked) == 1
+    crowd.lab.release()
+    assert outcomes(crowd, 0) == [[2, code.name, code.name]]
+
+
+def test_a_later_partition_below_its_min_isr_gets_no_batch():
+    crowd = Crowd()
+    leader = crowd.broker.leader_of("t", 1)
+    leader.under_min_isr = True
+    send(crowd, 0, [(0, batch(b"v")), (1, batch(b"v"))])
+
+    assert crowd.offer() == [1]
+    crowd.lab.feed()
+    assert (outcomes(crowd, 0), leader.log.end) == ([[2, "NOT_ENOUGH_REPLICAS"]], 0)
 
 
 def test_compressed_batches_with_keys_are_not_decoded():
