@@ -130,7 +130,7 @@ def describe(argv: list[str]) -> int:
     which.add_argument("--offsets", action="store_true", help="offsets and lag (this is the default)")
     which.add_argument("--members", action="store_true", help="the members of the group")
     which.add_argument("--state", action="store_true", help="the group's state and coordinator")
-    which.add_argument("--status", action="store_true", help="lag in seconds, and the verdict in each partition")
+    which.add_argument("--status", action="store_true", help="lag in seconds, the verdict in each partition, and why")
     which.add_argument("--waiting", action="store_true", help="of a share group: what waits for a retry or a delay")
     _watch_option(parser)
     parser.add_argument("-v", "--verbose", action="store_true", help="with --members: which partitions each has")
@@ -140,6 +140,7 @@ def describe(argv: list[str]) -> int:
     args = parser.parse_args(argv)
     code = 0
     names: list[str] = []
+    not_found: list[str] = []
     args.streams = args.status
     with client(args) as connected:
 
@@ -150,6 +151,8 @@ def describe(argv: list[str]) -> int:
             except ServerError as error:
                 await_earlier_tasks()
                 code = show_errors([error])
+                if error.code == ErrorCode.GROUP_ID_NOT_FOUND:
+                    not_found.append(name)
                 return
             show = _prepared(args, connected, state)
             await_earlier_tasks()
@@ -159,6 +162,10 @@ def describe(argv: list[str]) -> int:
             code |= show() or 0
 
         together(args.names, describe_one).checked()
+        if args.status and not_found:
+            from odradek.io.cli.manage.lag_status import show_causes_of_missing  # noqa: PLC0415 - start-up time
+
+            show_causes_of_missing(connected, not_found)
         return code | (_verdicts(args, connected, names) if args.status and names else 0)
 
 
@@ -196,10 +203,12 @@ def _verdicts(args: argparse.Namespace, connected: Client, names: list[str] | No
     from odradek.io.cli.manage import lag_status as glance  # noqa: PLC0415 - start-up time
 
     report = glance.watched(connected, names, args.watch, names is not None and args.read_committed)
+    report = glance.with_causes(connected, report)
     if names is None:
-        show_rows(args.output, *glance.of_groups(report, glance.rebalancing(connected, report)))
+        show_rows(args.output, *glance.of_groups(report))
     else:
         show_rows(args.output, *glance.of_partitions(report))
+        glance.show_causes(report)
     missing = [name for name in names or () if name not in report.groups and report.reading.all_groups]
     return show_errors(ServerError(ErrorCode.GROUP_ID_NOT_FOUND, f"group {shown(name)}") for name in missing)
 

@@ -1,22 +1,22 @@
 """This module implements `--status` of `odradek group list` and `group describe`: it watches the lag for a short time,
-and then builds a table of the verdicts of `tools.lag`.
+and then builds a table of the verdicts of `tools.lag`, with the reasons that `tools.causes` finds.
 
 Invariant: it waits only while a partition has had a lag at every reading, or cannot be read.
 """
 
 import sys
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from time import monotonic, sleep
-from types import MappingProxyType
 
 from odradek.io.cli.shared.listings import show_vanished
+from odradek.io.cli.shared.observations import show_observations
 from odradek.io.cli.shared.progress import StatusLine
 from odradek.io.cli.shared.terminal import with_connection
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.lag import lag_of
 from odradek.io.client.coverage import Vanished
-from odradek.io.tools.groups.rebalances import RebalanceWatch
-from odradek.io.tools.lag.monitor import Monitor, PartitionLag, Report
+from odradek.io.tools.causes.watch import CauseWatch, observe_missing_groups
+from odradek.io.tools.lag.monitor import GroupLag, Monitor, PartitionLag, Report
 from odradek.io.tools.lag.reading import Reading
 from odradek.io.tools.lag.verdict import WINDOW, Status
 
@@ -79,24 +79,33 @@ def _unread(report: Report, name: str) -> dict[TopicPartition, int | None]:
     return {at: known[at].offset for at in missing if at.topic in topics}
 
 
-def rebalancing(client: Client, report: Report) -> dict[str, str]:
-    """Return a warning for each group that keeps rebalancing, by group name. The number of groups that are examined and
-    the time for it are limited, so groups with members are examined first."""
-    return RebalanceWatch(groups_per_poll=1000, seconds_per_poll=5.0).poll(client, report.reading.groups)
+def with_causes(client: Client, report: Report) -> Report:
+    """Add the observations to the report. The number of groups that are examined and the time for it are limited, so
+    groups with members are examined first."""
+    return CauseWatch(groups_per_poll=1000, seconds_per_poll=5.0).poll(client, report)
 
 
-def of_groups(report: Report, rebalance_warnings: Mapping[str, str] = MappingProxyType({})) -> Table:
-    """Build the status table with one row for each group. A group that keeps rebalancing is at least WARN."""
+def show_causes(report: Report) -> None:
+    """Print the observations of the groups in full, with their advice."""
+    for name, group in report.groups.items():
+        show_observations("group", name, group.observations)
+
+
+def show_causes_of_missing(client: Client, names: Collection[str]) -> None:
+    """Print what the nodes know of groups that do not exist."""
+    for name, observations in observe_missing_groups(client, names).items():
+        show_observations("group", name, observations)
+
+
+def of_groups(report: Report) -> Table:
+    """Build the status table with one row for each group."""
     rows: list[tuple[object, ...]] = []
     for name, group in report.groups.items():
         worst = group.worst
-        why = f"{worst.place} {worst.status.name}: {_why(worst)}" if worst and _why(worst) else None
-        status = group.status
-        if name in rebalance_warnings:
-            status = max(status, Status.WARN)
-            why = "; ".join(filter(None, [why, rebalance_warnings[name]]))
-        verdict: tuple[object, ...] = group.lag, group.seconds, status.name, why
-        if group.status is Status.OK and (unread := _unread(report, name)):
+        where = f"{worst.place} {worst.status.name}: " if worst and worst.status is not Status.OK else ""
+        why = where + with_connection(group.reason) or None
+        verdict: tuple[object, ...] = group.lag, group.seconds, group.overall_status.name, why
+        if group.overall_status is Status.OK and (unread := _unread(report, name)):
             verdict = None, None, None, f"{min(unread)}: {UNREAD}"
         rows.append((name, group.group.state, len(group.group.members), *verdict))
     return "GROUP STATE MEMBERS LAG LAG-SECONDS STATUS WHY", rows
@@ -112,8 +121,8 @@ def of_partitions(report: Report) -> Table:
             partition.end,
             partition.lag,
             partition.seconds,
-            partition.status.name,
-            _why(partition),
+            group.status_of(partition).name,
+            _why(group, partition),
         )
         for name, group in report.groups.items()
         for partition in group.partitions.values()
@@ -127,5 +136,5 @@ def _committed(partition: PartitionLag) -> int | None:
     return partition.offset if partition.committed else None
 
 
-def _why(partition: PartitionLag) -> str | None:
-    return None if partition.status is Status.OK else with_connection(partition.meaning)
+def _why(group: GroupLag, partition: PartitionLag) -> str | None:
+    return None if group.status_of(partition) is Status.OK else with_connection(group.meaning_of(partition))

@@ -15,7 +15,8 @@ from odradek.io.base.quantities import TIME_FORMS, duration_ms
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_rows, show_vanished
 from odradek.io.cli.shared.places import FORM, partitions_named
-from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, warn
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, warn, with_connection
+from odradek.io.tools.causes.pending import reset_warnings
 from odradek.io.tools.destructive import steps
 from odradek.io.tools.formats.moments import AT, END, START, TIME, BadMoment, Moment, moment
 from odradek.io.tools.groups.offset_reset import CURRENT, SHIFT, covering_all_topics, new_offsets, require_empty
@@ -49,6 +50,7 @@ def reset_offsets(argv: list[str]) -> int:
             raise Failed(f"group {args.group} has no committed offsets: name topics with --topic")
         offsets, warnings = new_offsets(connected, target, partitions, committed)
         warn(warnings)
+        warn(map(with_connection, [] if group.share else reset_warnings(connected, args.group, offsets)))
         if args.execute:
             offsets = group.move(connected, offsets)
         if offsets:

@@ -19,6 +19,7 @@ from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.admin.tiers import remote_logs
 from odradek.io.client.coverage import Coverage
 from odradek.io.client.errors import ClientError
+from odradek.io.tools.causes.timestamps import future_timestamps
 from odradek.io.tools.destructive import steps
 from odradek.io.tools.formats.moments import FORMS, TIME, BadMoment, moment, resolved
 
@@ -104,6 +105,7 @@ def trim(argv: list[str]) -> int:
             starts = {
                 partition: min(at, last[partition]) if at >= 0 else last[partition] for partition, at in at_time.items()
             }
+            warn(f"{observation.text}." for observation in future_timestamps(connected, partitions, now_ms))
         else:
             starts = {
                 partition: max(first[partition], resolved(target, first[partition], last[partition]))

@@ -199,9 +199,13 @@ def _sizes(connected: Client, topics: Mapping[str, Topic]) -> dict[str, str | No
 
 def describe(argv: list[str]) -> int:
     """Run `odradek topic describe`, which shows partitions and settings in the format of Kafka's tool."""
+    from odradek.io.cli.shared import observations  # noqa: PLC0415 - start-up time
+    from odradek.io.tools.causes.topics import observe_topics  # noqa: PLC0415 - start-up time
+
     parser = Parser(
         f"{PROG} describe",
-        "Show topics in the format of Kafka's tool: a line for the topic, and one for each partition.",
+        "Show topics in the format of Kafka's tool: a line for the topic, and one for each partition. What the "
+        "cluster has observed about them, and the writers of named topics, go to standard error.",
         "examples:\n  odradek topic describe events\n  odradek topic describe            # all of them\n"
         "  odradek topic describe events -o json | jq .configs",
     )
@@ -216,13 +220,19 @@ def describe(argv: list[str]) -> int:
         configs = read_configs(connected, TOPIC, topics)
         eligible = connected.retry(lambda: eligible_replicas(connected, list(topics)))
         factors = replication_factors(connected, topics)
+        observed = observe_topics(connected, topics, reads_logs=bool(args.names))
         topics = named.succeeded | unnamed.remaining()
     settings = {name: settings_of(entries) for name, entries in configs.succeeded.items()}
     for name, topic in topics.items():
         wanted = [setting for setting in settings.get(name, ()) if args.all_configs or not setting.default]
         factor = factors[name][0]
         fields = _object(topic, factor, wanted) | ({} if name in settings else {"configs": None})
+        fields["writers"] = list(map(observations.writer_fields, observed[name].writers))
+        fields["observations"] = list(map(observations.observation_fields, observed[name].observations))
         show_result(args.output, description(topic, factor, wanted, eligible).removesuffix("\n"), **fields)
+        if args.output == "text":
+            observations.show_writers(name, observed[name].writers if args.names else ())
+            observations.show_observations("topic", name, observed[name].observations)
     return show_gaps("settings", configs.errors.values()) | show_errors(named.errors.values())
 
 

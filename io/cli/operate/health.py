@@ -3,19 +3,27 @@
 Invariant: the exit code is 0 only for a healthy cluster.
 """
 
+import sys
 from time import monotonic, sleep
 
 from odradek.io.base.advice import recommended_commands
 from odradek.io.base.text import shown
 from odradek.io.cli.shared.listings import output_option, show_result
+from odradek.io.cli.shared.observations import observation_fields, show_observations
 from odradek.io.cli.shared.progress import StatusLine
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, connection_options, positive, warn
+from odradek.io.client import Client
+from odradek.io.tools.causes.topics import observe_cluster
 from odradek.io.tools.health.findings import DEFAULTS_DIFFER, INVALID_DEFAULTS, KINDS, Health, Status
 from odradek.io.tools.health.watch import HealthWatch
+from odradek.io.tools.lag.observation import Observation
 
 TIMEOUT_S = 10.0
 WAIT_S = 300.0
 PAUSE_S = 0.5
+APPLICATIONS_SHARE = 0.25
+"""The part of `--timeout` that the observations about applications may take."""
+OBSERVATIONS_MAX = 25
 
 NOT_WAITED_FOR = (DEFAULTS_DIFFER, INVALID_DEFAULTS)
 """With `--wait`, these findings are only warnings on stderr. They end with a rolling restart that corrects the nodes'
@@ -52,10 +60,26 @@ def health(argv: list[str]) -> int:
     output_option(parser, "one object")
     add_cluster_options(parser, controllers=True, timeout_s=TIMEOUT_S)
     args = parser.parse_args(argv)
-    watch = HealthWatch(client(args), args.timeout, connection_options(args))
-    report = _wait_until_healthy(watch, args.wait, args.ignore)
-    show_result(args.output, _text(report), **_object(report))
+    connected = client(args)
+    report = _wait_until_healthy(HealthWatch(connected, args.timeout, connection_options(args)), args.wait, args.ignore)
+    troubles = _troubles_of_applications(connected, report, args.timeout * APPLICATIONS_SHARE)
+    observations = [{"topic": topic or None, **observation_fields(observation)} for topic, observation in troubles]
+    show_result(args.output, _text(report), **_object(report), observations=observations)
+    if args.output == "text":
+        for topic, observation in troubles[:OBSERVATIONS_MAX]:
+            show_observations("topic", topic, [observation])
+        if more := len(troubles[OBSERVATIONS_MAX:]):
+            print(f"Observed: {more} more, which -o json lists.", file=sys.stderr)
     return report.status.value
+
+
+def _troubles_of_applications(connected: Client, report: Health, seconds: float) -> list[tuple[str, Observation]]:
+    """What clients suffer from. It does not change the status, so that rolling restarts go on. It is left out while
+    the cluster itself has a more urgent problem, for which the requests would only wait."""
+    if report.status in (Status.CRITICAL, Status.UNKNOWN) or any(node.broker and node.failure for node in report.nodes):
+        return []
+    with connected.twin(seconds, 0) as own:
+        return observe_cluster(own, seconds)
 
 
 def _wait_until_healthy(watch: HealthWatch, wait_s: float, ignored: list[str]) -> Health:

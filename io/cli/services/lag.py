@@ -21,14 +21,17 @@ from odradek.io.broker.metrics.server import Page, Server, line
 from odradek.io.broker.notes import Notes
 from odradek.io.cli.shared.listening import listening
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, positive, run
-from odradek.io.client import Client
 from odradek.io.client.errors import ClientError
+from odradek.io.tools.causes.watch import CauseWatch
 from odradek.io.tools.health import metrics as health_metrics
 from odradek.io.tools.health.watch import HealthWatch
 from odradek.io.tools.lag import burrow
 from odradek.io.tools.lag.metrics import exposition
-from odradek.io.tools.lag.monitor import Monitor, Report
+from odradek.io.tools.lag.monitor import GroupLag, Monitor, Report
 from odradek.io.tools.lag.verdict import Status
+
+GROUPS_PER_POLL = 100
+CAUSES_S = 2.0
 
 
 def main(argv: list[str]) -> int:
@@ -41,8 +44,13 @@ def lag(argv: list[str]) -> int:
     args = _options(argv)
     sock = listening(args.listen)
     monitor = Monitor(only=args.group, seconds=not args.no_seconds, stable=args.read_committed)
+    causes = CauseWatch(GROUPS_PER_POLL, CAUSES_S, reads_records=False)
     with client(args) as connected:
-        pages = LagPages(monitor.poll(connected), args.name, args.interval, HealthWatch(connected))
+
+        def read_report() -> Report:
+            return causes.poll(connected, monitor.poll(connected))
+
+        pages = LagPages(read_report(), args.name, args.interval, HealthWatch(connected))
         notes = Notes(sys.stderr, "info", args.log_format)
         address = shown(sock)
         Thread(target=trio.run, args=(pages.server(notes).run, sock), daemon=True).start()
@@ -53,7 +61,7 @@ def lag(argv: list[str]) -> int:
             while True:
                 sleep(max(args.interval - spent, args.interval / 2))
                 began = monotonic()
-                _poll(monitor, connected, pages, notes)
+                _poll(read_report, pages, notes)
                 spent = monotonic() - began
         except (KeyboardInterrupt, SystemExit):
             return 0
@@ -102,9 +110,9 @@ class LagPages:
         return self._failed() or Page(code, (json.dumps(body).encode(),), "application/json")
 
 
-def _poll(monitor: Monitor, connected: Client, pages: LagPages, notes: Notes) -> None:
+def _poll(read_report: Callable[[], Report], pages: LagPages, notes: Notes) -> None:
     try:
-        report = monitor.poll(connected)
+        report = read_report()
     except ClientError as error:
         if not pages.failure:
             notes.tell("the cluster cannot be read", level="warning", why=str(error))
@@ -121,11 +129,18 @@ def _log_changes(before: Report | None, report: Report, notes: Notes) -> None:
         if before is None or problem not in before.reading.problems:
             notes.tell("a part of the cluster cannot be read", level="warning", why=problem)
     for name, group in report.groups.items():
-        old = before.groups[name].status if before is not None and name in before.groups else Status.OK
-        if group.status is not old and (worst := group.worst) is not None:
-            level = "info" if group.status is Status.OK else "warning"
-            why = f"{worst.place}: {worst.meaning}"
-            notes.tell("verdict changed", level=level, group=name, status=group.status.name, lag=group.lag, why=why)
+        old = before.groups[name].overall_status if before is not None and name in before.groups else Status.OK
+        if (status := group.overall_status) is not old:
+            level = "info" if status is Status.OK else "warning"
+            notes.tell("verdict changed", level=level, group=name, status=status.name, lag=group.lag, why=_why(group))
+
+
+def _why(group: GroupLag) -> str:
+    """The reason for a group's status, without users, hosts or keys."""
+    worst = group.worst
+    is_news = worst is not None and (worst.status is not Status.OK or not group.warns)
+    reasons = [f"{worst.place}: {worst.meaning}"] if worst is not None and is_news else []
+    return "; ".join([*reasons, *(one.public_fact for one in group.observations if one.is_recent)])
 
 
 def _options(argv: list[str]) -> argparse.Namespace:

@@ -29,6 +29,7 @@ from odradek.io.client.admin.groups import (
 from odradek.io.client.coverage import Vanished
 from odradek.io.client.errors import ServerError
 from odradek.io.client.tasks import await_earlier_tasks, together
+from odradek.io.tools.causes.pending import reset_warnings
 from odradek.io.tools.destructive import steps
 from odradek.io.tools.formats.moments import AT, END, START, TIME, Moment
 from odradek.io.tools.groups.offset_files import offsets_file
@@ -194,6 +195,7 @@ def reset(
             partitions = sorted(partition for partition in committed if inputs is None or partition.topic in inputs)
         client.topics({partition.topic for partition in partitions})
         offsets, warnings = new_offsets(client, args.to or Moment(CURRENT), partitions, committed)
+        warnings += [] if idle.share else reset_warnings(client, name, offsets)
         if args.execute:
             offsets = idle.move(client, offsets)
     await_earlier_tasks()

@@ -71,7 +71,8 @@ def deleting_records(partitions: Collection[TopicPartition], which: str = "the o
 def adding_partitions(topic: str) -> DestructiveStep:
     return DestructiveStep(
         f"This adds partitions to topic {shown(topic)}, so new records of a key may go to another partition than its "
-        "old ones. A Kafka Streams application with state that reads the topic fails until it is reset.",
+        "old ones. A Kafka Streams application with state that reads the topic fails until it is reset. Groups with "
+        "auto.offset.reset=latest may skip the records that reach the new partitions before their members notice them.",
         "Partitions cannot be removed again.",
     )
 
@@ -113,7 +114,7 @@ def _losing_offsets(what: str) -> DestructiveStep:
 def resetting_offsets(group: str, partitions: Collection[TopicPartition]) -> DestructiveStep:
     return DestructiveStep(
         f"This replaces the offsets of group {shown(group)} in {named('partition', partitions)}.",
-        "The cluster does not keep the old offsets; another reset can set them again.",
+        "The cluster does not keep the old offsets for long; another reset can set them again.",
     )
 
 

@@ -15,6 +15,7 @@ from odradek.core.log.files.losses import Loss
 from odradek.io.client import Topic, TopicPartition
 from odradek.io.client.admin.cluster import Feature, Quorum
 from odradek.io.client.admin.txns import PartitionProducer
+from odradek.io.tools.lag import observation
 from odradek.io.tools.mirror.status import Standing
 
 
@@ -291,3 +292,5 @@ class Evidence(NamedTuple):
     hanging: Sequence[PartitionProducer] = ()
     gaps: Sequence[Gap] = ()
     mirrors: Sequence[Standing] = ()
+    leftover_throttle: observation.Observation | None = None
+    """The replicas that a replication throttle keeps out of sync, although they are not being reassigned."""

@@ -31,6 +31,7 @@ from odradek.io.client.coverage import Coverage, Vanished
 from odradek.io.client.errors import ClientError, TimedOut, Unreachable, Unsupported, check, is_denied
 from odradek.io.client.link import Link
 from odradek.io.client.tasks import both
+from odradek.io.tools.causes.throttles import leftover_throttle
 from odradek.io.tools.health.evidence import Certificate, Disk, Evidence, Gap, NodeEvidence, NodeState, parse_state
 from odradek.io.tools.mirror.status import read_standings
 
@@ -236,6 +237,8 @@ class _Examination:
                 self.found = self.found._replace(adding={moved: move.adding for moved, move in moves.items()})
                 for name, later in own.find_topics(under_replicated).succeeded.items():
                     topics[name] = _with_recovered_partitions(topics[name], later)
+                running = [node.id for node in self._nodes.values() if not node.failure and not node.fenced]
+                self.found = self.found._replace(leftover_throttle=leftover_throttle(own, topics, moves, running))
         with _noting(self.gaps, "replicas of internal topics"):
             self.found = self.found._replace(shortfalls=self._shortfalls(client, topics))
 

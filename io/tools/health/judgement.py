@@ -385,9 +385,12 @@ def _partitions(evidence: Evidence, troubled: Mapping[TopicPartition, TroubledPa
             advice = f"Check the network of {_named('node', leaders)}, from which the other replicas cannot replicate."
         elif missing and blamed.issuperset(missing):
             advice = f"Check the network of {_named('node', missing)}: see the finding {kinds.MACHINE_FAULT.name}."
-        yield Finding(
-            kind, f"{_some(len(affected), 'partition')} {what}: {_first(affected)}", advice, amount=len(affected)
-        )
+        text = f"{_some(len(affected), 'partition')} {what}: {_first(affected)}"
+        throttle = evidence.leftover_throttle
+        if throttle is not None and not set(throttle.partitions).isdisjoint(affected):
+            remedy = f"{throttle.text[0].upper()}{throttle.text[1:]}."
+            advice = remedy if set(throttle.partitions).issuperset(affected) else f"{remedy} For the others: {advice}"
+        yield Finding(kind, text, advice, amount=len(affected))
 
 
 def _stalled(evidence: Evidence, troubled: Mapping[TopicPartition, TroubledPartition]) -> Iterator[Finding]:

@@ -11,6 +11,7 @@ from odradek.io.client import TopicPartition
 from odradek.io.tools.formats.prometheus import Sample, family, labels
 from odradek.io.tools.lag.monitor import GroupLag, Report
 from odradek.io.tools.lag.reading import Reading
+from odradek.io.tools.lag.verdict import Status
 
 GAUGES = {
     "kafka_brokers": "Live brokers.",
@@ -37,6 +38,10 @@ GAUGES = {
     "burrow_kafka_consumer_current_offset": "The committed offset.",
     "burrow_kafka_topic_partition_status": "The verdict in a partition: 1 OK, 2 WARN, 4 STOP, 5 STALL, 6 REWIND.",
     "burrow_kafka_topic_partition_offset": "The end of the log.",
+    "odradek_group_status": "The verdict on a group, with past losses and rebalances: 1 OK, 2 WARN, 3 ERR.",
+    "odradek_group_stalled_partitions": "Partitions that a member has, and in which the offset does not move.",
+    "odradek_group_lost_records": "Records that were deleted before they were read, until 15 minutes after that.",
+    "odradek_group_cause": "1 for each kind of cause that was observed lately.",
     "odradek_lag_reading_timestamp_seconds": "When the cluster was last read.",
     "odradek_lag_reading_problems": "Parts of the cluster that could not be read then.",
 }
@@ -82,6 +87,11 @@ def _group(group: GroupLag, reading: Reading, cluster: str) -> _Samples:
     yield "kafka_consumergroup_members", own, len(group.group.members)
     yield "burrow_kafka_consumer_lag_total", burrow, group.lag
     yield "burrow_kafka_consumer_status", burrow, int(group.status)
+    yield "odradek_group_status", own, int(group.overall_status)
+    yield "odradek_group_stalled_partitions", own, sum(lag.status is Status.STALL for lag in group.partitions.values())
+    yield "odradek_group_lost_records", own, group.lost
+    for cause in dict.fromkeys(observation.cause for observation in group.observations if observation.is_recent):
+        yield "odradek_group_cause", f"{own},{labels(cause=cause)}", 1
     topics = reading.cluster.topics
     for name in dict.fromkeys(suffix.topic for suffix in group.partitions if suffix.topic in topics):
         topic = labels(topic=name)

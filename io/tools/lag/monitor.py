@@ -10,8 +10,12 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import EMPTY, Group, Member
 from odradek.io.client.admin.lag import lag_of
 from odradek.io.tools.lag.ages import Age, Ages, Key
+from odradek.io.tools.lag.observation import HOLDS_BACK_MEMBERS, Cause, Observation
 from odradek.io.tools.lag.reading import Reading, read
 from odradek.io.tools.lag.verdict import MAYBE_LOST, MEANING, NO_COMMIT, Status, Window
+
+FACTS_MAX = 3
+"""The most observations in the one line that gives the reason for a status."""
 
 
 class PartitionLag(NamedTuple):
@@ -38,6 +42,16 @@ class PartitionLag(NamedTuple):
     markers and aborted records followed, and before it if a deletion has pushed the group forward."""
 
     @property
+    def is_loss_certain(self) -> bool:
+        """Whether the `lost` offsets cannot be just the marker of a transaction."""
+        return self.lost > 0 and self.status is not Status.WARN
+
+    @property
+    def waits_for_transaction(self) -> bool:
+        """Whether the group is behind, and an open transaction keeps `read_committed` consumers from going on."""
+        return self.age.open_transaction is not None and self.status not in (Status.OK, Status.REWIND)
+
+    @property
     def meaning(self) -> str:
         """Return the status of this partition's lag as a sentence for the user. If an open transaction blocks
         `read_committed` consumers, the sentence names that transaction instead of blaming the group's member."""
@@ -46,7 +60,7 @@ class PartitionLag(NamedTuple):
                 MAYBE_LOST if self.status is Status.WARN else f"{self.lost} records were deleted before they were read"
             )
         usual = MEANING[self.status] if self.committed or self.status is Status.OK else NO_COMMIT
-        if self.age.open_transaction is None or self.status in (Status.OK, Status.REWIND):
+        if not self.waits_for_transaction:
             return usual
         command = f"odradek txn describe-producers --topic={self.place.topic} --partition {self.place.partition}"
         transaction = (
@@ -64,6 +78,8 @@ class GroupLag(NamedTuple):
     """The group's lag in each partition, sorted by partition. A partition is included if it has a committed offset, or
     if it has records and is assigned to a member."""
     share: bool = False
+    observations: tuple[Observation, ...] = ()
+    """Why the group suffers, the most important first. Only a report that has passed a `CauseWatch` has them."""
 
     @property
     def worst(self) -> PartitionLag | None:
@@ -74,6 +90,56 @@ class GroupLag(NamedTuple):
     def status(self) -> Status:
         worst = self.worst
         return Status.OK if worst is None else min(worst.status, Status.ERR)
+
+    @property
+    def warns(self) -> bool:
+        """Whether an observation makes the group at least WARN, even if it keeps up now."""
+        return any(observation.warns for observation in self.observations)
+
+    @property
+    def overall_status(self) -> Status:
+        """The status with the observations. `status` follows Burrow's rules alone."""
+        return max(self.status, Status.WARN) if self.warns else self.status
+
+    def public(self) -> "GroupLag":
+        """A copy whose reasons have no users, hosts, keys or values."""
+        return self._replace(observations=tuple(observation.public() for observation in self.observations))
+
+    def status_of(self, partition: PartitionLag) -> Status:
+        """The status of one partition, with the observations that concern it."""
+        warns = any(one.warns and one.concerns(partition.place) for one in self.observations)
+        return max(partition.status, Status.WARN) if warns else partition.status
+
+    def meaning_of(self, partition: PartitionLag) -> str:
+        """The reason for `status_of` in one line."""
+        return "; ".join(self._reasons(partition)[: FACTS_MAX + 1]) or partition.meaning
+
+    @property
+    def reason(self) -> str:
+        """The reason for `overall_status`, and what else was observed lately, in one line; empty if all is well."""
+        of_worst = [] if self.worst is None else self._reasons(self.worst)
+        facts = [observation.fact for observation in self.observations if observation.is_recent]
+        return "; ".join(list(dict.fromkeys([*of_worst, *facts]))[: FACTS_MAX + 1])
+
+    def _reasons(self, partition: PartitionLag) -> list[str]:
+        """The meaning of the partition's status, unless it would blame a member that is held back, and the facts."""
+        observations = [one for one in self.observations if one.concerns(partition.place)]
+        causes = {observation.cause for observation in observations}
+        facts = [observation.fact for observation in observations]
+        if partition.status is Status.OK:
+            return facts if any(observation.warns for observation in observations) else []
+        is_named = Cause.OPEN_TRANSACTION in causes
+        if partition.lost or (partition.waits_for_transaction and not is_named):
+            return [partition.meaning, *facts]
+        if partition.status is Status.STALL and not causes.isdisjoint(HOLDS_BACK_MEMBERS):
+            return facts
+        return [MEANING[partition.status] if is_named else partition.meaning, *facts]
+
+    @property
+    def lost(self) -> int:
+        """The number of records that were deleted unread, and that the group has yet to pass or has just passed."""
+        present = sum(partition.lost for partition in self.partitions.values() if partition.is_loss_certain)
+        return present + sum(observation.lost for observation in self.observations)
 
     @property
     def lag(self) -> int:

@@ -48,6 +48,8 @@ class Reading(NamedTuple):
     """The start offsets of the share groups."""
     vanished: tuple[Vanished, ...] = ()
     """The groups that were deleted during this reading."""
+    is_selection: bool = False
+    """Whether only some named groups were asked for."""
 
     def positions(self, group: str) -> dict[TopicPartition, int]:
         """The offsets from which the lag of a group counts: its committed offsets, and the start of the log for each
@@ -118,6 +120,7 @@ def read(client: Client, only: Collection[str] | None = None, stable: bool = Fal
             if state.type == SHARE
         },
         tuple(vanished),
+        is_selection=only is not None,
     )
 
 

@@ -19,6 +19,7 @@ from odradek.io.client.admin.configs import BROKER, TOPIC, describe_configs
 from odradek.io.client.admin.logs import read_log_dirs, replica_sizes
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.errors import ClientError
+from odradek.io.tools.causes.timestamps import future_timestamps
 
 BROKER_DEFAULTS = {
     "cleanup.policy": {"log.cleanup.policy": 1},
@@ -31,6 +32,8 @@ precedence, with the factor that converts their unit."""
 
 TIERED = "remote.storage.enable"
 """This setting decides what is deleted too, but it is not inherited: its default is false."""
+
+RETENTION_SETTINGS = (*BROKER_DEFAULTS, TIERED)
 
 ESTIMATE_S = 10.0
 """The estimate takes at most this long, and at most a third of what remains of the client's timeout, so that the
@@ -48,7 +51,7 @@ class Shortening(NamedTuple):
     """The size of one copy of those records; None if that is not known."""
 
 
-class _Retention(NamedTuple):
+class Retention(NamedTuple):
     """What a topic keeps.  A limit that does not apply is infinite."""
 
     age_ms: float
@@ -58,7 +61,7 @@ class _Retention(NamedTuple):
     is_tiered: bool
 
     @classmethod
-    def of(cls, settings: Mapping[str, str]) -> "_Retention":
+    def of(cls, settings: Mapping[str, str]) -> "Retention":
         """Raises ValueError if a limit is not a number."""
         policies = {policy.strip() for policy in settings.get("cleanup.policy", "delete").lower().split(",")}
 
@@ -77,6 +80,21 @@ class _Retention(NamedTuple):
             compacts="compact" in policies,
             is_tiered=settings.get(TIERED, "").strip().lower() == "true",
         )
+
+    @property
+    def expires(self) -> bool:
+        """Whether records are deleted by their age."""
+        return self.age_ms < inf
+
+    @property
+    def only_compacts(self) -> bool:
+        return self.compacts and not self.expires and self.partition_bytes == inf
+
+    @property
+    def text(self) -> str:
+        """How long records are kept, as in "for 7 days and up to 1.0 GB in each partition"."""
+        limits = _limits_text(self) or "for ever"
+        return f"the last record of each key, {limits}" if self.compacts else limits
 
 
 def shortening(client: Client, topic: str, changes: Mapping[str, str | None]) -> Shortening | None:
@@ -108,14 +126,14 @@ def _unknown(topic: str, error: Exception) -> Shortening:
     return Shortening(f"This may delete records of topic {shown(topic)} for good. How many is not known: {error}")
 
 
-def _old_and_new(client: Client, topic: str, changes: Mapping[str, str | None]) -> tuple[_Retention, _Retention]:
-    entries = describe_configs(client, TOPIC, [topic], keys=(*BROKER_DEFAULTS, TIERED))[topic]
+def _old_and_new(client: Client, topic: str, changes: Mapping[str, str | None]) -> tuple[Retention, Retention]:
+    entries = describe_configs(client, TOPIC, [topic], keys=RETENTION_SETTINGS)[topic]
     present = {entry.name: entry.value for entry in entries if entry.value is not None}
     changed = {name: _inherited(client, name) if value is None else value for name, value in changes.items()}
-    return _Retention.of(present), _Retention.of(present | changed)
+    return Retention.of(present), Retention.of(present | changed)
 
 
-def _uncounted_effects(topic: str, old: _Retention, new: _Retention) -> Iterator[str]:
+def _uncounted_effects(topic: str, old: Retention, new: Retention) -> Iterator[str]:
     """Yield a sentence for each deletion that has another cause than the limits of age and size."""
     if old.is_tiered and not new.is_tiered:
         yield f"This deletes the records of topic {shown(topic)} that are only in remote storage, for good."
@@ -144,7 +162,7 @@ def _inherited(client: Client, setting: str) -> str:
     raise ClientError(f"the brokers do not report the default of {setting}")
 
 
-def _beyond_limits(client: Client, topic: str, old: _Retention, new: _Retention) -> Shortening:
+def _beyond_limits(client: Client, topic: str, old: Retention, new: Retention) -> Shortening:
     """Count the records that are beyond the new limits of age and size."""
     partitions = [TopicPartition(topic, state.number) for state in client.topics([topic])[topic].partitions]
     starts = offsets_at(client, dict.fromkeys(partitions, EARLIEST))
@@ -152,6 +170,8 @@ def _beyond_limits(client: Client, topic: str, old: _Retention, new: _Retention)
     oldest_kept_ms = time() * 1000 - new.age_ms
     first_kept = offsets_at(client, dict.fromkeys(partitions, int(oldest_kept_ms))) if oldest_kept_ms > 0 else starts
     sizes = {} if old.is_tiered else _sizes(client, partitions)  # Brokers report only what is on their disks.
+
+    blocked = future_timestamps(client, partitions, int(time() * 1000)) if new.age_ms < old.age_ms else []
 
     total = expired_records = expired_bytes = 0
     for partition in partitions:
@@ -175,8 +195,9 @@ def _beyond_limits(client: Client, topic: str, old: _Retention, new: _Retention)
     if not sizes and new.partition_bytes < old.partition_bytes:
         text += " What the size limit deletes is not known: the brokers do not report the whole size of the topic."
         is_counted = False
-    elif not expired_records:
+    elif not expired_records and not blocked:
         text += " None of its records is beyond that yet."
+    text += "".join(f" But {observation.fact}." for observation in blocked)
     return Shortening(text, expired_records, expired_bytes if sizes else None) if is_counted else Shortening(text)
 
 
@@ -189,7 +210,7 @@ def _sizes(client: Client, partitions: list[TopicPartition]) -> dict[TopicPartit
     return {}
 
 
-def _limits_text(retention: _Retention) -> str:
+def _limits_text(retention: Retention) -> str:
     limits = []
     if retention.age_ms < inf:
         limits.append(f"for {_duration(retention.age_ms)}")

@@ -18,8 +18,9 @@ from odradek.io.client import Client
 from odradek.io.client.admin.logs import replica_sizes
 from odradek.io.client.errors import ClientError
 from odradek.io.client.tasks import processor_time
-from odradek.io.tools.groups.rebalances import RebalanceWatch
+from odradek.io.tools.causes.watch import CauseWatch
 from odradek.io.tools.lag.monitor import Monitor, Report, judged
+from odradek.io.tools.lag.observation import Cause
 from odradek.io.tools.lag.reading import read
 from odradek.io.web.console.history import History
 from odradek.io.web.console.snapshot import Sizes, Snapshot, snapshot_of
@@ -46,7 +47,7 @@ class Watch:
         self._client = client
         self._interval_s = interval_s
         self._monitor = Monitor()
-        self._rebalances = RebalanceWatch(groups_per_poll=10, seconds_per_poll=1.0)
+        self._causes = CauseWatch(groups_per_poll=10, seconds_per_poll=1.0, reads_records=False)
         self._cost_s = 0.0
         """The processor time that the last reading took."""
         self._begun = 0.0
@@ -118,12 +119,18 @@ class Watch:
         try:
             self._client.forget()
             report = self._monitor.poll(self._client) if regular else self._between()
+            report = self._causes.poll(self._client, report)
             surveyed = survey(self._client, report.reading.cluster)
             sizes = replica_sizes(surveyed.dirs)
             if regular:
                 self.history.add(report, surveyed.dirs, _whole(sizes, surveyed))
             snapshot = snapshot_of(report, surveyed, sizes, self.history)
-            warnings = self._rebalances.poll(self._client, report.reading.groups)
+            warnings = {
+                name: observation.fact
+                for name, group in report.groups.items()
+                for observation in group.observations
+                if observation.cause is Cause.REBALANCING
+            }
             warned = {name: snapshot.groups[name].with_rebalancing(warning) for name, warning in warnings.items()}
             return evolve(snapshot, groups=snapshot.groups | warned)
         except ClientError as error:

@@ -225,8 +225,9 @@ def test_a_group_behind_an_open_transaction_has_an_age_and_is_not_blamed(odradek
     assert waiting.seconds == (report.reading.at_ms - 6000) / 1000
     assert waiting._replace(status=Status.STALL).meaning.startswith("consumers with read_committed wait for the open")
     (row,) = odradek("group", "describe", name, "--status", "--watch", 0.1, "-o", "json", "-b", brokers).objects
-    (command,) = recommended_commands(row["why"])
-    assert 5 in [one["start_offset"] for one in odradek.ok(*command.split()[1:], "-o", "json").objects]
+    assert f"at offset 5 of {behind}: it has the transactional id {name}, which began" in row["why"]
+    (command,) = recommended_commands(waiting._replace(status=Status.STALL).meaning)
+    assert 5 in [one["start_offset"] for one in odradek.ok(*command.split()[1:], "-o", "json", "-b", brokers).objects]
 
     producer.abort_transaction(30)
     wait_until(lambda: monitor.poll(client).groups[name].worst.age.open_transaction is None, "the marker")

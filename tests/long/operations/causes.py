@@ -1,10 +1,13 @@
 """This module lists what the operator's steps may cause.  Any other symptom fails the run.
 
-A symptom's text begins with its source: `node1: MESSAGE: FIELDS`, `health: FINDING of [NODES]: TEXT`, or
-`command: STDERR`.  Add a pattern only if the step makes that symptom true, and the manual announces it.  If it is
-noise, correct the product.  No step explains a failed request of an application.
+A symptom's text begins with its source: `node1: MESSAGE: FIELDS`, `health: FINDING of [NODES]: TEXT`,
+`observed: SUBJECT: CAUSE: FACT`, or `command: STDERR`.  Add a pattern only if the step makes that symptom true, and the
+manual announces it.  If it is noise, correct the product.  No step explains a failed request of an application.
 """
 
+import math
+
+from odradek.io.tools.groups.rebalances import RECENT_MS
 from tests.long.operations.judge import Cause
 
 MOVED_LEADERS = Cause(
@@ -29,6 +32,8 @@ STOPPED_NODE = Cause(
         r"command: (odradek: .*PREFERRED_LEADER_NOT_AVAILABLE.*\n?)+$",
         # A broker that leads no partition stops without a controlled shutdown, so the leaders do not see the cause.
         r"node\d: the ISR of a partition has shrunk: .* removed=\[{subject}\]",
+        # The throttle of a rebalance that runs meanwhile also applies to a replica that catches up.
+        r"observed: topic \S+: replication-throttle: .* broker {subject} gets ",
     ),
 )
 
@@ -61,3 +66,13 @@ DELETED_TOPIC = Cause(
 """A broker that is stopped meanwhile logs the deletion after its start."""
 
 RESET_OFFSETS = Cause("the offsets of a group are reset", (r"node\d: offsets of a group reset: .*group={subject} ",))
+
+RECALLED_RESET = Cause("a reset of offsets is recalled", (r"observed: group {subject}: offsets-reset: ",), math.inf)
+"""The group shows the reset, with its former offsets, for as long as the node keeps its note."""
+
+RESTARTED_APPLICATION = Cause(
+    "an application is restarted",
+    (r"observed: group {subject}: (rebalancing|members-leave): ",),
+    lingers_s=RECENT_MS / 1000,
+)
+"""The procedures restart an application several times within minutes, which counts as rebalancing."""

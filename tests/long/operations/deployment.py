@@ -1,5 +1,5 @@
-"""This module puts together what runs during all procedures: the cluster, two ledgers, topics that come and go, and a
-health check."""
+"""This module puts together what runs during all procedures: the cluster, two ledgers, topics that come and go, a
+health check, and a look at what the cluster says about the applications."""
 
 import threading
 import time
@@ -9,7 +9,10 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager, nullco
 from pathlib import Path
 
 from odradek.io.client import Client
+from odradek.io.tools.causes.topics import LOOKUP_S, observe_cluster, observe_topics
+from odradek.io.tools.causes.watch import CauseWatch
 from odradek.io.tools.health.watch import HealthWatch
+from odradek.io.tools.lag.monitor import Monitor
 from tests.long.operations import causes
 from tests.long.operations.clients import JavaClients, LibrdkafkaClients
 from tests.long.operations.cluster import ADMIN, COMMAND_TIMEOUT_S, Cluster, CommandFailed, Node
@@ -20,6 +23,8 @@ from tests.support.waiting import wait_until
 ROUND_PAUSE_S = 0.5
 CHURN_PAUSE_S = 4
 HEALTH_PAUSE_S = 3
+APPLICATIONS_PAUSE_S = 10
+"""The default interval of `odradek lag`."""
 
 
 class EarlierFailure(Exception):
@@ -37,6 +42,8 @@ class Deployment:
         self.ledgers = (self.orders, self.payments)
         self._temporary_topics = 0
         """The number of temporary topics that were created so far."""
+        self._lag_monitor = Monitor()
+        self._cause_watch = CauseWatch(groups_per_poll=10, seconds_per_poll=LOOKUP_S)
 
     def set_up(self, *, fixed_voters: bool) -> None:
         self.cluster.found(fixed_voters=fixed_voters)
@@ -53,6 +60,7 @@ class Deployment:
         stopping = threading.Event()
         tasks = [(ledger.do_round, ROUND_PAUSE_S) for ledger in self.ledgers]
         tasks += [(self._replace_temporary_topic, CHURN_PAUSE_S), (self._check_health, HEALTH_PAUSE_S)]
+        tasks.append((self._check_applications, APPLICATIONS_PAUSE_S))
         threads = [self.in_thread(_repeat, task, pause_s, stopping) for task, pause_s in tasks]
         try:
             self.wait_for_ledgers()
@@ -158,6 +166,23 @@ class Deployment:
         texts += [f"not checked: {gap.what}: {gap.why}" for gap in health.gaps]
         self.journal.log(f"health is {health.status}: {texts}")
         self.journal.symptoms += [Symptom(began, time.time(), f"health: {text}") for text in texts]
+
+    def _check_applications(self) -> None:
+        """The applications are healthy, so each sentence about a group, a topic or a client is a symptom."""
+        began = time.time()
+        names = [ledger.topic for ledger in self.ledgers]
+        with self._client() as client:
+            report = self._cause_watch.poll(client, self._lag_monitor.poll(client))
+            of_topics = observe_topics(client, client.topics(names))
+            of_cluster = observe_cluster(client, LOOKUP_S)
+        found = [
+            *((f"group {name}", one) for name, group in report.groups.items() for one in group.observations),
+            *((f"topic {name}", one) for name, topic in of_topics.items() for one in topic.observations),
+            *((f"topic {name}" if name else "cluster", one) for name, one in of_cluster),
+        ]
+        texts = [f"observed: {subject}: {one.cause}: {one.fact}" for subject, one in found]
+        self.journal.log(f"the applications have {len(texts)} observations: {texts}")
+        self.journal.symptoms += [Symptom(began, time.time(), text) for text in texts]
 
 
 def _repeat(task: Callable[[], None], pause_s: float, stopping: threading.Event) -> None:

@@ -24,7 +24,7 @@ class Entry(NamedTuple):
 
 
 class Symptom(NamedTuple):
-    """A warning of a node, a finding of health, or a refused command that may be repeated."""
+    """A warning of a node, a finding of health, a sentence about an application, or a refused command."""
 
     earliest: float
     latest: float

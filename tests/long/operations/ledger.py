@@ -4,6 +4,7 @@ import threading
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 
+from tests.long.operations import causes
 from tests.long.operations.clients import JavaClients, LibrdkafkaClients, read_until
 from tests.long.operations.cluster import ADMIN, Cluster, Login
 from tests.long.operations.judge import Entry, Journal
@@ -64,7 +65,7 @@ class Ledger:
     @contextmanager
     def stopped(self) -> Iterator[None]:
         """Close the clients.  The first round after this block makes new ones, from the settings of that time."""
-        with self._between_rounds:
+        with self._between_rounds, self._journal.causing(causes.RESTARTED_APPLICATION, self.topic):
             if self._clients is not None:
                 self._clients.close()
                 self._clients = None

@@ -206,7 +206,8 @@ def back_up_and_restore(deployment: Deployment, random: Random) -> None:
 def reset_offsets(deployment: Deployment, random: Random) -> None:
     """The group must then read its whole topic once more."""
     ledger = random.choice(deployment.ledgers)
-    with ledger.stopped(), deployment.journal.causing(causes.RESET_OFFSETS, ledger.topic):
+    causing = deployment.journal.causing
+    with ledger.stopped(), causing(causes.RESET_OFFSETS, ledger.topic), causing(causes.RECALLED_RESET, ledger.topic):
         names = {"reports": ledger.topic, "clicks": ledger.topic}
         deployment.cluster.follow("consumer-groups.md", "odradek group reset-offsets reports", names)
         ledger.audit_group()

@@ -1,0 +1,88 @@
+"""This module decides to which group a note about a consumer belongs.
+
+A Fetch names no group, and many clients share an id such as `rdkafka`. So a note belongs to a group only if its host,
+its client id and its partition match that group alone. A member that has left since the note counts too: otherwise the
+note would pass to an innocent group with the same client id as soon as its real sender stops.
+
+Invariant: a note belongs to at most one group.
+"""
+
+from collections.abc import Collection, Iterable, Mapping
+from typing import NamedTuple
+
+from odradek.io.client import TopicPartition
+from odradek.io.client.admin.groups import Group, Member
+from odradek.io.client.admin.notes import ClientNote, NoteKind
+from odradek.io.tools.causes.note_sentences import PRODUCER_QUOTA
+
+DEPARTURES = (NoteKind.MEMBER_LEFT, NoteKind.MEMBER_REMOVED)
+
+
+class Reader(NamedTuple):
+    """A group that may have sent a Fetch."""
+
+    group: Group
+    partitions: Collection[TopicPartition]
+    """The partitions that are assigned to its members, or in which it has offsets."""
+    joined_at: Mapping[str, int]
+    """When its members joined, in milliseconds since 1970 by member id, as far as its history is known."""
+
+
+def is_about_a_consumer(note: ClientNote) -> bool:
+    """Whether a note names no group, and a member of one may have caused it."""
+    if note.group or note.transactional_id:
+        return False
+    if note.kind is NoteKind.THROTTLED:
+        return note.reason not in (PRODUCER_QUOTA, "controller_mutation_rate")
+    if note.kind is NoteKind.ACCESS_DENIED:
+        return bool(note.topic) and note.reason in ("READ", "DESCRIBE")
+    return note.kind in (NoteKind.READ_BELOW_START, NoteKind.READ_BEYOND_END)
+
+
+def is_sender(member: Member, note: ClientNote) -> bool:
+    """Whether a member has the host and the client id of a note. Kafka writes a slash before a member's host."""
+    return (member.host.removeprefix("/"), member.client_id) == (note.host, note.client_id)
+
+
+def notes_by_group(notes: Collection[ClientNote], readers: Iterable[Reader]) -> dict[str, list[ClientNote]]:
+    """Return the notes about consumers that belong to one of the `readers`, by its name. `notes` must include those
+    about the readers' groups, which tell of their former members."""
+    by_name = {reader.group.name: reader for reader in readers}
+    members: dict[tuple[str, str], list[tuple[Reader, Member]]] = {}
+    for reader in by_name.values():
+        for member in reader.group.members:
+            members.setdefault((member.host.removeprefix("/"), member.client_id), []).append((reader, member))
+    departures: dict[tuple[str, str], list[ClientNote]] = {}
+    for note in notes:
+        if note.kind in (*DEPARTURES, NoteKind.MEMBER_REPLACED) and note.group in by_name:
+            departures.setdefault((note.host, note.client_id), []).append(note)
+
+    found: dict[str, list[ClientNote]] = {}
+    for note in filter(is_about_a_consumer, notes):
+        client = note.host, note.client_id
+        present = {
+            reader.group.name for reader, member in members.get(client, ()) if _may_have_sent(reader, member, note)
+        }
+        former = {
+            departure.group
+            for departure in departures.get(client, ())
+            if departure.age_ms <= note.age_ms and _includes(by_name[departure.group].partitions, note)
+        }
+        if len(candidates := present | former) == 1:
+            found.setdefault(candidates.pop(), []).append(note)
+    return found
+
+
+def _may_have_sent(reader: Reader, member: Member, note: ClientNote) -> bool:
+    if reader.joined_at.get(member.id, 0) > note.last_at:
+        return False
+    # A member that may not describe a topic loses its partitions of it, and every member does in an eager rebalance.
+    is_unassigned = note.kind is NoteKind.ACCESS_DENIED or not member.assigned
+    return _includes(reader.partitions if is_unassigned else member.assigned or (), note)
+
+
+def _includes(partitions: Collection[TopicPartition], note: ClientNote) -> bool:
+    """Whether these partitions include the note's partition, or its topic if it names no partition."""
+    if note.partition >= 0:
+        return TopicPartition(note.topic, note.partition) in partitions
+    return not note.topic or any(partition.topic == note.topic for partition in partitions)
