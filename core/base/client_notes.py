@@ -39,7 +39,7 @@ PAUSE_NS: Final = 15 * _MINUTE
 STALE_NS: Final = 60 * _MINUTE
 """In a full table, entries of this age give way to all younger ones."""
 KEPT_NS: Final = 24 * 60 * _MINUTE
-"""Older entries are no longer shown."""
+"""Older entries are no longer shown, and are dropped when their table gets another."""
 
 NO_PARTITION: Final = -1
 
@@ -220,6 +220,7 @@ class ClientNotes:
         note.count += 1
         note.total += event.amount
         notes[subject] = note
+        drop_old(notes, now)
         if len(notes) > NOTES_PER_KIND:
             self.by_kind[event.kind] = fairest(notes, NOTES_PER_KIND, now)
 
@@ -296,6 +297,12 @@ class _OfClient(Protocol):
 
 Key = TypeVar("Key")
 Entry = TypeVar("Entry", bound=_OfClient)
+
+
+def drop_old(entries: dict[Key, Entry], now: Instant) -> None:
+    """Remove the entries that are older than `KEPT_NS` from the front of a table that has the oldest first."""
+    while entries and now - next(iter(entries.values())).last_at > KEPT_NS:
+        del entries[next(iter(entries))]
 
 
 def fairest(entries: dict[Key, Entry], capacity: int, now: Instant) -> dict[Key, Entry]:

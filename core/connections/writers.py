@@ -9,7 +9,7 @@ Invariant: a topic has at most `WRITERS_PER_TOPIC` writers, and all topics toget
 
 from typing import Final
 
-from odradek.core.base.client_notes import KEPT_NS, NAME_BYTES_MAX, ClientIdentity, cut, fairest
+from odradek.core.base.client_notes import KEPT_NS, NAME_BYTES_MAX, ClientIdentity, cut, drop_old, fairest
 from odradek.core.connections.session import Session
 from odradek.core.types import MS, ConnId, Instant, TopicId
 
@@ -72,6 +72,7 @@ class Writers:
         if session.conn > writer.newest_conn:
             writer.newest_conn = session.conn
             writer.connections += 1
+        drop_old(writers, now)
         if len(writers) > WRITERS_PER_TOPIC:
             writers = fairest(writers, WRITERS_PER_TOPIC, now)
         self.by_topic[topic_id] = writers

@@ -48,6 +48,7 @@ _payer = _bugs("quotas", partial(_only, "", 0))
 _zombie = _bugs("transactions zombies", partial(_only, "zombie", 16))
 _interleaver = _bugs("transactions zombies", partial(_only, "interleaver", 12))
 _subscriber = _bugs("access subscribers", partial(_only, "subscriber matcher", 1))
+_troubled = _bugs("access noted-clients", partial(_only, "producer troubled note-reader note-grantor", 15))
 
 RIGHTS, FORGED, UNSERVED, TOKENS = "RightsAsGranted", "ForgedLoginIsRefused", "NoServiceWithoutLogin", "TokensAsIssued"
 GUARD, SCRAM, LOGIN = "requests.guard", "security.sasl.scram", "connections.login"
@@ -68,6 +69,15 @@ MISBEHAVIOUR_CANARIES: Final = (
                "    for need in needs:", "    for need in needs[:1]:"),
     _no_node("A4", "Fetch and DescribeCluster have no guard", RIGHTS, GUARD,
              "in api.needs if", "in (() if api.key in (1, 60) else api.needs) if"),
+    _troubled("notes-of-other-teams", "all who may describe a topic see its consumers", "NotesStayWithTheirTeam",
+              "requests.visible_notes", "        return self._teammates[subject]", "        return True"),
+    _troubled("writers-without-read", "all who may describe a topic see its writers", "NotesStayWithTheirTeam",
+              "requests.visible_notes", "if self.may(Operation.READ, ResourceType.TOPIC, topic.name):",
+              "if self.may_describe_topic(topic.name):"),
+    _troubled("false-loss-noted", "a read beyond the end is noted as a loss", "NotesAreTrue", "requests.fetch.general",
+              "READ_BELOW_START if offset < log.earliest", "READ_BELOW_START if offset != log.earliest"),
+    _troubled("rejection-not-noted", "a rejected batch leaves no note", "IncidentsAreNoted", "requests.produce.general",
+              "self._note_rejection(topic, data, refused, now)", "pass"),
     _forger("L1", "a SCRAM nonce may have a prefix (CVE-2024-56128)", FORGED, SCRAM,
             NONCE, "not final[3].endswith(self._nonce)"),
     _forger("L2", "the channel binding is not compared", FORGED, SCRAM,

@@ -57,6 +57,7 @@ from odradek.sim.workloads import (
     monitoring,
     namesakes,
     network_day,
+    noted_clients,
     oauth,
     operator,
     options,
@@ -136,6 +137,7 @@ SHARES_IF_DENSE: Final = {
     "full-nodes": 0.15,
     "monitoring": 0.4,
     "namesakes": 0.1,
+    "noted-clients": 0.2,
     "options": 0.75,
     "short-timers": 0.5,
     **{"lost-disks": 0.3, "wrong-clocks": 0.2, "bandwidth": 0.15, "defaults": 0.2},
@@ -200,6 +202,9 @@ WORKLOADS: Final[dict[str, Workload]] = {
         fits=network_day.fits,
         is_first=True,
         others=network_day.others,
+    ),
+    "noted-clients": Workload(
+        noted_clients.extend, noted_clients.attach, share=0.4, fits=noted_clients.fits, is_last=True
     ),
     "oauth": Workload(oauth.extend, oauth.attach, share=0.5, fits=oauth.fits, needs=("logins",)),
     "operator": Workload(

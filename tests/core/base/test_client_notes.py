@@ -49,6 +49,8 @@ def test_a_note_is_shown_for_a_day():
     notes = ClientNotes()
     notes.add(denial(), 0)
     assert (len(everything(notes, KEPT_NS)), everything(notes, KEPT_NS + 1)) == (1, [])
+    notes.add(denial(topic="other"), KEPT_NS + 1)
+    assert len(notes.by_kind[NoteKind.ACCESS_DENIED]) == 1
 
 
 def test_a_flood_of_one_kind_hides_no_other_even_in_a_list_that_is_cut():
