@@ -48,7 +48,9 @@ _payer = _bugs("quotas", partial(_only, "", 0))
 _zombie = _bugs("transactions zombies", partial(_only, "zombie", 16))
 _interleaver = _bugs("transactions zombies", partial(_only, "interleaver", 12))
 _subscriber = _bugs("access subscribers", partial(_only, "subscriber matcher", 1))
-_troubled = _bugs("access noted-clients", partial(_only, "producer troubled note-reader note-grantor", 15))
+_troubled = _bugs(
+    "access noted-clients", partial(_only, "producer plain idempotent troubled note-reader note-grantor", 15)
+)
 
 RIGHTS, FORGED, UNSERVED, TOKENS = "RightsAsGranted", "ForgedLoginIsRefused", "NoServiceWithoutLogin", "TokensAsIssued"
 GUARD, SCRAM, LOGIN = "requests.guard", "security.sasl.scram", "connections.login"
