@@ -120,6 +120,8 @@ class Run(Simulation):
         if self.faults.given_up:
             self.world.count(GIVEN_UP)
         self.trials.check()
+        for pause_ms in self.totals.pauses_until_they_agree(is_at_rest=not self.faults.beyond):
+            self._pass_time(pause_ms)
 
     def other_failure(self) -> Violation | None:
         """Return a failure that was found but not raised yet, and that is no known limit. A limit must not hide it."""

@@ -20,6 +20,7 @@ from odradek.sim.checkers.account.truncations import Truncations
 from odradek.sim.checkers.amnesia import LastFrame
 from odradek.sim.checkers.clocks import ClockFaults
 from odradek.sim.checkers.cluster import ClusterChecks
+from odradek.sim.checkers.controller_changes import ControllerChanges
 from odradek.sim.checkers.early import Early
 from odradek.sim.checkers.excused_time import ExcusedTime
 from odradek.sim.checkers.fencing import Fencings
@@ -32,8 +33,10 @@ from odradek.sim.checkers.obligations.checker import Obligations
 from odradek.sim.checkers.obligations.restarts import Restarts
 from odradek.sim.checkers.obligations.trash import Discards
 from odradek.sim.checkers.owners import Owners
+from odradek.sim.checkers.producer_ids import GivenProducerIds
 from odradek.sim.checkers.refinement.tied import Tied
 from odradek.sim.checkers.refinement.ties import Ties
+from odradek.sim.checkers.totals.checker import Totals
 from odradek.sim.checkers.trial_recoveries import TrialRecoveries
 from odradek.sim.checkers.unpacked import unpacked
 from odradek.sim.checkers.waiting_producers import WaitingProducers
@@ -106,15 +109,16 @@ class Simulation:
         self.obligations = self._add_obligations(clocks)
         self._add_verdict_checks(clocks)
         self.trials = TrialRecoveries(self.watch)
-        self.watch.others += [ForgottenCalls(), WaitingProducers(), self.trials]
+        self.totals = Totals(world, self.hosts.values())
+        self.watch.others += [ForgottenCalls(), WaitingProducers(), self.trials, self.totals]
         self._watch_windows()
         self._expectations()
         self.waits = Waits(world, list(self.model.partitions), plan.next_ack_ms, lambda: not self._unsettled())
         if plan.next_ack_ms:
             self.watch.others.append(self.waits)
         self.login: Login | None = None
-        self.response_checks: list[ResponseCheck] = []
-        """The checks that workloads apply to the responses of every client."""
+        self.response_checks: list[ResponseCheck] = [GivenProducerIds(world, self.hosts).sent]
+        """The checks of the responses of every client. Workloads add theirs."""
         self.setup = self._client(plain_client_plan("setup", 0))
         self.clients = [self._client(client) for client in plan.clients]
         self.disturbers = [client for client in self.clients if client.plan.kind in ("mover", "registrar")]
@@ -147,11 +151,13 @@ class Simulation:
         self.watch.others.append(self.ties)
 
     def _add_verdict_checks(self, clocks: ClockFaults) -> None:
-        """Demand an excuse for each node that is fenced, impaired or blamed, and measure the excused time."""
+        """Demand an excuse for each node that is fenced, impaired, blamed or replaced as the controller, and measure
+        the excused time."""
         self.fencings = Fencings(self.world, self.hosts)
         self.impairments = Impairments(self.world, self.hosts, clocks)
         excused_time = ExcusedTime(self.hosts, self.fencings, self.impairments, self.obligations)
-        self.watch.others += [self.fencings, self.impairments, excused_time]
+        changes = ControllerChanges(self.world, self.hosts, self.impairments, self.risks.affect_metadata)
+        self.watch.others += [self.fencings, self.impairments, changes, excused_time]
 
     def _add_obligations(self, clocks: ClockFaults) -> Obligations:
         """Add the checkers of what must happen, and return the one that measures the deadlines."""

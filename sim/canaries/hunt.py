@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 
 import attrs
 
+from odradek.sim.canaries.bookkeeping import BOOKKEEPING_CANARIES
 from odradek.sim.canaries.clusters import CLUSTER_CANARIES
 from odradek.sim.canaries.compaction import COMPACTION_CANARIES
 from odradek.sim.canaries.consumer_groups import CONSUMER_GROUP_CANARIES
@@ -62,6 +63,7 @@ CANARIES: Final = (
     *SELF_HARM_CANARIES,
     *OVERLAP_CANARIES,
     *OUTAGE_CANARIES,
+    *BOOKKEEPING_CANARIES,
 )
 SURVIVED: Final = 2
 STEPS_MAX: Final = 25_000

@@ -1,4 +1,4 @@
-"""This module lists planted bugs by which a cluster deposes healthy leaders. Each was in a release."""
+"""This module lists planted bugs by which a cluster deposes healthy leaders or a healthy controller."""
 
 from collections.abc import Sequence
 from typing import Any, Final
@@ -90,5 +90,35 @@ SELF_HARM_CANARIES: Final = (
         ("HealthyLeaderStays", "ImpairedByAFault", "ShrunkInTime", "WorkingLeader"),
         _any_two_reporters,
         _wrong_mtu,
+    ),
+    Canary(
+        "resigns",
+        "a controller resigns ten seconds after its election, although all voters fetch",
+        ("ControllerStays",),
+        list,
+        nodes=3,
+        workloads=(ordinary_day.NAME, "fast-ending"),
+        edit=Edit(
+            "odradek.core.raft.leading",
+            "if leader.wants_to_resign:",
+            "if leader.wants_to_resign or now.mono > leader.since + 10_000 * MS:",
+        ),
+    ),
+    Canary(
+        "campaigns",
+        "at times a voter begins a new epoch, although its leader responds",
+        ("ControllerStays",),
+        list,
+        nodes=3,
+        workloads=("dense", "fast-ending"),
+        edit=Edit(
+            "odradek.core.raft.following",
+            "    if role.deadline <= now.mono:\n",
+            "    if raft.may_campaign and role.leader_responded and raft.rng.random() < 0.01:\n"
+            "        raft.prospect(now, out)\n"
+            "        raft.become_candidate(now, out)\n"
+            "        return ()\n"
+            "    if role.deadline <= now.mono:\n",
+        ),
     ),
 )

@@ -15,7 +15,7 @@ from odradek.core import events as ev
 from odradek.core.controller import level
 from odradek.core.metadata.leader_reports import LEADERS_DEPOSED, STALLED_LEADER
 from odradek.core.types import MS, Instant
-from odradek.core.watchdog.watchdog import FULL_DISK, GIVES_WAY, PAUSED, SLOW_DISK, WRONG_CLOCK
+from odradek.core.watchdog.watchdog import FULL_DISK, GIVES_WAY, PAUSED, RECOVERED, SLOW_DISK, WRONG_CLOCK
 from odradek.sim.checkers import excuses
 from odradek.sim.checkers.clocks import ClockFaults
 from odradek.sim.checkers.silences import LOST_QUORUM, without_majority
@@ -42,9 +42,14 @@ class Impairments:
         """The ids of the nodes that each running voter blames."""
         self._blamed_at: dict[int, Instant] = {}
         """When any voter last blamed each node."""
+        self._giving_way: set[str] = set()
+        """The nodes whose processes give way with an excuse, and have not recovered."""
+        self._deposed: set[int] = set()
+        """The ids of the nodes that were ever deposed with an excuse."""
 
     def began(self, host: Host) -> None:
         self._blamed[host.name] = []
+        self._giving_way.discard(host.name)
 
     def dies(self, host: Host, power: bool) -> None:
         """Do nothing: the verdicts of a process end with it."""
@@ -63,9 +68,20 @@ class Impairments:
                 continue
             if note.text == GIVES_WAY:
                 self._check_unless_blamed(host, host.plan.node_id, note.fields["fault"], "gives way")
+                self._giving_way.add(host.name)
+            elif note.text == RECOVERED:
+                self._giving_way.discard(host.name)
             elif note.text == LEADERS_DEPOSED:
                 for node_id in note.fields["brokers"]:
                     self._check_unless_blamed(host, node_id, STALLED_LEADER.name, "is deposed")
+                    self._deposed.add(node_id)
+
+    def gives_way_for_a_fault(self, host: Host) -> bool:
+        """Return whether a running node still acts on an impairment or a blame for which this checker found a fault."""
+        assert host.node is not None
+        node_id = host.plan.node_id
+        was_blamed = node_id in self._deposed or node_id in self._blamed_at
+        return host.name in self._giving_way or (was_blamed and node_id in host.node.broker.watchdog._deposed)
 
     def excuse(self, judge: Host, host: Host, diagnosis: str) -> str:
         """Return the fault that explains why the running node `judge` finds `host` impaired now, or ""."""

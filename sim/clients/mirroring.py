@@ -14,6 +14,7 @@ from odradek.core.types import MS, Instant, Now
 from odradek.core.wire.mirrors import CLIENT_IDS
 from odradek.core.wire.registry import APIS
 from odradek.sim.checkers.mirror_requests import MirrorRequests
+from odradek.sim.checkers.totals.checker import check_totals
 from odradek.sim.clients.channel import Channel
 from odradek.sim.plans.plan import PORT
 from odradek.sim.world import World
@@ -51,6 +52,8 @@ class MirrorProcess:
 
     def kill(self) -> None:
         """Stop the process and close its connections. Requests that it has sent may still arrive."""
+        if self.alive:
+            check_totals(self.name, self.machine, self.world)
         self.alive = False
         for lane in self._lanes.values():
             lane.close()
