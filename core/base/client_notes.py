@@ -33,12 +33,11 @@ OFFSETS_MAX: Final = 128
 TOPICS_PER_EVENT: Final = 10
 """If one request or transaction concerns many topics, only so many of them get a note."""
 
-_MINUTE: Final = 60_000 * MS
-PAUSE_NS: Final = 15 * _MINUTE
+PAUSE_NS: Final = 15 * 60_000 * MS
 """If a note is repeated after a longer pause, its count, its total and its first time begin anew."""
-STALE_NS: Final = 60 * _MINUTE
+STALE_NS: Final = 3_600_000 * MS
 """In a full table, entries of this age give way to all younger ones."""
-KEPT_NS: Final = 24 * 60 * _MINUTE
+KEPT_NS: Final = 24 * 3_600_000 * MS
 """Older entries are no longer shown, and are dropped when their table gets another."""
 
 NO_PARTITION: Final = -1

@@ -16,7 +16,7 @@ from odradek.core.types import MS, ConnId, Instant, TopicId
 WRITERS_PER_TOPIC: Final = 64
 WRITERS_MAX: Final = 4096
 
-REPEAT_NS: Final = 1000 * MS
+REPEAT_NS = 1000 * MS
 """A connection that keeps writing to a topic is reported once in this time."""
 
 

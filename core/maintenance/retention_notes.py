@@ -16,7 +16,7 @@ from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.types import Now
 
-AHEAD_HOURS_MIN: Final = 1
+AHEAD_MS_MIN: Final = 3_600_000
 """A timestamp is noted if it is further ahead than `message.timestamp.after.max.ms` allows by default."""
 
 
@@ -61,7 +61,7 @@ def note_if_blocked(replica: Leader | Follower, now: Now) -> None:
     segment = log.segments[0] if log.segments else None
     if (
         segment is None
-        or segment.max_time - now.wall <= AHEAD_HOURS_MIN * 3_600_000
+        or segment.max_time - now.wall <= AHEAD_MS_MIN
         or now.wall - segment.created <= log.config.retention_ms
         or not (isinstance(replica, Leader) and _expires_by_age(log) and now.may_expire)
     ):

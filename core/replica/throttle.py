@@ -20,14 +20,15 @@ DEBT_NS: Final = 11_000 * MS
 LEADER_RATE: Final = "leader.replication.throttled.rate"
 FOLLOWER_RATE: Final = "follower.replication.throttled.rate"
 
-NOTES_PER_SECOND: Final = 32
-"""A throttle may hold back thousands of replicas with each fetch, so it notes only so many of them."""
+NOTE_PERIOD_NS: Final = 1000 * MS
+NOTES_PER_PERIOD: Final = 32
+"""A throttle may hold back thousands of replicas with each fetch, so it notes only so many in `NOTE_PERIOD_NS`."""
 
 
 class Throttle:
     """A throttle limits the replication traffic of one node in one role, as leader or as follower."""
 
-    __slots__ = ("_notes_left", "_notes_renewed_at", "free_at", "rate")
+    __slots__ = ("_notes_left", "_period_ends", "free_at", "rate")
 
     def __init__(self) -> None:
         self.rate = UNLIMITED
@@ -35,7 +36,7 @@ class Throttle:
         self.free_at: Instant = 0
         """The time from which more bytes may pass."""
         self._notes_left = 0
-        self._notes_renewed_at: Instant = -1000 * MS
+        self._period_ends: Instant = 0
 
     def limit(self, rate: int) -> None:
         """Set the rate, in bytes per second.  A new rate begins without credit or debt."""
@@ -57,9 +58,9 @@ class Throttle:
         self, notes: ClientNotes, setting: str, topic: str, partition: int, replica: int, now: Instant
     ) -> None:
         """Note that this throttle, whose rate is in `setting`, delays the lagging replica on the node `replica`."""
-        if now - self._notes_renewed_at >= 1000 * MS:
-            self._notes_renewed_at = now
-            self._notes_left = NOTES_PER_SECOND
+        if now >= self._period_ends:
+            self._period_ends = now + NOTE_PERIOD_NS
+            self._notes_left = NOTES_PER_PERIOD
         if self._notes_left:
             self._notes_left -= 1
             numbers = {"replica": replica, "rate": self.rate}

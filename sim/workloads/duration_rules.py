@@ -12,12 +12,14 @@ from typing import Final, NamedTuple
 from odradek.sim.world.durations import CHECK
 
 FIXED: Final = {
+    "base.client_notes.KEPT_NS": "It outlasts the pauses of the clients that look for a note.",
     "config.broker._HOUR_MS": "It is a unit.",
     "config.broker._MINUTE_MS": "It is a unit.",
     "config.client_metrics.INTERVAL_MS": "It is the default of a setting.",
     "features.mirroring.client.settings.TOMBSTONES_MS_DEFAULT": "It is the default of a setting in Kafka.",
     "features.tiering.cache.RESERVED_MS": "It outlasts the round of a client, which no seed shortens.",
     "limits.IDLE_FOREVER_MS": "It stands for no limit.",
+    "maintenance.retention_notes.AHEAD_MS_MIN": "It is the default of a setting.",
     "records.validate.NO_LIMIT_MS": "It stands for no limit.",
     "connections.throttling.DELAY_MS_MAX": "It is the largest number that its field on the wire can hold.",
     "Limits.idle_ms_max": "The setting connections.max.idle.ms replaces it.",
