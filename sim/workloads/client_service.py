@@ -16,6 +16,7 @@ from typing import Any, Final, NamedTuple
 import attrs
 
 from odradek.core.controller.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
+from odradek.core.errors import ErrorCode
 from odradek.core.types import MS, Instant
 from odradek.core.wire.transactions import EndTxnRequest
 from odradek.sim.clients import compacted_topics, mixed_members, stream_threads
@@ -82,7 +83,6 @@ ROLES: Final[dict[str, Role]] = {
     "observer": FETCHING._replace(topics=[*transactions.TOPICS, OFFSETS_TOPIC]),
     "table-writer": PRODUCING._replace(topics=TABLES),
     "table-keeper": PRODUCING._replace(topics=TABLES),
-    "table-reader": FETCHING._replace(topics=TABLES),
     mixed.KIND: Role(
         ["ConsumerGroupHeartbeat|SyncGroup|Heartbeat"], [*mixed_members.TOPICS, OFFSETS_TOPIC], hurries=False
     ),
@@ -93,7 +93,8 @@ ROLES: Final[dict[str, Role]] = {
     innocent.PRODUCER: PRODUCING._replace(hurries=False),
     innocent.CONSUMER: FETCHING._replace(hurries=False),
 }
-"""The role of each kind of client that is judged. A standard producer with a transactional id is `TRANSACTING`."""
+"""The role of each kind of client that is judged. A standard producer with a transactional id is `TRANSACTING`.
+The reader of compacted topics has none, because it looks up no leader, and tries random nodes and offsets."""
 
 
 class Outage(NamedTuple):
@@ -121,6 +122,8 @@ class Demand:
     had_all_at: Instant
     """When the healthy nodes last had all that the operation needs."""
     steps_done: int = 0
+    last_request: str = "none was sent"
+    """The latest request of the clients and its outcome, for the message of a failure."""
 
     @property
     def topics(self) -> list[str]:
@@ -180,13 +183,18 @@ class ClientService:
         self._hurry_only([])
 
     def _all_demands(self, had_all_at: Instant) -> list[Demand]:
-        """Return a demand for each client. The copiers have one together, and so have the members for a commit."""
-        demands = []
+        """Return a demand for each client. Static members with one instance id fence each other, so they have one
+        together. So have the copiers, and all members of the classic group for a commit."""
+        by_identity: dict[tuple[str, str], list[Client]] = {}
         for client in self._clients:
-            is_transactional = client.plan.kind in PRODUCERS and options_of(client.plan).transactional_id
-            role = TRANSACTING if is_transactional else ROLES[client.plan.kind]
+            identity = client.plan.options.get("instance") or client.name
+            by_identity.setdefault((client.plan.kind, identity), []).append(client)
+        demands = []
+        for clients in by_identity.values():
+            plan = clients[0].plan
+            role = TRANSACTING if plan.kind in PRODUCERS and options_of(plan).transactional_id else ROLES[plan.kind]
             if role is not COPYING:
-                demands.append(Demand(role, [client], [client] if role.hurries else [], had_all_at))
+                demands.append(Demand(role, clients, clients if role.hurries else [], had_all_at))
         if members := self._of_kind("member"):
             demands.append(Demand(COMMITTING, members, members, had_all_at))
         if copiers := self._of_kind("copier"):
@@ -236,9 +244,9 @@ class ClientService:
             return not is_excused
         demand.had_all_at = now
         if now > due + max(client.longest_timeout_ms for client in demand.clients) * MS:
-            who = " or ".join(f"{client.name} ({client.activity})" for client in demand.clients)
+            who = " or ".join(client.name for client in demand.clients)
             what = f"no {' or '.join(demand.next_apis)} of {who} succeeds during the fault '{outage.description}'"
-            raise Violation(RULE, what)
+            raise Violation(RULE, f"{what}; the last request: {demand.last_request}")
         return True
 
     def _observe(self, client: Client, node: str, request: Any) -> Callable[[Any], bool] | None:
@@ -247,14 +255,18 @@ class ClientService:
         if api == "ShareFetch":
             self._sharing.add(client.name)
         demands = [demand for demand in self._demands if client in demand.clients]
+        for demand in demands:
+            demand.last_request = f"{api} to {node}, without a response so far"
         if not demands or (isinstance(request, EndTxnRequest) and not request.committed):
             return None
         return partial(self._on_response, demands, node, api)
 
     def _on_response(self, demands: list[Demand], node: str, api: str, response: Any) -> bool:
+        errors = [ErrorCode(code).name for code in sorted(codes(response))]
         for demand in demands:
+            demand.last_request = f"{api} to {node}, with {' and '.join(errors) or 'no error'}"
             is_last_step = demand.steps_done == len(demand.role.steps) - 1
-            if api in demand.next_apis and not codes(response) and not (is_last_step and self._is_replaced(node)):
+            if api in demand.next_apis and not errors and not (is_last_step and self._is_replaced(node)):
                 demand.steps_done += 1
         return True
 
