@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. docs/operating/health.md has the two jobs that they expect.
+# Alert rules for Prometheus. prometheus.yml has the three jobs that they expect.
 # `odradek manual RUNBOOK` prints the page that the annotation `runbook` of an alert names.
 groups:
   # One rule for each finding of `odradek cluster health`, which also names the nodes and partitions.
@@ -242,6 +242,39 @@ groups:
         annotations:
           summary: "The monitor does not answer, so the rules above cannot fire."
           runbook: docs/operating/health.md#metrics
+
+  # From the lag monitor. `odradek group describe GROUP --status` says why a group suffers.
+  - name: odradek-groups
+    rules:
+      # The part after `or` is for a consumer that crashes again and again, so that its group has no member in between.
+      # A group that never has a member raises no alert, because a nightly job looks the same.
+      - alert: OdradekGroupStalled
+        expr: >-
+          max by (cluster, consumergroup) (odradek_group_stalled_partitions{job="odradek-lag"} > 0
+          or (max_over_time(odradek_group_stalled_partitions{job="odradek-lag"}[10m]) > 0
+          and min_over_time(odradek_group_status{job="odradek-lag"}[10m]) == 3))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The group {{ $labels.consumergroup }} has members, and makes no progress in {{ $value }} partitions."
+          runbook: docs/operating/health.md#a-group-has-stalled
+      - alert: OdradekGroupLostRecords
+        expr: max by (cluster, consumergroup) (odradek_group_lost_records{job="odradek-lag"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} records were deleted before the group {{ $labels.consumergroup }} read them."
+          runbook: docs/operating/health.md#a-group-has-lost-records
+      # While the monitor is down, OdradekHealthNotScraped says so.
+      - alert: OdradekLagNotScraped
+        expr: >-
+          (up{job="odradek-lag"} == 0 or absent(up{job="odradek-lag"}))
+          unless on (cluster) up{job="odradek-health"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Prometheus gets no metrics of groups from the monitor, so no alert about a group can fire."
+          runbook: docs/operating/health.md#alerts-and-the-dashboard
 
   # From the nodes' own metrics. These rules name the node, and need no monitor.
   - name: odradek-nodes

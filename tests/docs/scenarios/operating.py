@@ -152,8 +152,10 @@ def monitoring(page):
     assert "\nodradek_build_info{" in page.run()
 
     jobs = yaml.safe_load((page.session.directory / "prometheus.yml").read_text())["scrape_configs"]
+    page.shell("odradek lag")
     for job in jobs:
-        assert "kafka_server_" in page.shell(f"curl -fsS {job['static_configs'][0]['targets'][0]}/metrics")
+        metric = "kafka_brokers" if job["job_name"] == "odradek-lag" else "kafka_server_"
+        assert metric in page.shell(f"curl -fsS {job['static_configs'][0]['targets'][0]}/metrics")
 
 
 def logs(page):

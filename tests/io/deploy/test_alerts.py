@@ -11,12 +11,18 @@ import pytest
 import yaml
 from prometheus_client.parser import text_string_to_metric_families
 
+from odradek.io.client import Client, TopicPartition
+from odradek.io.client.admin.groups import commit
+from odradek.io.client.admin.logs import delete_records
+from odradek.io.client.member import GroupMember
 from odradek.io.testing import Broker, held_port
 from odradek.io.tools.health.findings import KINDS, Finding, Health
 from odradek.io.tools.health.metrics import exposition
 from tests.docs.markdown import ROOT
+from tests.io.web.console.console_scene import record, topic
 from tests.support.pki import Authority
 from tests.support.scraping import get, http_port
+from tests.support.waiting import wait_until
 
 RULES_FILE = ROOT / "io/deploy/alerts.yml"
 RULES = [rule for group in yaml.safe_load(RULES_FILE.read_text("utf-8"))["groups"] for rule in group["rules"]]
@@ -38,10 +44,31 @@ NODE_ALERTS = {
 }
 """The values, in promtool's notation, that make each alert fire."""
 
+GROUP_ALERTS = {"GroupStalled": "stalled", "GroupLostRecords": "overtaken"}
+"""The group of `stage_groups` for which each alert fires. Its other groups are innocent."""
+STALLED_PARTITIONS, GROUP_STATUS = "odradek_group_stalled_partitions", "odradek_group_status"
+
+
+def stage_groups(client):
+    """Two groups that suffer, and their twins: one had read the deleted records, and one runs only at night."""
+    partition = TopicPartition("events", 0)
+    topic(client, "events", [record(b"x")] * 10)
+    for group, offset in {"stalled": 7, "overtaken": 1, "finished": 10, "nightly": 5}.items():
+        commit(client, group, {partition: offset})
+    delete_records(client, {partition: 5}).checked()
+    GroupMember(client, "stalled", ("events",)).join()
+
+
+def page_with_verdicts(port):
+    """The monitor's /metrics, once it has judged the groups of `stage_groups`."""
+    page = get(port, "/metrics")[1]
+    judged = (f'{GROUP_STATUS}{{consumergroup="{group}"}} 3' for group in ("stalled", "overtaken", "nightly"))
+    return page if all(line in page for line in judged) else None
+
 
 @pytest.fixture(scope="module")
 def pages(tmp_path_factory):
-    """The page of each job: that of a node with a certificate and some traffic, and that of `odradek lag`."""
+    """The page of each job: that of a node with a certificate and some traffic, and the two of `odradek lag`."""
     if not shutil.which("promtool"):
         (pytest.fail if os.environ.get("CI") == "true" else pytest.skip)("promtool is not installed")
     with held_port() as held:
@@ -49,6 +76,8 @@ def pages(tmp_path_factory):
             "listeners": f"PLAINTEXT://127.0.0.1:0,OUT://127.0.0.1:{held.getsockname()[1]}",
             "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,OUT:SSL",
             "http.listener": "0",
+            "group.initial.rebalance.delay.ms": "0",
+            "offsets.topic.num.partitions": "1",
             "remote.storage.url": f"file://{tmp_path_factory.mktemp('bucket')}",
             **Authority(tmp_path_factory.mktemp("pki")).settings("node"),
         }
@@ -56,12 +85,22 @@ def pages(tmp_path_factory):
             port, where = http_port(broker.ready_line), ("-b", broker.bootstrap_servers)
             get(port, "/metrics")  # Rates are computed between scrapes.
             subprocess.run([*ODRADEK, "produce", "t", *where], input=b"a\n", check=True)
-            with subprocess.Popen([*ODRADEK, "lag", "--listen", "0", *where], stdout=subprocess.PIPE) as monitor:
+            with Client(broker.bootstrap_servers) as client:
+                stage_groups(client)
+            command = [*ODRADEK, "lag", "--listen", "0", "--interval", "0.05", *where]
+            with subprocess.Popen(command, stdout=subprocess.PIPE) as monitor:
                 try:
-                    health = get(int(re.search(rb":(\d+),", monitor.stdout.readline())[1]), "/health/metrics")[1]
+                    monitor_port = int(re.search(rb":(\d+),", monitor.stdout.readline())[1])
+                    lag = wait_until(lambda: page_with_verdicts(monitor_port), "the verdicts of the monitor")
+                    health = get(monitor_port, "/health/metrics")[1]
                 finally:
                     monitor.kill()
-            return {"odradek": get(port, "/metrics")[1], "odradek-health": health}
+            return {"odradek": get(port, "/metrics")[1], "odradek-health": health, "odradek-lag": lag}
+
+
+def of_groups(page, *groups):
+    """The lines of the monitor's page that are about these groups."""
+    return "".join(line for line in page.splitlines(keepends=True) if any(f'="{group}"' in line for group in groups))
 
 
 def series(job, page, changed=None):
@@ -108,15 +147,21 @@ def test_each_alert_fires_alone_and_none_for_a_healthy_cluster(pages, tmp_path):
     healthy = exposition(Health(0))
     node_page = "".join(line for line in pages["odradek"].splitlines(keepends=True) if re.match(used, line))
 
-    def inputs(health=healthy, node=None, monitor=None):
-        found = (*series("odradek", node_page, node), *series("odradek-health", health, monitor))
+    def inputs(health=healthy, node=None, monitor=None, groups=(), lag=None):
+        found = [*series("odradek", node_page, node), *series("odradek-health", health, monitor)]
+        found += series("odradek-lag", of_groups(pages["odradek-lag"], "finished", "nightly", *groups), lag)
         return [one for one in found if re.match(rf"({used})\{{", one["series"])]
 
     cases = [case(inputs(), ["absent(ALERTS)"])]
     for name, values in NODE_ALERTS.items():
         minutes = MINUTES if name == "NodeDiskFillsUp" else 20  # Only this alert waits for an hour.
         cases.append(case(inputs(node=values), [only_firing(f"Odradek{name}")], at=f"{minutes}m"))
-    cases.append(case(inputs(monitor={"up": "0x{}"}), [only_firing("OdradekHealthNotScraped")], at="20m"))
+    for name, group in GROUP_ALERTS.items():
+        named = f'ALERTS{{consumergroup="{group}"}} unless on () ALERTS{{consumergroup!="{group}"}}'
+        cases.append(case(inputs(groups=[group]), [only_firing(f"Odradek{name}"), named], at="20m"))
+    down = {"up": "0x{}"}
+    cases.append(case(inputs(lag=down), [only_firing("OdradekLagNotScraped")], at="20m"))
+    cases.append(case(inputs(monitor=down, lag=down), [only_firing("OdradekHealthNotScraped")], at="20m"))
     cases.append(
         case(inputs(monitor={"odradek_health_status": "1x{}"}), [only_firing("OdradekHealthUnknown")], at="20m")
     )
@@ -132,6 +177,47 @@ def test_each_alert_fires_alone_and_none_for_a_healthy_cluster(pages, tmp_path):
 
     assert len(cases) == 1 + len(RULES)
     run(tmp_path, cases)
+
+
+@pytest.mark.parametrize(
+    ("minutes", "fires"),
+    [
+        ("." * 10 + "S" * 6, True),
+        ("." * 10 + "S---" * 5, True),
+        ("." * 10 + "S" * 4 + "." * 15, False),
+        ("-" * 15 + "SS.." + "-" * 15, False),
+        ("." * 10 + "---S" + "." * 15, False),
+    ],
+    ids=["stall", "crash loop", "short stall", "nightly job", "restart"],
+)
+def test_a_stall_raises_the_alert_only_if_it_lasts(pages, tmp_path, minutes, fires):
+    """Each character is a minute: the group is OK (`.`), has stalled (`S`), or has records and no member (`-`)."""
+    changed = {
+        STALLED_PARTITIONS: " ".join("1" if state == "S" else "0" for state in minutes),
+        GROUP_STATUS: " ".join("1" if state == "." else "3" for state in minutes),
+    }
+    ever = 'count_over_time(ALERTS{alertname="OdradekGroupStalled",alertstate="firing"}[1h])'
+    inputs = series("odradek-lag", of_groups(pages["odradek-lag"], "stalled"), changed)
+
+    run(tmp_path, [case(inputs, [ever if fires else f"absent({ever})"], at=f"{len(minutes) - 1}m")])
+
+
+def test_a_prometheus_without_the_job_for_groups_is_told_so(pages, tmp_path):
+    inputs = series("odradek-health", exposition(Health(0)))
+
+    run(tmp_path, [case(inputs, [only_firing("OdradekLagNotScraped")], at="20m")])
+
+
+def test_the_shipped_configuration_is_that_of_the_manual_and_has_every_job(pages):
+    path = ROOT / "io/deploy/prometheus.yml"
+    shipped = yaml.safe_load(path.read_text("utf-8"))
+    printed = re.search(r"file=prometheus.yml\n(.*?)```", (ROOT / "docs/operating/health.md").read_text("utf-8"), re.S)
+    paths = {job["job_name"]: job.get("metrics_path", "/metrics") for job in shipped["scrape_configs"]}
+
+    assert yaml.safe_load(printed[1]) == shipped
+    assert paths == {"odradek": "/metrics", "odradek-health": "/health/metrics", "odradek-lag": "/metrics"}
+    assert set(re.findall(r'job="(.*?)"', RULES_FILE.read_text("utf-8"))) == set(paths) == set(pages)
+    subprocess.run(["promtool", "check", "config", path], capture_output=True, check=True)
 
 
 def test_the_pages_that_rules_and_panels_name_exist():
