@@ -121,6 +121,14 @@ class GroupLag(NamedTuple):
         facts = [observation.fact for observation in self.observations if observation.is_recent]
         return "; ".join(list(dict.fromkeys([*of_worst, *facts]))[: FACTS_MAX + 1])
 
+    @property
+    def symptom(self) -> str:
+        """The part of `reason` that no observation says, for a page that lists the observations below it."""
+        facts = {observation.fact for observation in self.observations}
+        return "; ".join(
+            text for text in ([] if self.worst is None else self._reasons(self.worst)) if text not in facts
+        )
+
     def _reasons(self, partition: PartitionLag) -> list[str]:
         """The meaning of the partition's status, unless it would blame a member that is held back, and the facts."""
         observations = [one for one in self.observations if one.concerns(partition.place)]

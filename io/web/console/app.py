@@ -195,7 +195,7 @@ def _backend(
     if health_client.security:  # Visitors have logins of their own.
         connection_options.append(("--command-config", "FILE"))
     with (
-        Watch(connect(), options.interval_s) as watch,
+        Watch(connect(), options.interval_s, reads_records=options.may_quote_keys) as watch,
         HealthWatch(health_client, connection_options=connection_options).repeating(options.interval_s) as health,
         closing(Pool(connect)) as pool,
     ):

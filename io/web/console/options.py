@@ -31,3 +31,8 @@ class Options:
     base_path: str = ""
     letter_headers: tuple[Convention, ...] = ()
     """The dead-letter headers of further frameworks."""
+
+    @property
+    def may_quote_keys(self) -> bool:
+        """Whether a sentence about a cause may quote the key of a record. No mask is applied to such a sentence."""
+        return not (self.hide_contents or self.masks)

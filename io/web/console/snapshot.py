@@ -91,8 +91,6 @@ class GroupRow(NamedTuple):
     name: str
     state: str
     members: int
-    status: Status | None
-    """The status of the group's worst partition, or None while it is too early to judge."""
     lag: int | None
     seconds: float | None
     trend: float | None
@@ -102,27 +100,24 @@ class GroupRow(NamedTuple):
     is_current: bool = True
     """False if the group's coordinator or one of its partitions could not be read. The numbers are then those of an
     earlier time."""
-    rebalancing: str = ""
-    """The warning that the group keeps rebalancing, or empty."""
 
-    def with_rebalancing(self, warning: str) -> "GroupRow":
-        """The row with this warning. A group that keeps rebalancing is at least WARN, even if it keeps up."""
-        if not warning:
-            return self
-        return self._replace(status=max(self.status or Status.WARN, Status.WARN), rebalancing=warning)
+    @property
+    def status(self) -> Status | None:
+        """The status of the group's worst partition, but at least WARN if an observation warns. It is None while it is
+        too early to judge."""
+        worst = self.detail.worst
+        status = None if worst is None else verdict(worst)
+        return max(status or Status.WARN, Status.WARN) if self.detail.warns else status
 
     @property
     def is_troubled(self) -> bool:
         """Whether the group has a status, and that is not OK."""
         return self.status not in (None, Status.OK)
 
-    @property
-    def meaning(self) -> str:
-        """The reason for `status` in words, or empty if there is no status."""
-        worst = self.detail.worst
-        if self.status is None or worst is None or (self.rebalancing and worst.status is Status.OK):
-            return self.rebalancing
-        return "; ".join(filter(None, [worst.meaning, self.rebalancing]))
+    def status_of(self, partition_lag: PartitionLag) -> Status | None:
+        """Return the status of one of the group's partitions, by the same rule as `status`."""
+        status = self.detail.status_of(partition_lag)
+        return verdict(partition_lag) if status is Status.OK else status
 
 
 class DiskRow(NamedTuple):
@@ -270,13 +265,10 @@ def total(numbers: Iterable[int | None]) -> int | None:
 
 
 def _group(group_lag: GroupLag, report: Report, lags: Series | None, trend: float | None) -> GroupRow:
-    group, worst = group_lag.group, group_lag.worst
-    status = None if worst is None else verdict(worst)
+    group = group_lag.group
     lag, seconds = (group_lag.lag, group_lag.seconds) if group_lag.partitions else (None, None)
     is_current = all(report.is_current(group.name, partition) for partition in group_lag.partitions)
-    return GroupRow(
-        group.name, group.state, len(group.members), status, lag, seconds, trend, lags, group_lag, is_current
-    )
+    return GroupRow(group.name, group.state, len(group.members), lag, seconds, trend, lags, group_lag, is_current)
 
 
 def verdict(partition_lag: PartitionLag) -> Status | None:

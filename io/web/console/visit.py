@@ -19,6 +19,7 @@ from starlette.requests import Request, cookie_parser
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 
 from odradek.core.errors import ErrorCode
+from odradek.io.base.advice import with_connection_options
 from odradek.io.base.quantities import BadValue, time_ms
 from odradek.io.client import Client
 from odradek.io.client.errors import ClientError, ServerError
@@ -188,6 +189,10 @@ class Visit:
     def link(self, target: str | None = None, /, **changes: object) -> str:
         """Return the URL of this page, or of `target`, with the current query and these changes to it."""
         return url(self.page if target is None else target, **{**self.query, **changes})
+
+    def addressed(self, text: str) -> str:
+        """Return the text with the options by which each command that it recommends reaches this cluster."""
+        return with_connection_options(text, self.backend.connection_options)
 
     def render(self, template: str, /, *, failure: Exception | None = None, **values: object) -> Response:
         status, error = (200, "") if failure is None else explained(failure)

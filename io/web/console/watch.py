@@ -20,7 +20,6 @@ from odradek.io.client.errors import ClientError
 from odradek.io.client.tasks import processor_time
 from odradek.io.tools.causes.watch import CauseWatch
 from odradek.io.tools.lag.monitor import Monitor, Report, judged
-from odradek.io.tools.lag.observation import Cause
 from odradek.io.tools.lag.reading import read
 from odradek.io.web.console.history import History
 from odradek.io.web.console.snapshot import Sizes, Snapshot, snapshot_of
@@ -38,16 +37,17 @@ OVERDUE_S = 10.0
 
 
 class Watch:
-    """A thread that reads the cluster and publishes snapshots while its `with` block runs."""
+    """A thread that reads the cluster and publishes snapshots while its `with` block runs. Without `reads_records`,
+    no observation about a group quotes a key."""
 
-    def __init__(self, client: Client, interval_s: float) -> None:
+    def __init__(self, client: Client, interval_s: float, *, reads_records: bool = True) -> None:
         self._latest = Snapshot()
         self._overdue_at = inf
         self.history = History()
         self._client = client
         self._interval_s = interval_s
         self._monitor = Monitor()
-        self._causes = CauseWatch(groups_per_poll=10, seconds_per_poll=1.0, reads_records=False)
+        self._causes = CauseWatch(groups_per_poll=10, seconds_per_poll=1.0, reads_records=reads_records)
         self._cost_s = 0.0
         """The processor time that the last reading took."""
         self._begun = 0.0
@@ -124,15 +124,7 @@ class Watch:
             sizes = replica_sizes(surveyed.dirs)
             if regular:
                 self.history.add(report, surveyed.dirs, _whole(sizes, surveyed))
-            snapshot = snapshot_of(report, surveyed, sizes, self.history)
-            warnings = {
-                name: observation.fact
-                for name, group in report.groups.items()
-                for observation in group.observations
-                if observation.cause is Cause.REBALANCING
-            }
-            warned = {name: snapshot.groups[name].with_rebalancing(warning) for name, warning in warnings.items()}
-            return evolve(snapshot, groups=snapshot.groups | warned)
+            return snapshot_of(report, surveyed, sizes, self.history)
         except ClientError as error:
             return evolve(self.latest, failure=str(error))
         except Exception:  # If the thread ended, pages would call the cluster healthy for ever.

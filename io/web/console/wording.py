@@ -16,6 +16,7 @@ UNKNOWN = "–"
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 INVISIBLE = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u200b\u2028-\u202e\u2066-\u2069\ufeff\ud800-\udfff]")
 """Characters that cannot be seen, that reorder the text around them, or that cannot be encoded."""
+BEGINS_WITH_NAME = re.compile(r"[a-zA-Z-]*([0-9_]|\.\w)")
 COMMAND = re.compile(r"`([^`]+)`")
 
 
@@ -60,8 +61,10 @@ def meaning(name: str, value: str | None) -> str:
 
 
 def sentence(error: object) -> str:
+    """Give a text its capital and its full stop. A name such as `orders-0` or `retention.ms` keeps its spelling."""
     text = str(error)
-    return text[:1].upper() + text[1:] + ("" if text.endswith((".", "?")) else ".")
+    capitalized = text if BEGINS_WITH_NAME.match(text) else text[:1].upper() + text[1:]
+    return capitalized + ("" if text.endswith((".", "?")) else ".")
 
 
 def visible(text: str) -> Markup:
@@ -73,7 +76,7 @@ def visible(text: str) -> Markup:
 
 def with_commands(text: str) -> Markup:
     """Return the text as `visible` does, with each part between backticks set as a command."""
-    return Markup(COMMAND.sub(r"<code>\1</code>", visible(text)))
+    return Markup(COMMAND.sub(r"<code>\1</code>", str(visible(text))))
 
 
 def highlighted(text: str) -> Markup:

@@ -9,23 +9,27 @@ from typing import Any
 
 from starlette.responses import Response
 
+from odradek.core.errors import ErrorCode
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.group_history import explain_group
 from odradek.io.client.admin.groups import by_topic, commit, delete_groups, describe_group, group_state
 from odradek.io.client.admin.share_groups import set_share_offsets
 from odradek.io.client.admin.share_waits import waiting_records
 from odradek.io.client.coverage import Coverage, Vanished
-from odradek.io.client.errors import ClientError
+from odradek.io.client.errors import ClientError, ServerError
+from odradek.io.tools.causes.pending import reset_warnings
+from odradek.io.tools.causes.watch import observe_group, observe_missing_groups
 from odradek.io.tools.destructive import steps
 from odradek.io.tools.formats.moments import AT, END, START, TIME, Moment
 from odradek.io.tools.groups.offset_reset import SHIFT, new_offsets
 from odradek.io.tools.groups.rebalances import summarize
+from odradek.io.tools.lag.observation import by_importance
 from odradek.io.tools.lag.verdict import Status
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.group_events import with_rebalances_merged
 from odradek.io.web.console.listing import listing
 from odradek.io.web.console.rendering import url
-from odradek.io.web.console.snapshot import GroupRow, verdict
+from odradek.io.web.console.snapshot import GroupRow
 from odradek.io.web.console.visit import INT32_MAX, INT64_MAX, Visit
 from odradek.io.web.console.wording import plural, sentence
 
@@ -36,6 +40,7 @@ lag, the highest first."""
 TARGETS = {START: "The oldest message", END: "The end", TIME: "A time", AT: "An offset", SHIFT: "Shift by a number"}
 HISTORY_ROWS, HISTORY_WAIT_S = 30, 2.0
 WAITING_ROWS, WAITING_WAIT_S = 30, 2.0
+CAUSES_WAIT_S = 2.0
 PREVIEWED = re.compile(r"([^:]+):([0-9]{1,9}):([0-9]{1,18})")
 
 
@@ -48,17 +53,44 @@ def listed(visit: Visit) -> Response:
 
 
 def single(visit: Visit) -> Response:
-    group = _row(visit)
-    rows = sorted(group.detail.partitions.values(), key=lambda lag: (-URGENCY.get(lag.status, 0), -lag.lag, lag.place))
+    try:
+        group = _observed(visit, _row(visit))
+    except ServerError as error:
+        if error.code != ErrorCode.GROUP_ID_NOT_FOUND:
+            raise
+        name = visit.required("group")  # A group disappears when its offsets expire, and the nodes remember that.
+        with visit.client() as client:
+            observations = observe_missing_groups(client, [name])[name]
+        return visit.render("error", failure=error, observations=observations)
+    rows = sorted(
+        group.detail.partitions.values(),
+        key=lambda lag: (-URGENCY.get(group.detail.status_of(lag), 0), -lag.lag, lag.place),
+    )
     table = listing(visit, rows, ("place", "lag", "seconds") if visit.text("sort") else (), lambda lag: str(lag.place))
     readers = Counter(partition for member in group.detail.group.members for partition in member.assigned or ())
-    history = _history(visit, group)
-    waiting = _waiting(visit, group)
-    if summary := history.get("summary"):
-        group = group.with_rebalancing(summary.warning)
     return visit.render(
-        "group", group=group, table=table, by_topic=by_topic, verdict=verdict, readers=readers, **history, **waiting
+        "group",
+        group=group,
+        table=table,
+        by_topic=by_topic,
+        readers=readers,
+        troubled=sum(group.detail.status_of(lag) is not Status.OK for lag in rows),
+        **_history(visit, group),
+        **_waiting(visit, group),
     )
+
+
+def _observed(visit: Visit, group: GroupRow) -> GroupRow:
+    """Examine the group now, because in the snapshot the groups take turns for that. A cause that only the snapshot has
+    stays, since a request may have failed. An automatic refresh of the page fetches nothing."""
+    report = visit.backend.watch.latest.report
+    if visit.automatic or not group.is_current or report is None or group.name not in report.groups:
+        return group
+    with visit.client() as client, client.deadline.within(CAUSES_WAIT_S):
+        fresh = observe_group(client, report, group.name, reads_records=visit.options.may_quote_keys).observations
+    causes = {observation.cause for observation in fresh}
+    earlier = [observation for observation in group.detail.observations if observation.cause not in causes]
+    return group._replace(detail=group.detail._replace(observations=by_importance([*fresh, *earlier])))
 
 
 def _waiting(visit: Visit, group: GroupRow) -> dict[str, Any]:
@@ -139,7 +171,17 @@ def _preview(visit: Visit, client: Client, group: GroupRow) -> Response:
         raise Rejected(f"The group has no offsets{'' if only < 0 else f' in partition {only}'}.")
     offsets = " ".join(f"{partition.topic}:{partition.partition}:{offset}" for partition, offset in new.items())
     step = steps.resetting_offsets(group.name, new)
-    return visit.render("preview_offsets", step=step, group=group, old=old, new=new, offsets=offsets, vanished=vanished)
+    warnings = [] if group.detail.share else reset_warnings(client, group.name, new)
+    return visit.render(
+        "preview_offsets",
+        step=step,
+        group=group,
+        old=old,
+        new=new,
+        offsets=offsets,
+        vanished=vanished,
+        warnings=warnings,
+    )
 
 
 def _wish(visit: Visit) -> Moment:

@@ -25,7 +25,7 @@ from odradek.io.web.console.downloads import CSV_HEAD, csv_lines, json_lines
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.filters import compiled
 from odradek.io.web.console.outcomes import Outcomes
-from odradek.io.web.console.pages.topics import topic_of
+from odradek.io.web.console.pages.topics import observed, topic_of
 from odradek.io.web.console.previews import field_columns, letter_source, suggestions
 from odradek.io.web.console.replayed import Position, Sending
 from odradek.io.web.console.search import ALL_TIMES, Found, Search, find
@@ -74,6 +74,7 @@ def browse(visit: Visit) -> Response:
         return page(failure=error, found=None)
     backward = plan.search.backward
     return page(
+        observed=observed(visit, topic) if visit.query.keys() == {"topic"} else None,  # A search does not wait for it.
         plan=plan,
         found=found,
         shown=shown,

@@ -4,11 +4,14 @@ from starlette.responses import Response
 
 from odradek.io.client import Topic
 from odradek.io.client.admin.configs import TOPIC, describe_configs
+from odradek.io.tools.causes.topics import TopicObservations, observe_topics
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.listing import listing
 from odradek.io.web.console.pages.groups import SORTS
 from odradek.io.web.console.snapshot import Snapshot, TopicRow
 from odradek.io.web.console.visit import Visit
+
+OBSERVE_WAIT_S = 4.0
 
 
 def topic_of(visit: Visit) -> Topic:
@@ -16,6 +19,15 @@ def topic_of(visit: Visit) -> Topic:
     name = visit.required("topic")
     with visit.client() as client:
         return client.topics((name,))[name]
+
+
+def observed(visit: Visit, topic: Topic | None) -> TopicObservations | None:
+    """Fetch the retention, the writers and the observations of a topic, which head each of its pages. An automatic
+    refresh of the page fetches nothing."""
+    if visit.automatic or topic is None:
+        return None
+    with visit.client() as client, client.deadline.within(OBSERVE_WAIT_S):
+        return observe_topics(client, {topic.name: topic}, reads_records=visit.options.may_quote_keys)[topic.name]
 
 
 def listed(visit: Visit) -> Response:
@@ -30,13 +42,23 @@ def partitions(visit: Visit) -> Response:
     table = listing(visit, topic.partitions, name=lambda partition: str(partition.number))
     nodes = sorted({node for partition in table.rows for node in partition.replicas})
     down = {node.id for node in snapshot.nodes if node.up is False}
-    return visit.render("partitions", snapshot=snapshot, topic=topic, table=table, nodes=nodes, down=down)
+    return visit.render(
+        "partitions",
+        snapshot=snapshot,
+        topic=topic,
+        table=table,
+        nodes=nodes,
+        down=down,
+        observed=observed(visit, _as_read(snapshot, topic)),
+    )
 
 
 def consumers(visit: Visit) -> Response:
     snapshot, topic = _row(visit)
     table = listing(visit, [snapshot.groups[name] for name in topic.groups], SORTS)
-    return visit.render("consumers", snapshot=snapshot, topic=topic, table=table)
+    return visit.render(
+        "consumers", snapshot=snapshot, topic=topic, table=table, observed=observed(visit, _as_read(snapshot, topic))
+    )
 
 
 def settings(visit: Visit) -> Response:
@@ -44,7 +66,12 @@ def settings(visit: Visit) -> Response:
     with visit.client() as client:
         rows = describe_configs(client, TOPIC, (topic.name,))[topic.name]
     rows.sort(key=lambda setting: (not setting.own, setting.default))
-    return visit.render("settings", topic=topic, table=listing(visit, rows))
+    return visit.render("settings", topic=topic, table=listing(visit, rows), observed=observed(visit, topic))
+
+
+def _as_read(snapshot: Snapshot, row: TopicRow) -> Topic | None:
+    """Return the topic as the snapshot has read it, or None while the cluster cannot be read."""
+    return None if snapshot.failure or snapshot.report is None else snapshot.report.reading.cluster.topics[row.name]
 
 
 def _row(visit: Visit) -> tuple[Snapshot, TopicRow]:
