@@ -77,7 +77,7 @@ WITHOUT_ROW = {
         *("kafka-leader-election", "/transactions", "/trash"),
     ),
     "It shows the console's last reading, or its last examination of health.": (
-        *("/", "/cluster", "/broker", "/topics", "/groups", "/group", "/partitions", "/consumers", "/mirrors"),
+        *("/", "/cluster", "/broker", "/topics", "/groups", "/mirrors"),
         *("/metrics", "/health/metrics", "/v3/kafka/local/consumer"),
     ),
     "It works on topics or groups that its user names.": (
@@ -85,7 +85,7 @@ WITHOUT_ROW = {
         *("group explain", "group alter", "group delete", "consume", "sql", "export", "partition reassign"),
         *("kafka-delete-records", "kafka-reassign-partitions", "/create-topic", "/settings", "/add-partitions"),
         *("/purge-topic", "/delete-topic", "/produce", "/change-setting", "/delete-group", "/messages", "/message"),
-        "/query",
+        *("/query", "/group", "/partitions", "/consumers"),
     ),
     "It works on neither topics nor groups.": (
         *("broker describe", "broker alter", "version", "cluster upgrade", "acl add", "acl list", "acl remove"),

@@ -53,8 +53,9 @@ def stage_groups(client):
     """Two groups that suffer, and their twins: one had read the deleted records, and one runs only at night."""
     partition = TopicPartition("events", 0)
     topic(client, "events", [record(b"x")] * 10)
-    for group, offset in {"stalled": 7, "overtaken": 1, "finished": 10, "nightly": 5}.items():
+    for group, offset in {"stalled": 7, "overtaken": 1, "finished": 10, "nightly": 10}.items():
         commit(client, group, {partition: offset})
+    commit(client, "nightly", {partition: 5})  # A reset is an observed cause, and no reason for an alert.
     delete_records(client, {partition: 5}).checked()
     GroupMember(client, "stalled", ("events",)).join()
 

@@ -12,7 +12,8 @@ import pytest
 from confluent_kafka import Producer
 
 from odradek.io.client import Client, Place
-from odradek.io.client.admin.groups import commit, committed_offsets
+from odradek.io.client.admin.groups import commit, committed_offsets, delete_groups
+from odradek.io.client.admin.topics import delete_topics
 from odradek.io.client.link import Link
 from odradek.io.testing import Broker, held_port
 from odradek.io.web.console.app import PAGES, Needs, console
@@ -127,6 +128,23 @@ def test_a_page_that_refreshes_itself_sends_nothing_to_the_cluster(serve, monkey
     for page in ("", "cluster", "topics", "partitions", "consumers", "groups", "group"):
         assert b'id="live"' in ask(f"{url}/{page}?{urlencode(NAMES)}", headers=refresh).body
     assert sent.count("counted") == before > 0
+
+
+def test_a_topic_and_a_group_that_were_deleted_since_the_snapshot_still_have_their_pages(serve, broker, monkeypatch):
+    monkeypatch.setattr("odradek.io.web.console.watch.CHEAP_S", 0)  # Visitors cause no readings.
+    with Client(broker.bootstrap_servers) as client:
+        topic(client, "fleeting", [order(0)])
+        commit(client, "fleeting", {Place("fleeting", 0): 0})
+        url = serve()
+        wait_until(lambda: "fleeting" in ask(f"{url}/groups").text, "the group in the snapshot")
+        delete_groups(client, ["fleeting"]).checked()
+        delete_topics(client, ["fleeting"]).checked()
+
+        pages = [ask(f"{url}/{page}?topic=fleeting&group=fleeting") for page in ("group", "partitions", "consumers")]
+
+        assert [page.status for page in pages] == [200] * 3
+        assert "Retentionnot known" in pages[1].text
+        assert "fleeting" not in client.cluster(None).topics
 
 
 def test_a_broker_that_hangs_is_not_called_healthy(serve, broker, monkeypatch):
