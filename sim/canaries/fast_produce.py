@@ -6,14 +6,15 @@ from odradek.sim.canaries.edits import Edit
 from odradek.sim.canaries.planted import TIED, Canary
 from odradek.sim.canaries.scene_builder import CLIENT_OPTIONS, Scene
 from odradek.sim.clients.options import COMBINES
-from odradek.sim.plans.plan import Plan
+from odradek.sim.plans.plan import Options, Plan
 
 
 def _joined_batches(plan: Plan) -> Plan:
     """Return a plan without faults in which an idempotent producer writes to several partitions of one topic at once.
     The run is checked against the specifications, which allow no acknowledgement before its batch is committed."""
     scene = Scene(plan.seed, 3, 4000, partitions=6)
-    scene.client("producer", 40, idempotent=True, **CLIENT_OPTIONS["plain"], **{COMBINES: 1.0})
+    options: Options = CLIENT_OPTIONS["plain"] | {"idempotent": True, COMBINES: 1.0}
+    scene.client("producer", 40, **options)
     scene.change(short_ending=True, tied=True)
     return scene.plan
 
