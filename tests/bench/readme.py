@@ -80,6 +80,7 @@ def compile_request_path(directory: Path, quick: bool) -> None:
         raise SystemExit("the tables lead with the interpreted request path: use an installation that is not compiled")
     if not (directory / MANIFEST).exists():
         progress("compiling the request path")
+        directory.parent.mkdir(parents=True, exist_ok=True)
         python = builds.present("MYPYC_OPT_LEVEL=0") if quick else builds.present()
         peers.run([*python, *builds.MAIN, "compile", directory], builds.BUILD_TIMEOUT_S)
 
