@@ -24,6 +24,8 @@ TIMED_MODULES = (
     "client.tasks",
     "tools.balance.execution",
     "tools.balance.watching",
+    "tools.causes.pending",
+    "tools.causes.topics",
     "tools.lag.reading",
     "tools.topics.retention",
 )

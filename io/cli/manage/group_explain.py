@@ -7,9 +7,12 @@ from datetime import datetime
 
 from odradek.io.base.text import shown
 from odradek.io.cli.shared.listings import output_option, show_result
+from odradek.io.cli.shared.observations import show_observations
 from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, put
 from odradek.io.client.admin.group_history import Explanation, PartitionStandstills, explain_group
+from odradek.io.client.admin.notes import ClientNote
+from odradek.io.tools.causes.note_sentences import observations_of
 from odradek.io.tools.groups.rebalances import Rebalances, summarize
 
 PARTITION_COLUMNS = "TOPIC PARTITION STILL-NOW STANDSTILLS LAST LONGEST TOTAL CAUSE PREVIOUS-OWNER OWNER"
@@ -35,11 +38,18 @@ def explain(argv: list[str]) -> int:
         lists = {
             "events": [e._asdict() for e in history.events],
             "partitions": [p._asdict() for p in history.partitions],
+            "notes": [_note_fields(note) for note in history.notes],
+            "pending_offsets": [offset._asdict() for offset in history.pending_offsets],
         }
         show_result("json", "", **history._asdict() | lists, summary=summary._asdict())
     else:
         put("\n".join([_head(history) + _summary(summary), _events(history), *_partitions(history)]))
+        show_observations("group", args.name, [observation for _, observation in observations_of(history.notes)])
     return 0
+
+
+def _note_fields(note: ClientNote) -> dict[str, object]:
+    return note._asdict() | {"numbers": dict(note.numbers), "offsets": [change._asdict() for change in note.offsets]}
 
 
 def _head(history: Explanation) -> str:

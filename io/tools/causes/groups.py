@@ -15,7 +15,7 @@ from odradek.io.client.admin.txns import Transaction
 from odradek.io.tools.causes import sentences
 from odradek.io.tools.causes.attribution import is_sender
 from odradek.io.tools.causes.losses import LOSS_KINDS
-from odradek.io.tools.causes.note_sentences import LOSS_MS, PER_KIND_MAX, observations_of
+from odradek.io.tools.causes.note_sentences import LOSS_MS, PER_KIND_MAX, is_ongoing, observations_of
 from odradek.io.tools.causes.pending import PendingOffsets
 from odradek.io.tools.causes.wording import client_named
 from odradek.io.tools.groups.rebalances import RECENT_MS, Rebalances, Turnover
@@ -150,21 +150,31 @@ def _pending(
 
 
 def _of_notes(group: GroupLag, notes: Sequence[ClientNote]) -> Iterator[Observation]:
-    """Recent losses are left to `PastLosses`. A denial or a quota warns if the group is behind where it applies."""
+    """Recent losses are left to `PastLosses`."""
+    subscribed = {partition.topic for member in group.group.members for partition in member.assigned or ()}
     for note, observation in observations_of(n for n in notes if n.kind not in LOSS_KINDS or n.age_ms > LOSS_MS):
-        if observation.cause not in HOLDS_BACK_MEMBERS:
+        if observation.cause in HOLDS_BACK_MEMBERS:
+            yield _where_it_holds(group, note, observation)
+        elif observation.cause is Cause.OFFSETS_EXPIRED and group.group.members and note.topic not in subscribed:
+            yield observation._replace(warns=False, is_recent=False)  # The group no longer reads this topic.
+        else:
             yield observation
-            continue
-        affected = [
-            lag
-            for lag in group.partitions.values()
-            if note.topic in ("", lag.place.topic) and (lag.owner is None or group.share or is_sender(lag.owner, note))
-        ]
-        if affected or not group.group.members or note.topic:
-            warns = any(_is_behind(lag) for lag in affected)
-            yield observation._replace(partitions=tuple(lag.place for lag in affected), warns=warns)
-        else:  # A client that is no member was denied the group, which does not hold back the members.
-            yield observation._replace(is_recent=False)
+
+
+def _where_it_holds(group: GroupLag, note: ClientNote, observation: Observation) -> Observation:
+    """Limit a denial or a quota to the partitions of its client. It warns while it goes on and the group is behind
+    there. A client that is denied the group, and is no member of it, does not hold back the members."""
+    affected = [
+        lag
+        for lag in group.partitions.values()
+        if note.topic in ("", lag.place.topic) and (lag.owner is None or group.share or is_sender(lag.owner, note))
+    ]
+    if affected:
+        warns = is_ongoing(note) and any(_is_behind(lag) for lag in affected)
+        return observation._replace(partitions=tuple(lag.place for lag in affected), warns=warns)
+    if note.topic:
+        return observation._replace(partitions=(TopicPartition(note.topic, note.partition),))
+    return observation._replace(is_recent=not group.group.members)
 
 
 def _shared_instance_ids(summary: Rebalances, notes: Sequence[ClientNote]) -> Iterator[Observation]:

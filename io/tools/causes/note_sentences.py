@@ -19,7 +19,7 @@ from odradek.io.tools.groups.rebalances import RECENT_MS, REPLACEMENTS_MIN
 from odradek.io.tools.lag.observation import Cause, Observation
 
 ONGOING_MS = 60_000
-"""A client counts as throttled for this long after its last delay has ended."""
+"""A throttle or a denial counts as going on for this long after its last occurrence, and after its last delay."""
 LOSS_MS = 15 * 60_000
 """For this long, a loss of records or of offsets makes a group's status WARN."""
 
@@ -111,8 +111,12 @@ def observations_of(notes: Iterable[ClientNote]) -> list[tuple[ClientNote, Obser
 def _is_over(note: ClientNote) -> bool:
     """Whether a note no longer matters. Those about lost records and former offsets matter while a node has them."""
     if note.kind is NoteKind.THROTTLED:
-        return note.age_ms > ONGOING_MS + note.numbers.get("delay_ms", 0)
+        return not is_ongoing(note)
     return note.kind not in _LASTING and note.age_ms > RECENT_MS
+
+
+def is_ongoing(note: ClientNote) -> bool:
+    return note.age_ms <= ONGOING_MS + note.numbers.get("delay_ms", 0)
 
 
 def is_own_client(note: ClientNote) -> bool:

@@ -11,7 +11,7 @@ from odradek.io.client.admin.notes import NoteKind, describe_notes
 from odradek.io.client.admin.throttles import RATES, SENDERS, TAKERS
 from odradek.io.client.tasks import both
 from odradek.io.tools.causes import sentences
-from odradek.io.tools.causes.note_sentences import ONGOING_MS
+from odradek.io.tools.causes.note_sentences import is_ongoing
 from odradek.io.tools.causes.requests import unless_failed
 from odradek.io.tools.lag.observation import Observation
 
@@ -50,7 +50,7 @@ def _noted(client: Client, lagging: _Lagging) -> dict[tuple[TopicPartition, int]
     rates = {
         (TopicPartition(note.topic, note.partition), note.numbers.get("replica", -1)): note.numbers.get("rate", 0)
         for note in notes
-        if note.kind is NoteKind.REPLICA_THROTTLED and note.age_ms <= ONGOING_MS
+        if note.kind is NoteKind.REPLICA_THROTTLED and is_ongoing(note)
     }
     return {replica: rate for replica, rate in rates.items() if replica in lagging}
 

@@ -44,6 +44,12 @@ def test_offsets_are_told_and_found_again(odradek):
     assert odradek.ok("consume", "u", "-e", "-o", told[1]).lines == ["b", "c"]
 
 
+def test_a_topic_is_described_without_writers_or_observations(odradek):
+    found = odradek("topic", "describe", "u", "-o", "json")
+
+    assert [(topic["writers"], topic["observations"]) for topic in found.objects] == [([], [])]
+
+
 def test_what_it_does_not_serve_is_one_line(odradek):
     found = odradek("topic", "create", "new")
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from odradek.core.features.groups.history.events import JOINED, LEFT, REBALANCE, TIMED_OUT
+from odradek.core.features.groups.history.events import JOINED, LEFT, REBALANCE, REPLACED, TIMED_OUT
 from odradek.io.client.admin.group_history import Explanation, HistoryEvent
-from odradek.io.tools.groups.rebalances import RECENT_MS, summarize
+from odradek.io.tools.groups.rebalances import RECENT_MS, REPLACEMENTS_MIN, summarize
 
 REJOINED = "leader rejoined"
 
@@ -40,3 +40,16 @@ def test_the_warning_ends_when_the_group_has_been_quiet():
 
 def test_a_static_member_is_named_by_its_instance_id():
     assert summary([JOINED, TIMED_OUT] * 9, instance="pod-3").members == {"pod-3": 18}
+
+
+@pytest.mark.parametrize(
+    ("instances", "keeps_rebalancing"),
+    [(["pod-0"] * REPLACEMENTS_MIN, True), (["pod-0"], False), ([f"pod-{number}" for number in range(30)] * 2, False)],
+    ids=["one id taken again and again", "one restart", "two rolling deployments"],
+)
+def test_replacements_count_only_if_they_keep_taking_the_same_instance_id(instances, keeps_rebalancing):
+    events = [HistoryEvent(at, REPLACED, f"member-{at}", {"instance": name}) for at, name in enumerate(instances)]
+    history = Explanation("g", "classic", "Stable", 1, "", 60_000, 0, False, events, [])
+
+    assert summarize(history).keeps_rebalancing == keeps_rebalancing
+    assert not summarize(history._replace(now=60_000 + RECENT_MS)).keeps_rebalancing

@@ -1,0 +1,156 @@
+"""What the watch says of groups and topics over time, also without the nodes' notes. Time is simulated."""
+
+from contextlib import suppress
+
+import pytest
+
+from odradek.io.client import Client, TopicPartition
+from odradek.io.client.admin import notes
+from odradek.io.client.errors import ServerError
+from odradek.io.client.fetcher import fetch_batches
+from odradek.io.client.member import GroupMember
+from odradek.io.tools.causes.note_sentences import LOSS_MS
+from odradek.io.tools.causes.topics import SHORT_LIVED_MIN, observe_topics
+from odradek.io.tools.causes.watch import CauseWatch, observe_group
+from odradek.io.tools.lag import burrow
+from odradek.io.tools.lag.metrics import exposition
+from odradek.io.tools.lag.monitor import Monitor
+from odradek.io.tools.lag.observation import Cause
+from odradek.io.tools.lag.verdict import Status
+from tests.io.web.console.console_scene import record, topic, write
+from tests.support.lab_cluster import LabCluster
+from tests.support.lab_sockets import connect, wall_ms
+
+PARTITION = TopicPartition("t", 0)
+
+
+@pytest.fixture
+def cluster():
+    return LabCluster(1)
+
+
+@pytest.fixture
+def admin(monkeypatch, cluster):
+    client = connect(monkeypatch, cluster)
+    topic(client, "t", [record(b"x", ms=wall_ms(cluster))] * 10)
+    return client
+
+
+@pytest.fixture
+def without_notes(monkeypatch):
+    """The nodes seem to be of a release that keeps no notes."""
+    monkeypatch.setattr(notes, "ABOUT_CLIENTS_SINCE", 99)
+
+
+@pytest.fixture
+def poll(admin):
+    monitor, watch = Monitor(), CauseWatch(groups_per_poll=10, seconds_per_poll=5.0)
+    return lambda: watch.poll(admin, monitor.poll(admin))
+
+
+def application(admin):
+    return Client(admin.cluster_name, client_id="app")
+
+
+def joined(client):
+    member = GroupMember(client, "g", ("t",))
+    member.join()
+    return member
+
+
+def jump(client, offset):
+    with suppress(ServerError):
+        fetch_batches(client.node(client.leader(PARTITION)), PARTITION, offset, 1000)
+
+
+def test_a_past_loss_warns_for_15_minutes_and_leaves_the_status_of_burrow(admin, cluster, poll):
+    admin.commit("g", {PARTITION: 2})
+    admin.delete_records({PARTITION: 8}).checked()
+    consumer = application(admin)
+    member = joined(consumer)
+    jump(consumer, 2)
+    member.commit({PARTITION: 10})
+
+    report = poll()
+    assert (report.groups["g"].overall_status, report.groups["g"].lost) == (Status.WARN, 6)
+    assert burrow.answer(report, f"{burrow.PREFIX}/local/consumer/g/status")[1]["status"]["status"] == "OK"
+    assert 'odradek_group_lost_records{consumergroup="g"} 6\n' in exposition(report)
+    assert 'odradek_group_cause{consumergroup="g",cause="records-lost"} 1\n' in exposition(report)
+
+    cluster.run(LOSS_MS - 60_000)
+    assert poll().groups["g"].overall_status is Status.WARN
+    cluster.run(120_000)
+    report = poll()
+    assert (report.groups["g"].overall_status, report.groups["g"].reason) == (Status.OK, "")
+    assert 'odradek_group_lost_records{consumergroup="g"} 0\n' in exposition(report)
+    assert [(one.cause, one.is_recent) for one in report.groups["g"].observations] == [(Cause.RECORDS_LOST, False)]
+
+
+def test_without_notes_a_loss_that_the_watch_has_seen_outlasts_the_next_commit(admin, poll, without_notes):
+    admin.commit("g", {PARTITION: 2})
+    admin.delete_records({PARTITION: 8}).checked()
+    member = joined(application(admin))
+    assert poll().groups["g"].lost == 6
+
+    member.commit({PARTITION: 10})
+
+    report = poll()
+    assert (report.groups["g"].overall_status, report.groups["g"].lost) == (Status.WARN, 6)
+    assert observe_group(admin, report, "g").lost == 6
+
+
+def test_records_that_were_deleted_between_their_reading_and_their_commit_are_no_past_loss(admin, poll):
+    admin.commit("g", {PARTITION: 2})
+    member = joined(application(admin))
+    admin.delete_records({PARTITION: 8}).checked()
+    poll()
+
+    member.commit({PARTITION: 10})
+
+    assert poll().groups["g"].observations == ()
+
+
+def causes_of(client, name):
+    return [one.cause for one in observe_topics(client, client.topics([name]))[name].observations]
+
+
+def test_without_notes_a_topic_says_what_ordinary_requests_show(admin, cluster, without_notes):
+    topic(admin, "seconds", [record(b"x", ms=wall_ms(cluster) // 1000)])
+    topic(admin, "ahead", [record(b"x", ms=2 * wall_ms(cluster))], message_timestamp_after_max_ms=2**63 - 1)
+
+    assert causes_of(admin, "seconds") == [Cause.OLD_TIMESTAMPS]
+    assert causes_of(admin, "ahead") == [Cause.FUTURE_TIMESTAMP]
+    assert observe_topics(admin, admin.topics(["t"]))["t"] == ((), (), "for 7 days", False)
+
+
+@pytest.mark.parametrize(("records_each", "causes"), [(1, [Cause.SHORT_LIVED_PRODUCERS]), (2, [])])
+def test_many_producers_are_reported_only_if_each_writes_one_record(admin, cluster, records_each, causes):
+    for _ in range(SHORT_LIVED_MIN):
+        write(admin, "t", [record(b"x", ms=wall_ms(cluster))] * records_each)
+
+    assert causes_of(admin, "t") == causes
+
+
+@pytest.mark.parametrize(
+    ("existing", "created", "cause"),
+    [
+        ("invoices-v2", "Invoices_V2", Cause.SIMILAR_TOPIC),
+        ("invoices", "invoice", Cause.SIMILAR_TOPIC),
+        ("shop.invoices", "shop.invocies", Cause.SIMILAR_TOPIC),
+        ("invoices-1", "invoices-2", Cause.TOPIC_CREATED),
+        ("invoices-eu", "invoices-us", Cause.TOPIC_CREATED),
+    ],
+)
+def test_a_topic_that_was_created_automatically_names_a_topic_that_differs_by_a_slip(admin, existing, created, cause):
+    topic(admin, existing)
+    client = application(admin)
+    client.retry(lambda: client.topic(created, create=True))
+
+    assert causes_of(admin, created) == [cause]
+
+
+def test_a_topic_that_is_deleted_meanwhile_fails_nothing(admin):
+    topics = admin.topics(["t"])
+    admin.delete_topics(["t"]).checked()
+
+    assert observe_topics(admin, topics)["t"].observations == ()
