@@ -21,6 +21,7 @@ from odradek.io.base.advice import CLUSTER_COMMAND, recommended_commands, with_c
 from odradek.io.cli.commands import COMMANDS, main
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, connection_options
 from odradek.io.client import Client
+from odradek.io.client.admin.throttles import SENDERS, TAKERS
 from odradek.io.testing import Broker
 from odradek.io.web.registry.service import SchemaRegistry
 from tests.docs.markdown import ROOT
@@ -147,6 +148,9 @@ FILLED_IN = {
     "odradek broker describe {} --all-configs": "odradek broker describe 0 --all-configs",
     "odradek group explain": "odradek group explain readers",
     "odradek group reset-offsets": "odradek group reset-offsets readers --topic t --to-earliest --execute",
+    "odradek group explain {}": "odradek group explain readers",
+    "odradek group reset-offsets {} --topic {} --to {}": "odradek group reset-offsets readers --topic t:0 --to 0",
+    "odradek consume {} -p {} -o {} -n 1": "odradek consume t -p 0 -o 0 -n 1",
     "odradek consume -o json": "odradek consume t -e -o json",
     "odradek log recover-quorum": "odradek log recover-quorum DIR --config FILE",
     "odradek log recover-quorum {} --config FILE": "odradek log recover-quorum DIR --config FILE",
@@ -164,12 +168,16 @@ FILLED_IN = {
     "odradek schema check --against": "odradek schema check SCHEMA --against SCHEMA",
     "odradek schema list SUBJECT": "odradek schema list t-value",
     "odradek topic alter": "odradek topic alter t -p 2",
+    "odradek topic alter {} --delete-config {} --delete-config {}": (
+        f"odradek topic alter t --delete-config {SENDERS} --delete-config {TAKERS}"
+    ),
     "odradek topic alter {} --replicas {}": "odradek topic alter t --replicas 1",
     "odradek topic alter {} -c cleanup.policy=compact": "odradek topic alter _schemas -c cleanup.policy=compact",
     "odradek topic alter TOPIC -c max.message.bytes=N": "odradek topic alter t -c max.message.bytes=2000000",
     "odradek topic delete-records {} --before {} --execute": "odradek topic delete-records t:0 --before 1 --execute",
     "odradek topic replay": "odradek topic replay t --to retries",
     "odradek txn abort ID": "odradek txn abort billing",
+    "odradek txn abort {}": "odradek txn abort billing",
     "odradek txn describe-producers --topic={} --partition {}": "odradek txn describe-producers -t t --partition 0",
     "odradek user": "odradek user list",
 }

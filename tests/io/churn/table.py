@@ -31,7 +31,13 @@ FIRST_LOOK = ("first",)
 """The first request about the topic is its listing, so a topic that was created again before that is just new."""
 OFFSETS = ("OffsetFetchRequest",)
 """The group had been described, and is shown without offsets."""
-AFTER_THE_READING = ("FindCoordinatorRequest", "DescribeGroupHistoryRequest", "ConsumerGroupDescribeRequest", "last")
+AFTER_THE_READING = (
+    "DescribeNodeStateRequest",
+    "FindCoordinatorRequest",
+    "DescribeGroupHistoryRequest",
+    "ConsumerGroupDescribeRequest",
+    "last",
+)
 GROUP_TOOL = "kafka-consumer-groups"
 RESET_ALL = "--reset-offsets --all-groups --all-topics --to-earliest"
 VERIFY = "mirror verify --from SOURCE --exclude-group *"
