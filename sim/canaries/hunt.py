@@ -20,6 +20,7 @@ from odradek.sim.canaries.consumer_groups import CONSUMER_GROUP_CANARIES
 from odradek.sim.canaries.data_loss import DATA_LOSS_CANARIES
 from odradek.sim.canaries.fast_produce import FAST_PRODUCE_CANARIES
 from odradek.sim.canaries.guard_rails import GUARD_RAIL_CANARIES
+from odradek.sim.canaries.joined_requests import JOINED_REQUEST_CANARIES
 from odradek.sim.canaries.mirror import MIRROR_CANARIES
 from odradek.sim.canaries.misbehaviour import MISBEHAVIOUR_CANARIES
 from odradek.sim.canaries.omissions import OMISSION_CANARIES
@@ -62,6 +63,7 @@ CANARIES: Final = (
     *OMISSION_CANARIES,
     *SELF_HARM_CANARIES,
     *OVERLAP_CANARIES,
+    *JOINED_REQUEST_CANARIES,
     *OUTAGE_CANARIES,
     *BOOKKEEPING_CANARIES,
 )

@@ -5,7 +5,7 @@ Invariant: a created topic is listed until the client deletes it, and a deleted 
 """
 
 from collections.abc import Callable, Generator
-from typing import Any
+from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
 from odradek.core.types import MS
@@ -27,16 +27,19 @@ from odradek.core.wire.topics import (
     DeleteTopicsRequest,
     DeleteTopicState,
 )
-from odradek.sim.checkers.model import Model
+from odradek.sim.checkers.model import Model, NamedPartition
 from odradek.sim.clients import messages
 from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Program, Sleep
-from odradek.sim.clients.standard_consumer import offset_of
+from odradek.sim.clients.fetch_companions import ExpectedEnd
+from odradek.sim.clients.standard_consumer import offsets_of
 from odradek.sim.plans.plan import REPLICAS_MAX, TopicPlan
 from odradek.sim.world import Violation
 from odradek.sim.world.host import EPOCH_WALL_MS
 from odradek.sim.world.randomness import between, chosen
 
 Operation = Generator[ClientOperation, Any, None]
+
+OTHER_PARTITIONS_MAX: Final = 4
 
 
 def creation(client: Client, topic: TopicPlan) -> CreateTopicsRequest:
@@ -173,58 +176,78 @@ class Admin:
                 "AckedConfigSurvives", f"retention.ms of {name} is {reported}, {own.retention} was acknowledged"
             )
 
+    def _with_others(self, first: NamedPartition, node: str) -> list[NamedPartition]:
+        """Return the partitions of a request to the leader of `first`. If the client `combines`, others follow that
+        one. The node need not lead them all."""
+        client, leaders = self.client, self.client.metadata.leaders
+        if not client.combines():
+            return [first]
+        others = [partition for partition in sorted(self.model.partitions) if partition != first]
+        client.rng.shuffle(others)
+        others.sort(key=lambda partition: partition in leaders and leaders[partition].node != node)
+        return [first, *others[: between(client.rng, 1, OTHER_PARTITIONS_MAX)]]
+
     def end_offsets(self) -> Operation:
-        """Request the end of a partition.  A leader that does not know of its successor may report a stale one."""
-        client = self.client
-        partition = chosen(client.rng, sorted(self.model.partitions))
-        expected = self.model.partitions[partition]
-        node = yield from client.leader(partition)
-        forgiven, known = expected.forgiven, self.model.demanded(partition, node)
-        newest = known == expected.known
-        process = client.history.process()
-        if expected.judged:
-            client.history.add("invoke", process, "end-offsets", {str(client.history.key(*partition)): 0})
-        code, offset = yield from offset_of(client, partition, messages.LATEST)
-        end = offset if code == 0 else None
-        if expected.judged:
-            value = {str(client.history.key(*partition)): end} if end is not None and newest else None
-            client.history.add("info" if value is None else "ok", process, "end-offsets", value)
-        if end is not None and forgiven == expected.forgiven:
-            self.model.check_high_watermark(partition, end, known.high_watermark, listed=True)
-            if end <= max(known.offsets, default=-1) and not self.model.may_lose(partition, end):
-                raise Violation("LsoReachesHw", f"{partition} ends at {end}, {max(known.offsets)} was already seen")
+        """Request the end of one partition, or of several."""
+        client, history = self.client, self.client.history
+        first = chosen(client.rng, sorted(self.model.partitions))
+        node = yield from client.leader(first)
+        expected = {partition: ExpectedEnd(self.model, partition, node) for partition in self._with_others(first, node)}
+        kept = self.model.partitions
+        current = {partition for partition, end in expected.items() if end.known == kept[partition].known}
+        processes = {partition: history.process() for partition in expected}
+        for partition in expected:
+            if kept[partition].judged:
+                history.add("invoke", processes[partition], "end-offsets", {str(history.key(*partition)): 0})
+        results = yield from offsets_of(client, dict.fromkeys(expected, messages.LATEST))
+        for partition, (code, end) in results.items():
+            if kept[partition].judged:
+                value = {str(history.key(*partition)): end} if code == 0 and partition in current else None
+                history.add("info" if value is None else "ok", processes[partition], "end-offsets", value)
+            if code == 0:
+                expected[partition].check(end)
 
     def delete_records(self) -> Operation:
-        """Send DeleteRecords for a random partition among those whose records may be deleted."""
-        partitions = [partition for partition, expected in sorted(self.model.partitions.items()) if expected.shrinks]
-        if not partitions:
+        """Send DeleteRecords for a random partition among those whose records may be deleted. Other partitions of the
+        request get the offset 0, unless their records may be deleted too."""
+        client, kept = self.client, self.model.partitions
+        shrinking = [partition for partition in sorted(kept) if kept[partition].shrinks]
+        if not shrinking:
             return
-        target = chosen(self.client.rng, partitions)
-        kept = self.model.partitions[target]
-        offset = between(self.client.rng, 0, max([0, *kept.seen]))
-        request = messages.delete_records(target, offset)
-        forgiven = kept.forgiven
-        self.model.deletions[target] = max(offset, self.model.deletions.get(target, 0))
-        node = yield from self.client.leader(target)
-        response = yield from self.client.request(request, at=node)
-        if response is None:
-            return
-        result = response.topics[0].partitions[0]
-        if result.error_code == 0 and forgiven == kept.forgiven:
-            self.client.world.count("records deleted by an admin")
-            # Retention deleted the records between `offset` and the low watermark; each replica applies it by itself.
-            kept.start_requested = max(kept.start_requested, offset)
+        first = chosen(client.rng, shrinking)
+        offsets = {first: self._draw_deletion(first)}
+        forgiven = {partition: kept[partition].forgiven for partition in kept}
+        node = yield from client.leader(first)
+        for partition in self._with_others(first, node)[1:]:
+            offsets[partition] = self._draw_deletion(partition) if partition in shrinking else 0
+        response = yield from client.request(messages.delete_records_of(offsets), at=node)
+        for topic in () if response is None else response.topics:
+            for result in topic.partitions:
+                partition = (topic.name, result.partition_index)
+                if result.error_code == 0 and forgiven[partition] == kept[partition].forgiven:
+                    client.world.count("records deleted by an admin", partition in shrinking)
+                    # Retention deleted the records between the offset and the low watermark; each replica applies it
+                    # by itself.
+                    kept[partition].start_requested = max(kept[partition].start_requested, offsets[partition])
+
+    def _draw_deletion(self, partition: NamedPartition) -> int:
+        """Draw the offset before which the records of a partition are deleted, and report it to the model."""
+        offset = between(self.client.rng, 0, max([0, *self.model.partitions[partition].seen]))
+        self.model.deletions[partition] = max(offset, self.model.deletions.get(partition, 0))
+        return offset
 
     def first_since(self) -> Operation:
         """Look up the first offset at or after a random timestamp, and let the model check it."""
         client, model = self.client, self.model
-        partition = chosen(client.rng, sorted(model.partitions))
+        first = chosen(client.rng, sorted(model.partitions))
         time_ms = EPOCH_WALL_MS + between(client.rng, 0, client.world.now // MS)
-        node = yield from client.leader(partition)
-        since, known = model.moment(partition), model.demanded(partition, node).offsets
-        code, offset = yield from offset_of(client, partition, time_ms)
-        if code == 0 and model.moment(partition).forgiven == since.forgiven:
-            model.first_since(partition, time_ms, offset, known)
+        node = yield from client.leader(first)
+        known = {partition: model.demanded(partition, node).offsets for partition in self._with_others(first, node)}
+        since = {partition: model.moment(partition) for partition in known}
+        results = yield from offsets_of(client, dict.fromkeys(known, time_ms))
+        for partition, (code, offset) in results.items():
+            if code == 0 and model.moment(partition).forgiven == since[partition].forgiven:
+                model.first_since(partition, time_ms, offset, known[partition])
 
     def list_groups(self) -> Operation:
         node = yield from self.client.connected()
@@ -236,7 +259,7 @@ class Admin:
 
 def admin(client: Client, model: Model) -> Program:
     """Perform `ops` random admin operations. If the option `acts` is given, only the operations that it names are
-    chosen."""
+    chosen. An admin that `combines` adds further operations on partitions."""
     administrator = Admin(client, model)
     operations = [
         getattr(administrator, name) for name in client.plan.options.get("acts", ())
@@ -245,6 +268,8 @@ def admin(client: Client, model: Model) -> Program:
         operation = chosen(client.rng, operations)
         client.activity = f"{client.left} left of {client.plan.ops}: {operation.__name__}"
         yield from operation()
+        if client.combines():
+            yield from chosen(client.rng, (administrator.delete_records, administrator.first_since))()
         client.world.count("client operations")
         yield client.gap()
 

@@ -17,6 +17,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.records.batch import check_crc, scan
 from odradek.core.types import MS, Instant, made
 from odradek.core.wire.fetch import FetchResponse
+from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.membership import FindCoordinatorRequest
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.share import ShareFetchResponse
@@ -43,6 +44,18 @@ QUICK_RETRIES: Final = 20
 BACKOFF_MAX: Final = 32
 """The largest factor by which a client with back-off lengthens its delay before a retry. The delay doubles with each
 retry of an operation after the first `QUICK_RETRIES`."""
+JOINING_SHARE: Final = 0.8
+"""The share of the combined operations whose partitions share requests. The others have a request for each."""
+REFRESH_SHARE: Final = 0.15
+"""The share of the combined requests that follow a Metadata request, as when a real client refreshes its metadata."""
+FOLLOWING_A_REFRESH: Final = frozenset(
+    {
+        *(ApiKey.PRODUCE, ApiKey.FETCH, ApiKey.LIST_OFFSETS, ApiKey.OFFSET_FOR_LEADER_EPOCH, ApiKey.DELETE_RECORDS),
+        *(ApiKey.OFFSET_COMMIT, ApiKey.OFFSET_FETCH, ApiKey.INIT_PRODUCER_ID, ApiKey.ADD_PARTITIONS_TO_TXN),
+        *(ApiKey.ADD_OFFSETS_TO_TXN, ApiKey.TXN_OFFSET_COMMIT, ApiKey.END_TXN),
+    }
+)
+"""The APIs of those requests: the APIs of records, offsets and transactions."""
 
 
 class Sleep(NamedTuple):
@@ -67,6 +80,19 @@ class SendRequests(NamedTuple):
     version: int | None = None
     expects_responses: bool = True
     """Whether responses are expected. A Produce request with acks=0 gets none."""
+    versions: tuple[int | None, ...] = ()
+    """The version of each request, in place of `version`, if they are of several APIs."""
+
+
+class Companion(NamedTuple):
+    """This is a request that a client has in flight together with another one, on the same connection."""
+
+    request: Any
+    on_response: Callable[[Any], None] = lambda response: None
+    """Judges the response, if one comes."""
+    is_ahead: bool = False
+    """Whether it is sent before the other request, and not after it."""
+    version: int | None = None
 
 
 class SendRaw(NamedTuple):
@@ -110,6 +136,7 @@ class Client:
         """For each request of the current operation, what the `response_checks` have returned."""
         self.versions = options_of(plan).versions
         """The request versions that replace those of the program, by the name of the API."""
+        self._combining_share = float(plan.options.get(COMBINES, 0))
         self._requests: tuple[tuple[str, Any], ...] = ()
         self._sent_at: Instant = 0
         self.metadata = MetadataCache(bool(plan.options.get("trusting")))
@@ -244,7 +271,8 @@ class Client:
         for index, (to, body) in enumerate(operation.bodies):
             channel = self.channels.get(to)
             if channel is not None:
-                channel.send_request(index, body, self.version_of(body, operation.version), operation.expects_responses)
+                version = operation.versions[index] if operation.versions else operation.version
+                channel.send_request(index, body, self.version_of(body, version), operation.expects_responses)
                 for ledger in self.ledgers:
                     ledger.sent(body)
                 self.missing += operation.expects_responses
@@ -364,8 +392,16 @@ class Client:
     def combines(self) -> bool:
         """Draw whether the next operation combines partitions or requests (see `COMBINES`). A client without that
         option draws no random number."""
-        share = float(self.plan.options.get(COMBINES, 0))
-        return share > 0 and self.rng.random() < share
+        return self._combining_share > 0 and self.rng.random() < self._combining_share
+
+    def joins(self) -> bool:
+        """Draw whether the partitions of a combined operation share requests, as in Java and franz-go. If not, each has
+        a request of its own, as in librdkafka."""
+        return self.rng.random() < JOINING_SHARE
+
+    def divide_among_requests(self, partitions: Sequence[NamedPartition]) -> list[Sequence[NamedPartition]]:
+        """Return the partitions of each request of an operation (see `joins`)."""
+        return [partitions] if len(partitions) > 1 and self.joins() else [[partition] for partition in partitions]
 
     def react(self, *further: Reaction) -> Reaction:
         """Choose what to do after an error: one of `RETRIES`, which this prepares, or one of the `further` reactions,
@@ -466,8 +502,34 @@ class Client:
         """Send one request to a connected node or, if none is named, to any node, connecting if necessary.  Returns
         None if no response came."""
         node = at or (yield from self.connected())
-        (response,) = yield made(SendRequests, (((node, body),), timeout_ms, version, True))
+        (response,) = yield from self.send(made(SendRequests, (((node, body),), timeout_ms, version, True, ())))
         return response
+
+    def send(
+        self, operation: SendRequests, companions: Sequence[Companion] = ()
+    ) -> Generator[ClientOperation, Any, list[Any]]:
+        """Perform an operation, with companions on the connection of its first request. Returns the responses to its
+        own requests. A client that `combines` sometimes puts a Metadata request first."""
+        node, first = operation.bodies[0]
+        may_refresh = self.combines() and operation.expects_responses and first.__wire__.key in FOLLOWING_A_REFRESH
+        if may_refresh and self.rng.random() < REFRESH_SHARE:
+            companions = [Companion(self.metadata.request(), is_ahead=True), *companions]
+        if not companions:
+            return list((yield operation))
+        ahead = [companion for companion in companions if companion.is_ahead]
+        behind = [companion for companion in companions if not companion.is_ahead]
+        bodies = [(node, companion.request) for companion in (*ahead, *behind)]
+        versions = [companion.version for companion in (*ahead, *behind)]
+        bodies[len(ahead) : len(ahead)] = operation.bodies
+        versions[len(ahead) : len(ahead)] = operation.versions or [operation.version] * len(operation.bodies)
+        responses = list((yield operation._replace(bodies=tuple(bodies), versions=tuple(versions))))
+        own_end = len(ahead) + len(operation.bodies)
+        for companion, response in zip(
+            (*ahead, *behind), (*responses[: len(ahead)], *responses[own_end:]), strict=True
+        ):
+            if response is not None:
+                companion.on_response(response)
+        return responses[len(ahead) : own_end]
 
 
 def _has_wrong_crc(response: Any) -> bool:

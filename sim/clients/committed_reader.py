@@ -97,7 +97,7 @@ class CommittedReader(Consumer):
         """Fetch the committed offsets of the group. Returns None if the caller must retry."""
         client = self.client
         node = yield from client.coordinator(GROUP)
-        request = messages.fetch_offsets(GROUP, partitions)
+        request = messages.fetch_offsets(GROUP, partitions, grouped=client.combines())
         request.require_stable = stable
         earlier = self.atomicity.with_offsets() if stable else []
         response = yield from client.request(request, 3000, 9, node)

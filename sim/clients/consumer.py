@@ -6,19 +6,20 @@ Programs decide what to read, and judge the records. `standard_consumer.py` read
 Invariant: a response has only partitions that were requested, or are in the fetch session.
 """
 
-from collections.abc import Generator, Mapping
+from collections.abc import Generator, Mapping, Sequence
 from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
 from odradek.core.types import made
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import messages
-from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation
+from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Companion, SendRequests
 from odradek.sim.clients.messages import FetchLimits, FetchPosition
 from odradek.sim.clients.options import DEFAULTS, ClientOptions, options_of
 from odradek.sim.world import Violation
 
-NO_SESSION: Final = (0, -1)
+FINAL_EPOCH: Final = -1
+NO_SESSION: Final = (0, FINAL_EPOCH)
 """The session id and epoch of a fetch that wants no session."""
 SESSION_GONE: Final = (
     ErrorCode.FETCH_SESSION_ID_NOT_FOUND,
@@ -31,6 +32,7 @@ LAST_EPOCH_VERSION: Final = 12
 """The first version of Fetch that can name the epoch of the last record read."""
 READ_REPLICA_FETCHES: Final = 25
 """After this many fetches the consumer returns to the leaders, as a real one does after `metadata.max.age.ms`."""
+SESSIONS_CLOSED: Final = "fetch sessions closed behind a fetch"
 FROM_FOLLOWERS: Final = "fetches with records from a preferred read replica"
 
 
@@ -94,7 +96,11 @@ class Consumer:
         return (parts or {}).get(partition)
 
     def fetch(
-        self, node: str, offsets: Mapping[NamedPartition, int], limits: FetchLimits
+        self,
+        node: str,
+        offsets: Mapping[NamedPartition, int],
+        limits: FetchLimits,
+        companions: Sequence[Companion] = (),
     ) -> Generator[ClientOperation, Any, dict[NamedPartition, Any] | None]:
         """Fetch once from a node. Return each partition's part of the response, or None if the whole fetch has failed.
         A fetch session leaves out the partitions without news."""
@@ -111,7 +117,7 @@ class Consumer:
         )
         request.rack_id = options.rack
         timeout_ms = limits.max_wait_ms + options.request_timeout_ms
-        response = yield from client.request(request, timeout_ms, messages.BY_NAME, node)
+        (response,) = yield from client.send(SendRequests(((node, request),), timeout_ms, messages.BY_NAME), companions)
         if response is not None and response.error_code == 0:
             session.on_response(response.session_id, positions)
             return self._parts(node, response)
@@ -125,12 +131,33 @@ class Consumer:
                 client.metadata.forget(partition)
         return None
 
+    def closing_of_session(self, node: str) -> list[Companion]:
+        """Return the Fetch that closes the session with a node, if there is one. Java sends it while its last Fetch
+        still waits. The consumer must then `forget_session`."""
+        session = self.sessions.get(node)
+        if session is None or not session.id:
+            return []
+
+        def check(response: Any) -> None:
+            code = response.error_code
+            if response.responses or response.session_id or (code and code not in (*SESSION_GONE, *RETRIABLE)):
+                raise Violation("FetchAnswers", f"{self.client.name} closed its fetch session, and got {response}")
+            self.client.world.count(SESSIONS_CLOSED)
+
+        request = messages.fetch([], WITHOUT_WAITING, (session.id, FINAL_EPOCH))
+        return [Companion(request, check, version=messages.BY_NAME)]
+
+    def forget_session(self, node: str) -> None:
+        """Begin a new session with the next Fetch from this node."""
+        self.sessions.pop(node, None)
+
     def _position(self, partition: NamedPartition, offset: int) -> FetchPosition:
         if not self.options.sends_leader_epoch:
             return made(FetchPosition, (offset, -1, -1))
         # A follower that lags would take the last epoch for a sign of divergence.
         sends_last_epoch = self._version >= LAST_EPOCH_VERSION and partition not in self.read_replicas
-        last_epoch = self.last_epochs.get(partition, -1) if sends_last_epoch else -1
+        is_library = self.options.fetch_limits is not None  # No library sends this epoch.
+        last_epoch = self.last_epochs.get(partition, -1) if sends_last_epoch and not is_library else -1
         return made(FetchPosition, (offset, self.client.metadata.epoch(partition), last_epoch))
 
     def _parts(self, node: str, response: Any) -> dict[NamedPartition, Any]:

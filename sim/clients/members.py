@@ -273,7 +273,8 @@ class Member:
         process = client.history.process()
         client.history.add("invoke", process, "commit", judged, **more)
         began = self.owners.commit_sent(self.group, membership.generation, offsets, self.incarnation)
-        response = yield from self.request(messages.commit(membership, offsets), 5000, version=9)
+        request = messages.commit(membership, offsets, grouped=client.combines())
+        response = yield from self.request(request, 5000, version=9)
         client.world.count("client operations")
         codes = [] if response is None else [part.error_code for topic in response.topics for part in topic.partitions]
         if response is not None and not any(codes):
@@ -320,7 +321,7 @@ def resume(
     offsets: dict[NamedPartition, tuple[int, int]] = {}
     known = owners.known(group, partitions)
     if partitions:
-        response = yield from request(messages.fetch_offsets(group, partitions), version=9)
+        response = yield from request(messages.fetch_offsets(group, partitions, grouped=client.combines()), version=9)
         if response is None:
             return None
         code, offsets = messages.offsets_fetched(response)

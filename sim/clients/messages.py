@@ -96,6 +96,14 @@ def by_topic(values: Mapping[NamedPartition, Value]) -> dict[str, dict[int, Valu
     return topics
 
 
+def topic_entries(values: Mapping[NamedPartition, Value], *, grouped: bool) -> list[tuple[str, dict[int, Value]]]:
+    """Return the name and the partitions of each entry in a request's list of topics. Real clients have one entry for
+    each topic, so its partitions are `grouped`. The protocol also allows an entry for each partition."""
+    if grouped:
+        return list(by_topic(values).items())
+    return [(topic, {index: value}) for (topic, index), value in values.items()]
+
+
 def produced(response: Any) -> Any:
     """Return the only partition of a Produce response."""
     return response.responses[0].partition_responses[0]
@@ -221,11 +229,29 @@ def list_offsets(partitions: Iterable[NamedPartition], timestamp: int) -> ListOf
     return ListOffsetsRequest(replica_id=-1, topics=topics)
 
 
+def list_offsets_at(timestamps: Mapping[NamedPartition, int]) -> ListOffsetsRequest:
+    """Build a ListOffsets request with a timestamp for each partition, and one entry for each topic."""
+    topics = []
+    for topic, of_topic in by_topic(timestamps).items():
+        parts = tuple(ListOffsetsPartition(partition_index=index, timestamp=at) for index, at in of_topic.items())
+        topics.append(ListOffsetsTopic(name=topic, partitions=parts))
+    return ListOffsetsRequest(replica_id=-1, topics=tuple(topics))
+
+
 def delete_records(partition: NamedPartition, before: int) -> DeleteRecordsRequest:
     """Build the request that deletes the records of a partition before an offset."""
-    topic, index = partition
-    part = DeleteRecordsPartition(partition_index=index, offset=before)
-    return DeleteRecordsRequest(topics=(DeleteRecordsTopic(name=topic, partitions=(part,)),), timeout_ms=5000)
+    return delete_records_of({partition: before})
+
+
+def delete_records_of(offsets: Mapping[NamedPartition, int]) -> DeleteRecordsRequest:
+    """Build the request that deletes the records of each partition before its offset."""
+    topics = []
+    for topic, of_topic in by_topic(offsets).items():
+        parts = tuple(
+            DeleteRecordsPartition(partition_index=index, offset=before) for index, before in of_topic.items()
+        )
+        topics.append(DeleteRecordsTopic(name=topic, partitions=parts))
+    return DeleteRecordsRequest(topics=tuple(topics), timeout_ms=5000)
 
 
 def listed(response: Any) -> list[tuple[NamedPartition, int, int]]:
@@ -246,15 +272,17 @@ class Membership(NamedTuple):
     instance: str | None = None
 
 
-def commit(membership: Membership, offsets: dict[NamedPartition, int]) -> OffsetCommitRequest:
+def commit(membership: Membership, offsets: dict[NamedPartition, int], *, grouped: bool = False) -> OffsetCommitRequest:
+    """Build an OffsetCommit request. `topic_entries` explains `grouped`."""
     topics = tuple(
         OffsetCommitRequestTopic(
             name=topic,
-            partitions=(
-                OffsetCommitRequestPartition(partition_index=index, committed_offset=offset, committed_metadata=""),
+            partitions=tuple(
+                OffsetCommitRequestPartition(partition_index=index, committed_offset=offset, committed_metadata="")
+                for index, offset in of_topic.items()
             ),
         )
-        for (topic, index), offset in offsets.items()
+        for topic, of_topic in topic_entries(offsets, grouped=grouped)
     )
     return OffsetCommitRequest(
         group_id=membership.group,
@@ -265,8 +293,10 @@ def commit(membership: Membership, offsets: dict[NamedPartition, int]) -> Offset
     )
 
 
-def fetch_offsets(group: str, partitions: Iterable[NamedPartition]) -> OffsetFetchRequest:
-    topics = tuple(OffsetFetchRequestTopics(name=topic, partition_indexes=(index,)) for topic, index in partitions)
+def fetch_offsets(group: str, partitions: Iterable[NamedPartition], *, grouped: bool = False) -> OffsetFetchRequest:
+    """Build an OffsetFetch request for one group. `topic_entries` explains `grouped`."""
+    entries = topic_entries(dict.fromkeys(partitions), grouped=grouped)
+    topics = tuple(OffsetFetchRequestTopics(name=topic, partition_indexes=tuple(indexes)) for topic, indexes in entries)
     return OffsetFetchRequest(groups=(OffsetFetchRequestGroup(group_id=group, topics=topics),))
 
 

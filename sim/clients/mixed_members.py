@@ -172,7 +172,8 @@ class Process(ABC):
             reading.owners.commit_sent(self.group, epoch, offsets)
         lost = partitions if late else self.holders.overtaken(self.name, epoch)
         membership = messages.Membership(self.group, self.id, epoch, self.instance)
-        response = yield from self.request(messages.commit(membership, offsets), version=9)
+        request = messages.commit(membership, offsets, grouped=self.client.combines())
+        response = yield from self.request(request, version=9)
         code = None if response is None else max(codes(response), default=0)
         if reading is not None:
             reading.committed(epoch, offsets, code)

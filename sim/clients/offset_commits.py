@@ -11,7 +11,12 @@ from typing import Any, Final, NamedTuple
 
 from odradek.core.errors import ErrorCode
 from odradek.core.types import MS, Instant
-from odradek.core.wire.commits import OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic
+from odradek.core.wire.commits import (
+    OffsetCommitRequest,
+    OffsetDeleteRequest,
+    OffsetDeleteRequestPartition,
+    OffsetDeleteRequestTopic,
+)
 from odradek.core.wire.membership import (
     JoinGroupRequest,
     JoinGroupRequestProtocol,
@@ -24,13 +29,26 @@ from odradek.sim.checkers import consumer_protocol
 from odradek.sim.checkers.model import Model, NamedPartition
 from odradek.sim.checkers.owners import Owners
 from odradek.sim.clients import messages
-from odradek.sim.clients.client import COORDINATOR_MOVED, RETRIABLE, Client, ClientOperation, Program, Sleep
+from odradek.sim.clients.client import (
+    COORDINATOR_MOVED,
+    RETRIABLE,
+    Client,
+    ClientOperation,
+    Program,
+    SendRequests,
+    Sleep,
+)
 from odradek.sim.clients.options import options_of
 from odradek.sim.world import Violation
 from odradek.sim.world.randomness import between, chosen
 
 NO_OFFSET: Final = -1
 FOREVER: Final = 1 << 62
+BY_NAME: Final = 9
+"""The highest version of OffsetCommit and OffsetFetch that names topics by their names."""
+REQUEST_TIMEOUT_MS: Final = 10_000
+IN_FLIGHT_MAX: Final = 2
+"""The most commits, and the most fetches, that are in flight together."""
 RETENTION_SINCE, RETENTION_UNTIL = 2, 4
 """Versions of OffsetCommit that have a retention time."""
 
@@ -62,6 +80,14 @@ class OffsetState(NamedTuple):
     """The earliest time at which the offset may expire."""
     requested_at: Instant = 0
     """When the commit or the deletion was requested."""
+
+
+class Commit(NamedTuple):
+    """An OffsetCommit request with its version, and the state that it gives each of its partitions."""
+
+    request: OffsetCommitRequest
+    version: int
+    state: OffsetState
 
 
 class OffsetCommitter:
@@ -97,19 +123,54 @@ class OffsetCommitter:
     def commit(self, partition: NamedPartition, retention_ms: int) -> Generator[ClientOperation, Any, int | None]:
         """Commit a new offset for one partition, and return the error code, or None if no response came. `retention_ms`
         is the retention time of the offset; 0 selects the broker's default."""
+        request, version, state = self._next_commit([partition], retention_ms)
+        response = yield from self.request(request, version)
+        return self._on_commit([partition], state, response)[partition]
+
+    def commit_at_once(self, retention_ms: int) -> Generator[ClientOperation, Any, None]:
+        """Send commits for several partitions without waiting in between, as a consumer does that commits
+        asynchronously. Fetches may follow them, and must see the last commit."""
+        client, rng = self.client, self.client.rng
+        node = yield from client.coordinator(self.group)
+        counts = [between(rng, 1, len(self.partitions)) for _ in range(between(rng, 1, IN_FLIGHT_MAX))]
+        named = [rng.sample(self.partitions, count) for count in counts]
+        commits = [self._next_commit(partitions, retention_ms) for partitions in named]
+        fetches = [messages.fetch_offsets(self.group, self.partitions, grouped=True)] * between(rng, 0, IN_FLIGHT_MAX)
+        bodies = tuple((node, request) for request in (*[commit.request for commit in commits], *fetches))
+        versions = (*[commit.version for commit in commits], *[BY_NAME] * len(fetches))
+        responses = yield from client.send(SendRequests(bodies, REQUEST_TIMEOUT_MS, versions=versions))
+        for partitions, commit, response in zip(named, commits, responses[: len(commits)], strict=True):
+            self._on_commit(partitions, commit.state, response)
+        for response in responses[len(commits) :]:
+            self._on_fetch(response)
+
+    def _next_commit(self, partitions: list[NamedPartition], retention_ms: int) -> Commit:
+        """Build the request that commits a new offset for each of these partitions."""
         self.commits += 1
-        request = messages.commit(messages.Membership(self.group, "", -1), {partition: self.commits})
-        version = 9
+        offsets = dict.fromkeys(partitions, self.commits)
+        request = messages.commit(messages.Membership(self.group, "", -1), offsets, grouped=True)
+        version = BY_NAME
         if retention_ms:
             request.retention_time_ms = retention_ms
             version = between(self.client.rng, RETENTION_SINCE, RETENTION_UNTIL)
-        state = OffsetState(self.commits, self._earliest_expiry(retention_ms), self.client.world.now)
-        response = yield from self.request(request, version)
-        code = None if response is None else response.topics[0].partitions[0].error_code
-        if code == 0 and self.owners.witness is not None:
-            self.owners.witness.committed(self.group, "", {partition: state.offset})
-        self._outcome(partition, state, code)
-        return code
+        return Commit(
+            request, version, OffsetState(self.commits, self._earliest_expiry(retention_ms), self.client.world.now)
+        )
+
+    def _on_commit(
+        self, partitions: list[NamedPartition], state: OffsetState, response: Any
+    ) -> dict[NamedPartition, int | None]:
+        """Note the outcome of a commit, and return the error code of each partition, or None without a response."""
+        codes: dict[NamedPartition, int | None] = dict.fromkeys(partitions)
+        for topic in () if response is None else response.topics:
+            codes |= {(topic.name, part.partition_index): part.error_code for part in topic.partitions}
+        if response is not None and (len(codes) > len(partitions) or None in codes.values()):
+            raise Violation("GroupAnswers", f"{self.client.name} committed {partitions}, and got {response}")
+        for partition, code in codes.items():
+            if code == 0 and self.owners.witness is not None:
+                self.owners.witness.committed(self.group, "", {partition: state.offset})
+            self._outcome(partition, state, code)
+        return codes
 
     def _earliest_expiry(self, retention_ms: int) -> Instant:
         """The earliest time at which an offset committed now may expire."""
@@ -189,7 +250,11 @@ class OffsetCommitter:
 
     def fetch(self) -> Generator[ClientOperation, Any, bool]:
         """Fetch the committed offsets; returns whether there are any."""
-        response = yield from self.request(messages.fetch_offsets(self.group, self.partitions), version=9)
+        response = yield from self.request(messages.fetch_offsets(self.group, self.partitions), version=BY_NAME)
+        return self._on_fetch(response)
+
+    def _on_fetch(self, response: Any) -> bool:
+        """Check the offsets in a response. Returns False if it shows that there are none."""
         if response is None:
             return True
         code, offsets = messages.offsets_fetched(response)
@@ -247,7 +312,10 @@ def commit_offsets(client: Client, model: Model, owners: Owners) -> Program:
         what = next(script, None) or client.rng.random()
         if what < 0.45:
             retention_ms = between(client.rng, 300, 8000) if client.rng.random() < 0.5 else 0
-            yield from consumer.commit(chosen(client.rng, consumer.partitions), retention_ms)
+            if client.combines():
+                yield from consumer.commit_at_once(retention_ms)
+            else:
+                yield from consumer.commit(chosen(client.rng, consumer.partitions), retention_ms)
         elif what < 0.55:
             yield from consumer.delete()
         else:

@@ -24,6 +24,9 @@ from odradek.sim.clients.transactional_producer import NO_MEMBER, Succeeds, Tran
 from odradek.sim.world.host import EPOCH_WALL_MS
 from odradek.sim.world.randomness import between, chosen
 
+SECOND_INPUT: Final = (SIDE, 0)
+"""A copier that `combines` commits the offset of the first input partition for this partition too, as if it read two
+topics in step."""
 MAX_TIMESTAMP: Final = -3
 ENDING_MS: Final = 30_000
 """Without faults every transaction ends within this time; it is several times the longest timeout."""
@@ -90,6 +93,8 @@ class Pipeline:
         if not texts:
             return True
         txn = Txn(producer.name(), {}, {partition: reader.positions[partition] for partition in partitions})
+        if self.inputs[0] in partitions and reader.client.combines():
+            txn.offsets[SECOND_INPUT] = txn.offsets[self.inputs[0]]
         for text in texts:
             txn.records.setdefault(target(text, len(self.outputs)), []).append(copied(text, txn.name))
         if member is not None and member.generation < member.owners.generations[GROUP, member.incarnation]:
@@ -114,7 +119,8 @@ class Pipeline:
                         partition, chosen(rng, (messages.LATEST, MAX_TIMESTAMP, recent_ms, recent_ms))
                     )
                 case 3:
-                    yield from reader.offsets([chosen(rng, self.inputs)], stable=rng.random() < 0.7)
+                    named = [*self.inputs, SECOND_INPUT] if client.combines() else [chosen(rng, self.inputs)]
+                    yield from reader.offsets(named, stable=rng.random() < 0.7)
                 case _:
                     yield from reader.poll(
                         partition, messages.FetchLimits(between(rng, 0, 300), 1, chosen(rng, (100, 500, 9000)))

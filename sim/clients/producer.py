@@ -27,7 +27,6 @@ from odradek.sim.world import Violation
 from odradek.sim.world.host import EPOCH_WALL_MS
 from odradek.sim.world.randomness import between
 
-JOINING_SHARE: Final = 0.8
 JOINED: Final = "responses to a Produce with several partitions"
 FAILED_IN_PART: Final = "responses to a Produce in which only some partitions have failed"
 
@@ -130,10 +129,6 @@ class Producer:
             nodes[batch.partition] = yield from self.client.leader_for_retry(batch.partition)
         return [(nodes[batch.partition], batch) for batch in batches]
 
-    def draw_joining(self) -> bool:
-        """Draw whether batches that are sent at once share requests."""
-        return self.client.rng.random() < JOINING_SHARE
-
     def send_all(
         self, batches: Sequence[RoutedBatch], *, joined: bool = False
     ) -> Generator[ClientOperation, Any, list[Any]]:
@@ -143,7 +138,8 @@ class Producer:
         options = self.options
         groups = join_batches(batches) if joined else [(node, [batch]) for node, batch in batches]
         requests = tuple([(node, self.request(*group)) for node, group in groups])
-        responses = yield SendRequests(requests, options.request_timeout_ms, self.produce_version, options.acks != 0)
+        operation = SendRequests(requests, options.request_timeout_ms, self.produce_version, options.acks != 0)
+        responses = yield from self.client.send(operation)
         by_batch: dict[Batch, Any] = {}
         for (_, group), (_, request), response in zip(groups, requests, responses, strict=True):
             if response is not None:

@@ -7,23 +7,26 @@ reset that is recorded in the history. At `read_committed`, the records of abort
 model too, but are not delivered.
 """
 
-from collections.abc import Generator
+from collections.abc import Generator, Mapping
 from typing import Any, Final, NamedTuple
 
 import attrs
 
 from odradek.core.errors import ErrorCode
 from odradek.core.types import made
+from odradek.core.wire.fetch import FetchRequest
 from odradek.sim.checkers.model import Model, NamedPartition
 from odradek.sim.clients import messages, txn_messages
-from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Program, Sleep
+from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Companion, Program, SendRequests, Sleep
 from odradek.sim.clients.consumer import WITHOUT_WAITING, Consumer
+from odradek.sim.clients.fetch_companions import ReadPosition, end_lookups, validations
 from odradek.sim.clients.messages import FetchLimits
 from odradek.sim.clients.options import ClientOptions, options_of
 from odradek.sim.world import Violation
 from odradek.sim.world.randomness import between
 
 PRESET: Final = ClientOptions(request_timeout_ms=8000, refreshes_eagerly=False, fetch_sessions=True)
+LIST_OFFSETS_TIMEOUT_MS: Final = 10_000
 LIST_OFFSETS_TRIES: Final = 40
 """The greatest number of ListOffsets requests, 100 ms apart, with which the final reader looks up one offset."""
 SKIPPED: Final = "aborted records skipped in the standard topics"
@@ -98,7 +101,8 @@ class StandardConsumer(Consumer):
         offsets = {partition: at for partition, at in self.positions.items() if self.reads_from(node, partition)}
         self.before = {partition: self._known(partition, node) for partition in offsets}
         self._record_poll("invoke", [["poll"]])
-        parts = yield from self.fetch(node, offsets, limits)
+        companions = self._draw_companions(node, list(offsets))
+        parts = yield from self.fetch(node, offsets, limits, companions)
         client.world.count("client operations")
         client.world.count("operations acknowledged", parts is not None)
         delivered: dict[str, list[list[Any]]] = {}
@@ -113,10 +117,31 @@ class StandardConsumer(Consumer):
             elif part.error_code not in RETRIABLE:
                 raise Violation("FetchAnswers", f"{client.name}: {ErrorCode(part.error_code).name} for {partition}")
         self._record_poll("ok", [["poll", delivered]])
+        if any(isinstance(companion.request, FetchRequest) for companion in companions):
+            self.forget_session(node)
         has_advanced = any(self.positions[partition] > offset for partition, offset in offsets.items())
         for partition in out_of_range:
             yield from self._reset(partition)
         return has_advanced
+
+    def _draw_companions(self, node: str, partitions: list[NamedPartition]) -> list[Companion]:
+        """Draw the requests that are in flight together with the next Fetch. Most fetches have none, so that the
+        consumer still reaches the fast path."""
+        client = self.client
+        if not client.combines() or client.final:
+            return []
+        led = [partition for partition in partitions if partition not in self.read_replicas]
+        match between(client.rng, 0, 7):
+            # Only a consumer that names leader epochs cannot have read from a newer leader than the one it knows.
+            case 0 | 1 if self.options.sends_leader_epoch:
+                read = [partition for partition in led if partition in self.last_epochs]
+                positions = {p: ReadPosition(self.positions[p], self.last_epochs[p]) for p in read}
+                return validations(client, self.model, positions)
+            case 2:
+                return end_lookups(client, self.model, node, led, read_committed=self.options.read_committed)
+            case 3:
+                return self.closing_of_session(node)
+        return []
 
     def _record_poll(self, kind: str, value: list[Any]) -> None:
         more: dict[str, Any] = {}
@@ -235,8 +260,7 @@ class StandardConsumer(Consumer):
                 read[offset] = text
                 checked.append((offset, text))
             self.positions[partition] = at = offset + 1
-            if self.options.fetch_limits is None:  # No library sends this epoch.
-                self.last_epochs[partition] = epoch
+            self.last_epochs[partition] = epoch
         return checked
 
     def _reset(self, partition: NamedPartition) -> Generator[ClientOperation, Any, None]:
@@ -258,14 +282,32 @@ def offset_of(
     client: Client, partition: NamedPartition, timestamp: int
 ) -> Generator[ClientOperation, Any, tuple[int, int]]:
     """Return (error code, offset) from ListOffsets for a partition. The error code is -1 if no response came."""
-    node = yield from client.leader(partition)
-    response = yield from client.request(messages.list_offsets([partition], timestamp), at=node)
-    if response is None:
-        return -1, -1
-    ((_, code, offset),) = messages.listed(response)
-    if code in RETRIABLE:
-        client.metadata.forget(partition)
-    return code, offset
+    results = yield from offsets_of(client, {partition: timestamp})
+    return results[partition]
+
+
+def offsets_of(
+    client: Client, timestamps: Mapping[NamedPartition, int]
+) -> Generator[ClientOperation, Any, dict[NamedPartition, tuple[int, int]]]:
+    """Look up a timestamp in each of these partitions, all at the leader of the first. Returns the result of
+    `offset_of` for each."""
+    partitions = list(timestamps)
+    node = yield from client.leader(partitions[0])
+    divided = client.divide_among_requests(partitions)
+    requests = [
+        messages.list_offsets_at({partition: timestamps[partition] for partition in named}) for named in divided
+    ]
+    responses = yield from client.send(SendRequests(tuple((node, body) for body in requests), LIST_OFFSETS_TIMEOUT_MS))
+    results = dict.fromkeys(partitions, (-1, -1))
+    for named, response in zip(divided, responses, strict=True):
+        listed = [] if response is None else messages.listed(response)
+        if response is not None and sorted(partition for partition, _, _ in listed) != sorted(named):
+            raise Violation("EndOffsetIsServed", f"{client.name} asked {node} for {named}, and got {listed}")
+        for partition, code, offset in listed:
+            results[partition] = (code, offset)
+            if code in RETRIABLE:
+                client.metadata.forget(partition)
+    return results
 
 
 def consume(client: Client, model: Model, preset: ClientOptions = PRESET) -> Program:

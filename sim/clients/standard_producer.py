@@ -177,7 +177,7 @@ class StandardProducer(Producer):
         for partition in partitions:
             nodes[partition] = yield from client.leader(partition)
         routed = [(nodes[partition], self._draw_batch(partition)) for partition in partitions]
-        yield from self._send_without_retry(routed, joined=self.draw_joining())
+        yield from self._send_without_retry(routed, joined=client.joins())
 
     def _send_without_retry(self, routed: list[RoutedBatch], *, joined: bool = False) -> Program:
         """Send batches once, as one operation of the history. If their outcomes differ, its outcome is unknown, but

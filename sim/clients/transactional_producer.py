@@ -52,6 +52,8 @@ TRANSACTION: Final = 1
 
 REQUEST_TIMEOUT_MS: Final = 3000
 KEYS: Final = 3
+RECORDS_MAX: Final = 4
+"""The most records in a transaction. A producer that `combines` sometimes adds as many again."""
 NO_MEMBER: Final = messages.Membership(GROUP, "", -1)
 
 RETRIABLE_IN_TXN: Final = RETRIABLE | {ErrorCode.CONCURRENT_TRANSACTIONS, ErrorCode.OPERATION_NOT_ATTEMPTED}
@@ -112,7 +114,8 @@ class TransactionalProducer(Producer):
         while client.more():
             yield from self.initialize()
             txn = Txn(self.name(), {}, {})
-            for number in range(between(client.rng, 1, 4)):
+            records = between(client.rng, 1, RECORDS_MAX) + (RECORDS_MAX if client.combines() else 0)
+            for number in range(records):
                 txn.records.setdefault(chosen(client.rng, partitions), []).append(f"{txn.name}-{number}")
             yield from self.perform(txn)
             if client.rng.random() < 0.6:
@@ -176,7 +179,7 @@ class TransactionalProducer(Producer):
         request = AddOffsetsToTxnRequest(**self.identity._asdict(), group_id=GROUP)
         if not dialect.is_v2 and not (yield from self._request(transactional_id, request, dialect.add, gives_up=True)):
             return False
-        commit = txn_messages.commit(self.identity, member, txn.offsets)
+        commit = txn_messages.commit(self.identity, member, txn.offsets, grouped=self.client.combines())
         txn.offsets_acked = bool((yield from self._request(GROUP, commit, dialect.offsets, gives_up=True)))
         return txn.offsets_acked
 
@@ -185,7 +188,8 @@ class TransactionalProducer(Producer):
         for partition, texts in txn.records.items():
             if not (yield from self._add([partition])):
                 return False
-            for chunk in self._split(texts):
+            cut = between(self.client.rng, 1, len(texts))
+            for chunk in filter(None, (texts[:cut], texts[cut:])):
                 if not (yield from self._produce(txn, partition, chunk)):
                     return False
         return True
@@ -196,13 +200,13 @@ class TransactionalProducer(Producer):
             return False
         batches: list[Batch] = []
         for partition, texts in txn.records.items():
-            chunks = self._split(texts) if self._keeps_order(partition) else [texts]
-            batches += [self._new_batch(partition, chunk) for chunk in chunks]
+            cut = len(texts) // 2 if self._keeps_order(partition) else 0
+            batches += [self._new_batch(partition, chunk) for chunk in (texts[:cut], texts[cut:]) if chunk]
         since = {partition: self._moment(partition) for partition in txn.records}
         for partition in txn.records:
             yield from self._learn_topic_id(partition)
         yield from self._stall()
-        joined = self.draw_joining()
+        joined = self.client.joins()
         for attempts in count(1):
             results = yield from self._attempt_at_once(txn, batches, joined=joined)
             for batch, result in zip(batches, results, strict=True):
@@ -262,11 +266,6 @@ class TransactionalProducer(Producer):
         return bool(
             (yield from self._request(self.identity.transactional_id, request, self.dialect.add, gives_up=True))
         )
-
-    def _split(self, texts: list[str]) -> list[list[str]]:
-        """Divide the records for a partition among one or two batches."""
-        cut = between(self.client.rng, 1, len(texts))
-        return [chunk for chunk in (texts[:cut], texts[cut:]) if chunk]
 
     def _new_batch(self, partition: NamedPartition, texts: list[str]) -> Batch:
         """Build the next batch for a partition, and report it to the checkers as sent."""

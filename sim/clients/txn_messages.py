@@ -65,14 +65,21 @@ def add_partitions(producer: ProducerIdentity, partitions: Iterable[NamedPartiti
 
 
 def commit(
-    producer: ProducerIdentity, member: messages.Membership, offsets: dict[NamedPartition, int]
+    producer: ProducerIdentity,
+    member: messages.Membership,
+    offsets: dict[NamedPartition, int],
+    *,
+    grouped: bool = False,
 ) -> wire.TxnOffsetCommitRequest:
     """Build a TxnOffsetCommit request. The metadata of each offset names the generation and the member, for checkers
-    that read the log."""
+    that read the log. `messages.topic_entries` explains `grouped`."""
     topics, by = [], f"{member.generation} {member.member}"
-    for (name, at), offset in offsets.items():
-        part = wire.TxnOffsetCommitRequestPartition(partition_index=at, committed_offset=offset, committed_metadata=by)
-        topics.append(wire.TxnOffsetCommitRequestTopic(name=name, partitions=(part,)))
+    for name, of_topic in messages.topic_entries(offsets, grouped=grouped):
+        parts = tuple(
+            wire.TxnOffsetCommitRequestPartition(partition_index=index, committed_offset=offset, committed_metadata=by)
+            for index, offset in of_topic.items()
+        )
+        topics.append(wire.TxnOffsetCommitRequestTopic(name=name, partitions=parts))
     return wire.TxnOffsetCommitRequest(
         **producer._asdict(),
         group_id=member.group,

@@ -16,10 +16,10 @@ import attrs
 from odradek.core.errors import ErrorCode
 from odradek.core.security.acl import Acl, Operation, PatternType, Permission, ResourceType
 from odradek.sim.checkers import atomicity
-from odradek.sim.clients import mixed_members, stream_threads
+from odradek.sim.clients import mixed_members, pipeline, stream_threads
 from odradek.sim.clients.client import Client, Program
 from odradek.sim.clients.contents import codes
-from odradek.sim.clients.options import CONSUMERS, PRODUCERS, options_of
+from odradek.sim.clients.options import COMBINES, CONSUMERS, PRODUCERS, options_of
 from odradek.sim.plans.plan import USER, ClientPlan, Plan, configured
 from odradek.sim.simulation import Simulation
 from odradek.sim.workloads import access, acls, least_rights, mixed, streams
@@ -100,6 +100,8 @@ def _acls_of(client: ClientPlan) -> list[Acl]:
         needed.append((Operation.WRITE, ResourceType.TRANSACTIONAL_ID, options.transactional_id))
     if "group" in client.options:
         needed += _of_member(client.options["group"])
+    if client.kind == "copier" and client.options.get(COMBINES):
+        needed += _on_topics(Operation.READ, pipeline.SECOND_INPUT[0])
     rights, principal = client.options[RIGHTS], f"User:{client.options[USER]}"
     pattern_type = PatternType.PREFIXED if rights == "prefixed" else PatternType.LITERAL
     entries = []
