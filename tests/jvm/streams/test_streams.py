@@ -1,6 +1,7 @@
 """Kafka Streams: a count stays exact when the application and a node are killed; a standby takes over."""
 
 import subprocess
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -8,8 +9,10 @@ import pytest
 from odradek.io.main import main
 from odradek.io.testing import Broker
 from tests.compat.transactors import FEW_SHARDS, create_topics, write_plain
-from tests.jvm.pipeline import pipeline
+from tests.jvm.pipeline import PARTITIONS, pipeline
 from tests.support.jvm import compiled, java
+from tests.support.recording_relay import recorded_broker
+from tests.support.request_shapes import assert_listed
 from tests.support.waiting import wait_until
 
 PROTOCOLS = {"classic": ("session.timeout.ms=6000", "heartbeat.interval.ms=500"), "streams": ()}
@@ -33,6 +36,31 @@ def test_a_count_is_exact_through_kills(protocol, tmp_path):
         run.run_through_kills(run.produce)
 
     run.assert_counted_once()
+
+
+@pytest.mark.parametrize("protocol", PROTOCOLS)
+def test_streams_sends_only_the_shapes_of_request_that_the_simulator_sends(protocol, tmp_path):
+    class_path = compiled(Path(__file__).with_name("StreamsCount.java"))
+    with recorded_broker(FEW_SHARDS | NODES) as (broker, relay), ExitStack() as stack:
+        servers = relay.address
+        create_topics(servers, ["numbers", "counts"], PARTITIONS)
+        settings = f"bootstrap.servers={servers}", f"state.dir={tmp_path / 'state'}", f"group.protocol={protocol}"
+        command = java(class_path, "StreamsCount", *settings, "repartition.purge.interval.ms=500")
+        application = stack.enter_context(subprocess.Popen(command, stdin=subprocess.DEVNULL))
+        stack.callback(application.kill)
+
+        def feed():
+            """Write some input, and return how often the application has deleted records that it has processed."""
+            assert application.poll() is None
+            write_plain(servers, "numbers", [(number % PARTITIONS, str(number)) for number in range(30)])
+            return relay.requests["DeleteRecords"]
+
+        wait_until(feed, "a deletion in the repartition topic")
+        broker.restart()
+        before = feed()
+        wait_until(feed, "further deletions after the restart", accept=lambda deletions: deletions > before + 2)
+
+    assert_listed(relay.shapes, expected_apis=["transactional Produce", "Fetch", "TxnOffsetCommit", "DeleteRecords"])
 
 
 def test_a_standby_of_a_streams_group_takes_over_and_queries_find_it(tmp_path):
