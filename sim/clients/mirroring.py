@@ -52,7 +52,7 @@ class MirrorProcess:
 
     def kill(self) -> None:
         """Stop the process and close its connections. Requests that it has sent may still arrive."""
-        if self.alive:
+        if self.alive and not self.machine.ended:  # An error leaves the last step unfinished.
             check_totals(self.name, self.machine, self.world)
         self.alive = False
         for lane in self._lanes.values():
