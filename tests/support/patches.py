@@ -5,17 +5,23 @@ If such a thread called a patched function, a test would count that call as its 
 """
 
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 
 import pytest
 
 
 def patch_for_own_threads(
-    monkeypatch: pytest.MonkeyPatch, owner: object, name: str, replacement: Callable[..., object]
+    monkeypatch: pytest.MonkeyPatch,
+    owner: object,
+    name: str,
+    replacement: Callable[..., object],
+    *,
+    also: Collection[threading.Thread] = (),
 ) -> None:
-    """Replace a function of a module or class for the calling thread, and for the threads that start from now on."""
+    """Replace a function of a module or class for the calling thread, for the threads that start from now on, and
+    `also` for these."""
     original = getattr(owner, name)
-    bystanders = set(threading.enumerate()) - {threading.current_thread()}
+    bystanders = set(threading.enumerate()) - {threading.current_thread(), *also}
 
     def dispatch(*arguments: object, **keywords: object) -> object:
         function = original if threading.current_thread() in bystanders else replacement

@@ -30,6 +30,7 @@ from tests.support.waiting import wait_until
 KEPT, CHURNED = "t-kept", "t-churned"
 STAYING, LEAVING, LEAVING_QUEUE = "g-staying", "g-leaving", "g-queue"
 """The first group has offsets in both topics. The others have offsets only in `KEPT`; the last is a share group."""
+PAGE_THREAD = "AnyIO worker thread"
 
 
 class Change(Enum):
@@ -62,6 +63,7 @@ class Scene:
         ]
         self._other_thread = stack.enter_context(ThreadPoolExecutor(1))
         self._other_thread.submit(int).result()  # It starts before any patch, so its requests are not counted.
+        self._earlier_threads = set(threading.enumerate())
         self._stack = stack
         self._url = ""
         self._is_intact = False
@@ -99,7 +101,10 @@ class Scene:
                         self._other_thread.submit(self.make, change).result()
             return send(link, body, *arguments, **options)
 
-        patch_for_own_threads(monkeypatch, Link, "_send", interrupted_send)
+        # The console makes a page in a thread that has served its earlier pages, and so is older than this patch.
+        new_threads = set(threading.enumerate()) - self._earlier_threads
+        page_threads = [thread for thread in new_threads if thread.name == PAGE_THREAD]
+        patch_for_own_threads(monkeypatch, Link, "_send", interrupted_send, also=page_threads)
         return requests
 
     def make(self, change: Change) -> None:
