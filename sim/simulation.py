@@ -104,8 +104,7 @@ class Simulation:
         elif plan.beyond:
             self.watch.others.append(LastFrame(self.faults.give_up))
         clocks = self.clocks = ClockFaults(world, self.hosts, plan.dead)
-        self.watch.must_wait = clocks.must_wait
-        self.watch.others += [clocks, Early(world, plan, self.watch.marks, self.model.deletions, clocks.must_wait)]
+        self._add_clock_checks(clocks)
         self.obligations = self._add_obligations(clocks)
         self._add_verdict_checks(clocks)
         self.trials = TrialRecoveries(self.watch)
@@ -149,6 +148,12 @@ class Simulation:
             tied = self.model.witness = self.owners.witness = Tied(self.watch, self.observed_offsets, self.ties.damage)
             self.ties.add(tied)
         self.watch.others.append(self.ties)
+
+    def _add_clock_checks(self, clocks: ClockFaults) -> None:
+        """Follow the faults of the clocks, and check that nothing happens too early."""
+        self.watch.must_wait = clocks.must_wait
+        early = Early(self.world, self.plan, self.watch.marks, self.model.deletions, clocks.must_wait)
+        self.watch.others += [clocks, early]
 
     def _add_verdict_checks(self, clocks: ClockFaults) -> None:
         """Demand an excuse for each node that is fenced, impaired, blamed or replaced as the controller, and measure

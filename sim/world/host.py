@@ -156,8 +156,7 @@ class Host:
         have arrived."""
         self.node: Node | None = None
         """The running node; None while no process runs."""
-        self._has_been_ready = False
-        """Whether the latest process was ready after one of its steps."""
+        self._has_been_ready = False  # See `served`.
         self.edits: dict[str, str | None] = {}
         """The settings that an operator has changed from those of the plan; None removes a setting."""
         self.level_max = Limits().level_max
