@@ -145,8 +145,7 @@ class Client:
         self.coordinators: dict[str, str] = {}
         """The node that FindCoordinator reported for each group id or transactional id."""
         self.bootstrap_nodes: tuple[str, ...] = ()
-        """While one machine stays broken, the other brokers. The client then sends each look-up to a random one of
-        them, and repeats its look-ups after a request without a response."""
+        """While one machine stays broken, the other brokers. Each look-up then goes to a random one of them."""
         self._expired: set[NamedPartition | str] = set()
         """The partitions, groups and transactional ids whose node is looked up again before their next request."""
         self.longest_timeout_ms = 0
@@ -181,9 +180,7 @@ class Client:
         self.slowdown = 1
         """The factor for the pauses between operations, until the liveness phase begins."""
         self._slow_gap_operation = -1
-        """The value of `operation_number` for the last pause that `slowdown` has made longer."""
-        self._gap_operation = -1
-        """The value of `operation_number` for the last pause between two operations."""
+        """The `operation_number` of the last pause that `slowdown` has made longer, or while a machine stays broken."""
         self.retries = 0
         self.furthest: dict[object, int] = {}
         self.advances = 0
@@ -302,7 +299,7 @@ class Client:
             self._arm()
             return
         self.world.count("question timed out")
-        if self.bootstrap_nodes:
+        if self.bootstrap_nodes:  # The silent node may be the broken one.
             self.expire_lookups()
         for to in [to for to, channel in self.channels.items() if channel.pending]:
             if self.settled:
@@ -358,7 +355,7 @@ class Client:
         """Until `relax`, behave as after the faults, but keep all remaining operations: pause only briefly, always
         retry, and neither stall nor crash."""
         self.final = self.is_hurried = True
-        if self._gap_operation == self.operation_number:
+        if self._slow_gap_operation == self.operation_number:
             self._later(1, lambda: None)
 
     def relax(self) -> None:
@@ -384,8 +381,7 @@ class Client:
         most = 20 if self.final else 2 * self.plan.gap_ms * self.slowdown
         if self.is_hurried:
             most = HURRIED_GAP_MS
-        self._gap_operation = self.operation_number
-        if self.slowdown > 1:
+        if self.slowdown > 1 or self.bootstrap_nodes:
             self._slow_gap_operation = self.operation_number
         return made(Sleep, (between(self.rng, 1, max(1, most)),))
 
