@@ -367,7 +367,7 @@ def test_groups_show_members_lag_and_verdict(page, world):
         consumer.subscribe(["orders"])
         wait_until(lambda: consumer.poll(0.1) or consumer.assignment(), "an assignment")
         page.goto("group?group=shipping")
-        look(page, "members", "orders: 0, 1, 2, 3, 4, 5", "keeps up")
+        look(page, "members", "orders: 0, 1, 2, 3, 4, 5", "Keeps up")
         follow(page, "Reset offsets")
         refused(page, "stop its consumers first", "Preview")
         page.goto("groups")
@@ -474,7 +474,7 @@ def test_transactions_are_listed_and_their_messages_read(page, world):
     follow(page, "ledger")
     assert keys(page) == [2, 1, 0]
     look(page, "outcomes")
-    page.click("summary")
+    page.click("form summary")
     submit(page, "Search", isolation="committed")
     assert keys(page) == [0]
     follow(page, "Partition 0, offset 0")
