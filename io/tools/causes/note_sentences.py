@@ -23,6 +23,9 @@ ONGOING_MS = 60_000
 LOSS_MS = 15 * 60_000
 """For this long, a loss of records or of offsets makes a group's status WARN."""
 
+OLD_TIMESTAMP_MS = 3_600_000
+"""A younger timestamp is not called old: under a very short retention, an ordinary record expires on its way."""
+
 PER_KIND_MAX = 3
 REPEATED_MIN = 3
 """A refusal that every rebalance may bring is reported from this count on."""
@@ -364,9 +367,11 @@ def _retention_blocked(noted: Noted) -> Observation:
     return noted.of_cluster(Cause.FUTURE_TIMESTAMP, fact, FUTURE_ADVICE)
 
 
-def _old_timestamps_deleted(noted: Noted) -> Observation:
+def _old_timestamps_deleted(noted: Noted) -> Observation | None:
     note = noted.note
     timestamp = note.numbers.get("timestamp", 0)
+    if note.last_at - timestamp < OLD_TIMESTAMP_MS:
+        return None
     in_seconds = timestamp < SECONDS_BELOW
     age = "before 1974" if in_seconds else f"{duration(note.last_at - timestamp)} old"
     fact = (

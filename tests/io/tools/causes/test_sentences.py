@@ -80,6 +80,7 @@ def test_a_crowd_of_one_kind_gets_few_sentences_and_hides_no_other():
         ClientNote(NoteKind.MEMBER_REFUSED, reason="FENCED_INSTANCE_ID", group="g"),
         ClientNote(NoteKind.OFFSETS_RESET, reason="may be a commit", group="g", offsets=(OffsetChange(0, 1, 2),)),
         ClientNote(NoteKind.THROTTLED, age_ms=120_000, topic="t"),
+        ClientNote(NoteKind.OLD_TIMESTAMPS_DELETED, last_at=10**12, numbers={"timestamp": 10**12 - 1000}, topic="t"),
     ],
     ids=lambda note: f"{note.kind} {note.reason}",
 )
