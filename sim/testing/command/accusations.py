@@ -17,9 +17,9 @@ only a bounded number of times.
 from collections.abc import Callable, Generator, Sequence
 from contextlib import closing
 
-from odradek.sim.testing.command.options import LATE_VARIABLE
-from odradek.sim.testing.command.profile import EVERY_INSTANCE
-from odradek.sim.testing.command.recovery import PROBING
+from odradek.sim.testing.command.faults.recovery import PROBING
+from odradek.sim.testing.command.profile.profile import EVERY_INSTANCE
+from odradek.sim.testing.command.setup.options import LATE_VARIABLE
 from odradek.sim.testing.judging.judge import Judge, is_provisional, may_be_chance
 from odradek.sim.testing.judging.model import Difference, TrialResult
 from odradek.sim.testing.observing.observed import NEW_OUTCOME

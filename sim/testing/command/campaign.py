@@ -15,18 +15,18 @@ from itertools import count, islice
 from typing import Final, NamedTuple
 
 from odradek.sim.testing.command.accusations import CheckingRunner
-from odradek.sim.testing.command.aiming import ERROR_PATH_SEEDS, SWEEP_SEED_OFFSET, Aims, aims_of, moments_of
-from odradek.sim.testing.command.class_archives import faster_commands
-from odradek.sim.testing.command.coverage import Coverage, counted
-from odradek.sim.testing.command.error_paths import AFTER, error_path_cells, with_error_paths
-from odradek.sim.testing.command.profile import AIMED_SEEDS, Profile, fitted_faults
+from odradek.sim.testing.command.java.class_archives import faster_commands
+from odradek.sim.testing.command.profile.aiming import ERROR_PATH_SEEDS, SWEEP_SEED_OFFSET, Aims, aims_of, moments_of
+from odradek.sim.testing.command.profile.error_paths import AFTER, error_path_cells, with_error_paths
+from odradek.sim.testing.command.profile.profile import AIMED_SEEDS, Profile, fitted_faults
 from odradek.sim.testing.command.references import Learned, Learner
-from odradek.sim.testing.command.registry import registry_with
-from odradek.sim.testing.command.reviews import deserves_timeline
-from odradek.sim.testing.command.sizes import Size
-from odradek.sim.testing.command.survival import UNCHECKED, Survival
-from odradek.sim.testing.command.trial import scenario
-from odradek.sim.testing.command.verdict import failure_without_faults, verdict_of
+from odradek.sim.testing.command.setup.registry import registry_with
+from odradek.sim.testing.command.setup.sizes import Size
+from odradek.sim.testing.command.trial.trial import scenario
+from odradek.sim.testing.command.verdict.coverage import Coverage, counted
+from odradek.sim.testing.command.verdict.reviews import deserves_timeline
+from odradek.sim.testing.command.verdict.survival import UNCHECKED, Survival
+from odradek.sim.testing.command.verdict.verdict import failure_without_faults, verdict_of
 from odradek.sim.testing.judging.judge import Judge
 from odradek.sim.testing.judging.model import SETUP, Role, ServiceTest, Target, TrialResult, Verb
 from odradek.sim.testing.observing.observed import CRASH, NO_COMMIT

@@ -13,20 +13,25 @@ from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from odradek.sim.testing.command import setup_problems
-from odradek.sim.testing.command.aiming import AIMED_KINDS, check_names, kinds_chosen
 from odradek.sim.testing.command.campaign import Plan, name_of_run
-from odradek.sim.testing.command.coverage import Coverage, labelled_line
-from odradek.sim.testing.command.isolation import REAL_FILES, environment_with, replacements_for, with_replacements
-from odradek.sim.testing.command.junit import Case, junit_xml
-from odradek.sim.testing.command.mechanism import first_foreign_program, is_traced
-from odradek.sim.testing.command.options import approved_file_of
-from odradek.sim.testing.command.outcome_table import OutcomeTable
-from odradek.sim.testing.command.reviews import review_of
-from odradek.sim.testing.command.samples import read_file
-from odradek.sim.testing.command.sizes import sizes_of
-from odradek.sim.testing.command.system import System, redaction_of, system_file_of, system_of
-from odradek.sim.testing.command.verdict import FAILED, NO_VERDICT, other_targets, verdict_of
+from odradek.sim.testing.command.profile.aiming import AIMED_KINDS, check_names, kinds_chosen
+from odradek.sim.testing.command.setup.isolation import (
+    REAL_FILES,
+    environment_with,
+    replacements_for,
+    with_replacements,
+)
+from odradek.sim.testing.command.setup.mechanism import first_foreign_program, is_traced
+from odradek.sim.testing.command.setup.options import approved_file_of
+from odradek.sim.testing.command.setup.samples import read_file
+from odradek.sim.testing.command.setup.sizes import sizes_of
+from odradek.sim.testing.command.setup.system import System, redaction_of, system_file_of, system_of
+from odradek.sim.testing.command.trial import setup_problems
+from odradek.sim.testing.command.verdict.coverage import Coverage, labelled_line
+from odradek.sim.testing.command.verdict.junit import Case, junit_xml
+from odradek.sim.testing.command.verdict.outcome_table import OutcomeTable
+from odradek.sim.testing.command.verdict.reviews import review_of
+from odradek.sim.testing.command.verdict.verdict import FAILED, NO_VERDICT, other_targets, verdict_of
 from odradek.sim.testing.observing.observed import GROUP_PROMISES, LOGIN_REFUSED, NO_COMMIT
 from odradek.sim.testing.reporting.redaction import Redact, with_secrets
 from odradek.sim.testing.reporting.report import headline
@@ -73,7 +78,7 @@ def run(options: argparse.Namespace) -> int:
     if not (path := system_file_of(options)):
         system = system_of(options)
         return _test_system(system, _Invocation(options.words, "", options.junit, redaction_of(system), lambda: system))
-    from odradek.sim.testing.command.system_file import read_system  # noqa: PLC0415 - start-up time
+    from odradek.sim.testing.command.setup.system_file import read_system  # noqa: PLC0415 - start-up time
 
     read_file(path)  # It raises the error for a file that is missing.
     junit = options.junit and os.path.abspath(options.junit)

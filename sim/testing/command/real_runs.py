@@ -15,8 +15,8 @@ from urllib.parse import urlsplit
 from odradek.io.testing import Cluster
 from odradek.sim.plans.plan import PORT
 from odradek.sim.testing.command.campaign import Plan
-from odradek.sim.testing.command.isolation import reach_in_real_time
-from odradek.sim.testing.command.requests import steps_of
+from odradek.sim.testing.command.journeys.requests import steps_of
+from odradek.sim.testing.command.setup.isolation import reach_in_real_time
 from odradek.sim.testing.network.addresses import LOCALHOST, parse_endpoint
 from odradek.sim.testing.real.relay import HOST
 from odradek.sim.testing.real.relayed_stage import RELAYED_FAULTS, RelayedStage

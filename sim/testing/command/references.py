@@ -9,9 +9,9 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final, NamedTuple
 
-from odradek.sim.testing.command.profile import Profile, groups_of, profile_of
-from odradek.sim.testing.command.sizes import Size
-from odradek.sim.testing.command.trial import Reference, scenario
+from odradek.sim.testing.command.profile.profile import Profile, groups_of, profile_of
+from odradek.sim.testing.command.setup.sizes import Size
+from odradek.sim.testing.command.trial.trial import Reference, scenario
 from odradek.sim.testing.judging.judge import Judge
 from odradek.sim.testing.judging.model import Recording, References
 from odradek.sim.testing.observing.observed import COMMIT, Partition

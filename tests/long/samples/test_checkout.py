@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from odradek.sim.main import main
-from odradek.sim.testing.command.approvals import THIS_RELEASE, WRITTEN_BY
+from odradek.sim.testing.command.setup.approvals import THIS_RELEASE, WRITTEN_BY
 
 pytestmark = pytest.mark.timeout(1500)
 

@@ -11,11 +11,11 @@ import pytest
 
 from odradek.sim.main import main
 from odradek.sim.service_options import add_service_options
-from odradek.sim.testing.command.aiming import AIMED_KINDS, aims_of, kinds_chosen
 from odradek.sim.testing.command.main import _Printer
-from odradek.sim.testing.command.profile import Profile, Site
-from odradek.sim.testing.command.sizes import sizes_of
-from odradek.sim.testing.command.system import system_of
+from odradek.sim.testing.command.profile.aiming import AIMED_KINDS, aims_of, kinds_chosen
+from odradek.sim.testing.command.profile.profile import Profile, Site
+from odradek.sim.testing.command.setup.sizes import sizes_of
+from odradek.sim.testing.command.setup.system import system_of
 from tests.sim.testing.verdict.table import SERVICES
 
 SITES = {

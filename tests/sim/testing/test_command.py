@@ -9,7 +9,7 @@ import pytest
 
 from odradek.sim.main import BAD_COMMAND, main
 from odradek.sim.testing.command.campaign import faults_of
-from odradek.sim.testing.command.profile import Profile, fitted_faults
+from odradek.sim.testing.command.profile.profile import Profile, fitted_faults
 
 SERVICE = """
 import asyncio, json, logging, os, time

@@ -7,8 +7,8 @@ from zipfile import ZipFile
 
 import pytest
 
-from odradek.sim.testing.command.java_cache import FOLDERS_OF_A_KIND_MAX, cached, folder_for
-from odradek.sim.testing.command.java_commands import java_command
+from odradek.sim.testing.command.java.java_cache import FOLDERS_OF_A_KIND_MAX, cached, folder_for
+from odradek.sim.testing.command.java.java_commands import java_command
 from odradek.sim.testing.judging import model
 
 MANIFEST = "Main-Class: org.springframework.boot.loader.launch.JarLauncher\r\nStart-Class: shop.A\r\n pp\r\n"

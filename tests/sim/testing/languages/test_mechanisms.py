@@ -13,7 +13,7 @@ import pytest
 from odradek.io.testing import Cluster, held_port
 from odradek.sim.main import BAD_COMMAND, main
 from odradek.sim.testing import ScenarioFailed, simulate
-from odradek.sim.testing.command import mechanism
+from odradek.sim.testing.command.setup import mechanism
 from odradek.sim.testing.network.security.certificates import issuer
 from odradek.sim.testing.real.databases import RealPostgres, RealRedis
 from odradek.sim.testing.real.owners import owning_session

@@ -21,7 +21,7 @@ from unittest import mock
 
 from odradek.sim.main import main as sim
 from odradek.sim.testing.command import main as command
-from odradek.sim.testing.command.trial import Trial
+from odradek.sim.testing.command.trial.trial import Trial
 from tests.sim.testing.mutants import ledgers
 from tests.sim.testing.mutants.mutations import mutants_of
 

@@ -6,14 +6,14 @@ from pathlib import Path
 import pytest
 
 from odradek.sim.main import main, parser
-from odradek.sim.testing.command.isolation import (
+from odradek.sim.testing.command.setup.isolation import (
     environment_with,
     reach_in_real_time,
     replacements_for,
     with_replacements,
 )
-from odradek.sim.testing.command.sizes import sizes_of
-from odradek.sim.testing.command.system import system_of
+from odradek.sim.testing.command.setup.sizes import sizes_of
+from odradek.sim.testing.command.setup.system import system_of
 from odradek.sim.testing.traced.probe import why_impossible
 from tests.support.peers import unavailable
 

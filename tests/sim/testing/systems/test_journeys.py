@@ -9,7 +9,7 @@ import pytest
 
 from odradek.io.base.masking import MASK
 from odradek.sim.main import main
-from odradek.sim.testing.command.http_client import FORM, Received, Session
+from odradek.sim.testing.command.journeys.http_client import FORM, Received, Session
 from odradek.sim.testing.judging.model import Step
 from odradek.sim.testing.reporting.redaction import with_secrets
 

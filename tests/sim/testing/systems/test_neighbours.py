@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from odradek.sim.main import main
-from odradek.sim.testing.command.idle_services import check_each_service
+from odradek.sim.testing.command.trial.idle_services import check_each_service
 from odradek.sim.testing.judging.model import Demands, Role
 from odradek.sim.testing.observing import observed
 from odradek.sim.testing.observing.observed import Event, Observed

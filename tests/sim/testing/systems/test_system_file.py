@@ -11,10 +11,10 @@ from random import Random
 import pytest
 
 from odradek.sim.main import BAD_COMMAND, main, parser
-from odradek.sim.testing.command.mechanism import service_name
-from odradek.sim.testing.command.options import service_test
-from odradek.sim.testing.command.system import system_of
-from odradek.sim.testing.command.system_file import read_system
+from odradek.sim.testing.command.setup.mechanism import service_name
+from odradek.sim.testing.command.setup.options import service_test
+from odradek.sim.testing.command.setup.system import system_of
+from odradek.sim.testing.command.setup.system_file import read_system
 from tests.docs.markdown import ROOT, blocks
 from tests.support.owners import STRANGER, give
 

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from odradek.sim.testing.command.approvals import THIS_RELEASE, approve, read_approvals, updated
+from odradek.sim.testing.command.setup.approvals import THIS_RELEASE, approve, read_approvals, updated
 from odradek.sim.testing.judging.model import Outcome, Target
 from odradek.sim.testing.judging.summaries import Summaries, label_of
 from tests.sim.testing.verdict.test_judge import INPUTS

@@ -10,10 +10,10 @@ from random import Random
 
 import pytest
 
-from odradek.sim.testing.command.approvals import read_approvals
 from odradek.sim.testing.command.campaign import has_unconfirmed_ids
-from odradek.sim.testing.command.coverage import Coverage
-from odradek.sim.testing.command.trial import thinned
+from odradek.sim.testing.command.setup.approvals import read_approvals
+from odradek.sim.testing.command.trial.trial import thinned
+from odradek.sim.testing.command.verdict.coverage import Coverage
 from odradek.sim.testing.judging.fields import flattened
 from odradek.sim.testing.judging.judge import Judge
 from odradek.sim.testing.judging.model import Demands, Observation, References, Target

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.sim.testing.command.between_services import subscriptions_in
+from odradek.sim.testing.command.profile.between_services import subscriptions_in
 from odradek.sim.testing.judging.model import Demands, Role
 from odradek.sim.testing.observing.observed import DELIVERY, SEND, Event
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.sim.testing.command.idle_time import may_have_copy
+from odradek.sim.testing.command.trial.idle_time import may_have_copy
 from odradek.sim.testing.observing.observed import DATABASE_COMMIT, DELIVERY, SEND, SERVICE_CALL, Event
 
 KILLED = "shop-1#1"

@@ -9,7 +9,7 @@ from collections import Counter
 
 import pytest
 
-from odradek.sim.testing.command.trial import thinned
+from odradek.sim.testing.command.trial.trial import thinned
 from odradek.sim.testing.judging.fields import flattened
 from odradek.sim.testing.judging.judge import Judge
 from odradek.sim.testing.judging.model import Input, Observation, References, Target

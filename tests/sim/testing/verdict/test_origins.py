@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.sim.testing.command.trial import thinned
+from odradek.sim.testing.command.trial.trial import thinned
 from odradek.sim.testing.judging.fields import flattened
 from odradek.sim.testing.judging.judge import Judge
 from odradek.sim.testing.judging.model import Observation, References, Target

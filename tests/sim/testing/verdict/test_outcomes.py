@@ -8,13 +8,13 @@ from functools import partial
 
 import pytest
 
-from odradek.sim.testing.command.aiming import Aims
-from odradek.sim.testing.command.approvals import read_approvals
-from odradek.sim.testing.command.coverage import Coverage
-from odradek.sim.testing.command.outcome_table import OutcomeTable
-from odradek.sim.testing.command.profile import Site
-from odradek.sim.testing.command.survival import Survival
-from odradek.sim.testing.command.trial import thinned
+from odradek.sim.testing.command.profile.aiming import Aims
+from odradek.sim.testing.command.profile.profile import Site
+from odradek.sim.testing.command.setup.approvals import read_approvals
+from odradek.sim.testing.command.trial.trial import thinned
+from odradek.sim.testing.command.verdict.coverage import Coverage
+from odradek.sim.testing.command.verdict.outcome_table import OutcomeTable
+from odradek.sim.testing.command.verdict.survival import Survival
 from odradek.sim.testing.judging.fields import flattened
 from odradek.sim.testing.judging.judge import Judge
 from odradek.sim.testing.judging.model import Demands, Kind, Observation, References, Response, Role, Step, Target

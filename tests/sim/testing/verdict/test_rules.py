@@ -8,9 +8,9 @@ from collections import Counter
 import pytest
 
 from odradek.sim.testing.command.accusations import CheckingRunner
-from odradek.sim.testing.command.coverage import Coverage
-from odradek.sim.testing.command.trial import thinned
-from odradek.sim.testing.command.verdict import other_targets, verdict_of
+from odradek.sim.testing.command.trial.trial import thinned
+from odradek.sim.testing.command.verdict.coverage import Coverage
+from odradek.sim.testing.command.verdict.verdict import other_targets, verdict_of
 from odradek.sim.testing.judging.fields import flattened
 from odradek.sim.testing.judging.judge import Judge, first_of_each_sort
 from odradek.sim.testing.judging.model import Demands, Observation, References, Role, Target, TrialResult

@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from odradek.sim.testing.command.samples import numbered, read_file, samples_in
+from odradek.sim.testing.command.setup.samples import numbered, read_file, samples_in
 from odradek.sim.testing.judging.fields import flattened
 
 

@@ -8,8 +8,8 @@ from functools import partial
 
 import pytest
 
-from odradek.sim.testing.command.approvals import read_approvals
-from odradek.sim.testing.command.recovery import is_unusual
+from odradek.sim.testing.command.faults.recovery import is_unusual
+from odradek.sim.testing.command.setup.approvals import read_approvals
 from odradek.sim.testing.judging.fields import flattened
 from odradek.sim.testing.judging.model import RELEASE_0_8, RELEASE_0_9, RELEASE_0_10, Kind, Response, Role, Target
 from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, NEW_OUTCOME

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from odradek.sim.testing.command.file_contents import Holds, InputFinder
+from odradek.sim.testing.command.trial.file_contents import Holds, InputFinder
 from odradek.sim.testing.judging.fields import flattened
 from tests.sim.testing.verdict.test_judge import INPUTS, ORDERS
 

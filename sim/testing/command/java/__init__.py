@@ -1,0 +1,1 @@
+"""The class-data archives with which a Java service starts sooner."""

@@ -1,0 +1,1 @@
+"""How options, a system file and samples become the test of a service."""
