@@ -17,6 +17,11 @@ MOVED_INTO = {
     "tls.contexts tls.stores tls.subjects",
     "broker": "addresses cleaning cleaning_worker compiled datadir dialling disk driver files first_users inbox "
     "listening net notes outbox request_time secured serve syncing systemd tls",
+    "broker.startup": "addresses client_listener environment first_users process providers ready start_options systemd",
+    "broker.logs": "log_stream notes warning_rate",
+    "broker.storage": "cleaning cleaning_worker datadir disk disk_operations failed_sync files held_files "
+    "own_names presence reading syncing",
+    "broker.network": "dialling frame_budget inbox listening load_failures net outbox progress request_time tls",
     "tools": "backup balance lag offline",
     "web": "console registry",
     "cli": "shims",
@@ -73,6 +78,12 @@ OFFLINE_IN_CORE = ("lost_markers", "overlay", "patching", "quorum", "recovering"
 
 def present_name(old: str) -> str | None:
     """Return the current name of a module or package that was released as `old`, or None if it has not moved."""
+    moved = _name_after_one_move(old)
+    return None if moved is None else present_name(moved) or moved
+
+
+def _name_after_one_move(old: str) -> str | None:
+    """Return the name to which a module or package has moved from `old`. It may have moved on from there."""
     if not old.startswith(PREFIX):
         return None
     package, _, module = old.removeprefix(PREFIX).rpartition(".")

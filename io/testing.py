@@ -25,7 +25,7 @@ from odradek.io.base.forking.starter import Child, Starter
 from odradek.io.base.launcher import UnfitHost, freeze_support
 from odradek.io.base.private_files import DIRECTORY_MODE, private_opener
 from odradek.io.base.processes import processes
-from odradek.io.broker.process import ERROR_LOG_VARIABLE, SERVE, START_CLIENT_ID, STOP_TIMEOUT_S, escaped
+from odradek.io.broker.startup.process import ERROR_LOG_VARIABLE, SERVE, START_CLIENT_ID, STOP_TIMEOUT_S, escaped
 
 if TYPE_CHECKING:
     from odradek.io.faults.control import Faults
@@ -259,7 +259,7 @@ class Broker:
         """Use the port that `config` names for clients, unless the broker has a port already. Remove the advertised
         address from `config` if the user wrote it without knowing the port. Returns warnings for the user."""
         from odradek.core.config.address import Address  # noqa: PLC0415 - start-up time
-        from odradek.io.broker import client_listener as client  # noqa: PLC0415
+        from odradek.io.broker.startup import client_listener as client  # noqa: PLC0415
 
         unopened = client.unopened_listeners(self.config)
         own_entry = client.client_entry(self.config, "listeners")
@@ -460,7 +460,7 @@ class Cluster:
     def _format(self) -> None:
         """Format new directories with the id of this cluster."""
         from odradek.core.controller.identity import new_identity  # noqa: PLC0415 - only a cluster needs them
-        from odradek.io.broker.datadir import DataDir  # noqa: PLC0415
+        from odradek.io.broker.storage.datadir import DataDir  # noqa: PLC0415
 
         randomness = Random(os.urandom(32))
         claims = [DataDir(node.data_dir, int(node.config["node.id"])) for node in self.nodes if node.pid is None]
@@ -494,7 +494,7 @@ def _listeners_with_quorum(shared: dict[str, str], quorum_ports: Sequence[int]) 
     """Return the `listeners` of each node of a cluster: those of the shared settings, but with the node's own port for
     the controller listener. An advertised address of that listener is removed from the settings."""
     from odradek.core.config.node import listener_name  # noqa: PLC0415 - only a cluster needs them
-    from odradek.io.broker.client_listener import ADVERTISED, entries_of, stop_advertising  # noqa: PLC0415
+    from odradek.io.broker.startup.client_listener import ADVERTISED, entries_of, stop_advertising  # noqa: PLC0415
 
     name = listener_name(shared["controller.listener.names"].partition(",")[0])
     for entry in entries_of(shared, ADVERTISED):

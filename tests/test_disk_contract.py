@@ -25,7 +25,7 @@ from odradek.core.log.journal.journal import journal_file
 from odradek.io.base.errors import FileHeld
 from odradek.io.base.file_calls import file_calls
 from odradek.io.base.system import system
-from odradek.io.broker.disk import Disk
+from odradek.io.broker.storage.disk import Disk
 from odradek.sim.world import World
 from odradek.sim.world.disk import Disk as SimDisk
 from odradek.sim.world.disk_timing import TimedDisk
@@ -741,7 +741,7 @@ def test_a_cut_that_was_synced_survives_a_power_cut(disk, mood):
 def test_a_journal_that_is_freed_in_pieces_is_gone_after_a_power_cut_and_the_next_is_whole(disk, mood, monkeypatch):
     old, new = journal_file(1, 1), journal_file(2, 2)
     disk.perform(Append(old, (b"old frames",), 1), Sync(old, 2), Append(new, (b"new frames",), 3), Sync(new, 4))
-    monkeypatch.setattr("odradek.io.broker.syncing.FREED_BYTES", 3)
+    monkeypatch.setattr("odradek.io.broker.storage.syncing.FREED_BYTES", 3)
     disk.perform(Remove(old, 5))
 
     disk.power(mood)
@@ -806,7 +806,7 @@ def test_after_any_sequence_of_effects_a_power_cut_leaves_what_the_last_syncs_co
 KILLED = """
 import os, sys
 from odradek.core.effects import Append, Replace
-from odradek.io.broker.disk import Disk
+from odradek.io.broker.storage.disk import Disk
 from odradek.io.base.system import system
 disk = Disk(sys.argv[1], lambda: None, 8)
 disk.append(Append("t/0", (b"acknowledged",), 1))

@@ -114,7 +114,7 @@ SUBJECT_FIELDS: Final = {
     SHARE_LIMIT_REACHED: ("group", "topic", "partition", "limit"),
 }
 """For each of these warnings, the fields that name its subject. A machine emits the note every time, and the log has it
-once a minute for each subject (`io/broker/warning_rate.py`)."""
+once a minute for each subject (`io/broker/logs/warning_rate.py`)."""
 
 RELOAD_REQUESTED: Final = "a client has requested that certificates be read again"
 """The driver reads the stores of the `listeners`, and then feeds `StoresReloaded`."""

@@ -13,7 +13,7 @@ It slows them in three ways. None concerns a connection whose requests take at m
 
 * A connection with more than that in full pools is not read until its own requests have their responses (`Session`).
   That is how Kafka treats every connection.
-* Any other frame that would count in a full pool gets no buffer (`io/broker/frame_budget.py`).
+* Any other frame that would count in a full pool gets no buffer (`io/broker/network/frame_budget.py`).
 * A Fetch that is not small, and would wait for records in a full pool, gets its response at once. Its connection is
   then not read for a moment, so that the consumer does not spin.
 

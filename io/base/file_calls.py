@@ -38,7 +38,7 @@ else:
 
 def patiently(call: Callable[[], Result], patience_s: float = PATIENCE_S) -> Result:
     """Repeat a call while another program holds its file, and raise `FileHeld` when the patience ends. This blocks, so
-    it is not for a node's event loop, which has `broker/held_files.py`."""
+    it is not for a node's event loop, which has `broker/storage/held_files.py`."""
     deadline = time.monotonic() + patience_s
     while True:
         try:

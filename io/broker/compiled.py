@@ -34,7 +34,9 @@ _MODULES_BY_PACKAGE: Final = {
     "core.requests.fetch": "consumer_tail follower_tail general handler replica_view sessionless tail views",
     "core.requests.produce": "fast general runs",
     "core.wire": "frames full_fetch plain_fetch primitives produce_form",
-    "io.broker": "disk driver files inbox net outbox",
+    "io.broker": "driver",
+    "io.broker.network": "inbox net outbox",
+    "io.broker.storage": "disk files",
 }
 MODULES: Final = tuple(f"{package}.{name}" for package, names in _MODULES_BY_PACKAGE.items() for name in names.split())
 """The modules that are compiled: those through which a record passes from its producer to the replicas and a consumer,

@@ -27,15 +27,15 @@ from odradek.core.types import MS, ConnId, Instant, Now, made
 from odradek.io.base.clock import now as look
 from odradek.io.base.file_calls import file_calls
 from odradek.io.base.system import page_cache_id, system
-from odradek.io.broker.disk import Disk
 from odradek.io.broker.guest import Guest
-from odradek.io.broker.held_files import FILE_IS_HELD
-from odradek.io.broker.net import BROKEN, READ, WRITE, Connection, Network
-from odradek.io.broker.request_time import RequestTime
+from odradek.io.broker.network.net import BROKEN, READ, WRITE, Connection, Network
+from odradek.io.broker.network.request_time import RequestTime
+from odradek.io.broker.storage.disk import Disk
+from odradek.io.broker.storage.held_files import FILE_IS_HELD
 
 if TYPE_CHECKING:
-    from odradek.io.broker.cleaning import Cleaning
     from odradek.io.broker.objects.transfers import Transfers
+    from odradek.io.broker.storage.cleaning import Cleaning
 
 OVERDUE_ROUNDS_MAX: Final = 8
 """Input is served before a timer that is due, but for at most this many rounds."""
@@ -494,7 +494,7 @@ class Hub:
 
     def _clean(self, effect: Clean) -> None:
         if self.cleaning is None:
-            from odradek.io.broker.cleaning import Cleaning  # noqa: PLC0415 (start-up must not pay for it)
+            from odradek.io.broker.storage.cleaning import Cleaning  # noqa: PLC0415 (start-up must not pay for it)
 
             self.cleaning = Cleaning(self.disk.root, self.ring)
         self.cleaning.begin(effect)

@@ -10,7 +10,7 @@ from odradek.core.types import Instant, Now
 from odradek.core.wire.frames import peek_client_id
 from odradek.io.base.private_files import private_opener
 from odradek.io.broker.driver import Hub
-from odradek.io.broker.process import STARTER_CLIENT_IDS
+from odradek.io.broker.startup.process import STARTER_CLIENT_IDS
 
 
 class FirstClientWatch:

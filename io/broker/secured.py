@@ -38,12 +38,12 @@ from odradek.io.base.errors import Failed
 from odradek.io.base.oauth import Provider, ProviderUnavailable, TokenSource, is_file
 from odradek.io.base.secret_files import read_secret
 from odradek.io.broker.driver import Hub
-from odradek.io.broker.inbox import Receiver
-from odradek.io.broker.listening import Entrance
-from odradek.io.broker.load_failures import LoadFailures
+from odradek.io.broker.network.inbox import Receiver
+from odradek.io.broker.network.listening import Entrance
+from odradek.io.broker.network.load_failures import LoadFailures
 
 if TYPE_CHECKING:
-    from odradek.io.broker.tls.certificates import Certificates
+    from odradek.io.broker.network.tls.certificates import Certificates
 
 LOOK_S = 1.0
 RELOADS_QUEUED_MAX = 100
@@ -198,7 +198,7 @@ class Secured:
                     bound_listener.name, receivers.get(bound_listener.name, net.receiver)
                 )
         if self._certificates:
-            from odradek.io.broker.tls.handshakes import Handshakes  # noqa: PLC0415 - costs time and memory
+            from odradek.io.broker.network.tls.handshakes import Handshakes  # noqa: PLC0415 - costs time and memory
 
             net.handshakes = Handshakes(net.poller, hub.limits, hub.ring, self._log, self._certificates)
             if not config.alone:
@@ -332,7 +332,7 @@ def _certificates(config: BrokerConfig) -> dict[str, Certificates]:
     )
     if not accepted and not used:
         return {}
-    from odradek.io.broker.tls.certificates import Certificates  # noqa: PLC0415 - costs time and memory
+    from odradek.io.broker.network.tls.certificates import Certificates  # noqa: PLC0415 - costs time and memory
 
     return {
         name: Certificates(

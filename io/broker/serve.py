@@ -43,16 +43,16 @@ from odradek.io.base.repeated_options import warn_of_repeats
 from odradek.io.base.system import system
 from odradek.io.base.words import unrecognized
 from odradek.io.broker import compiled
-from odradek.io.broker.addresses import introduction, own_address, placed, shown
-from odradek.io.broker.client_listener import apply_address_options
-from odradek.io.broker.datadir import DataDir, Unusable
 from odradek.io.broker.driver import LARGE_APPEND_BYTES, Hub
-from odradek.io.broker.log_stream import non_blocking
+from odradek.io.broker.logs.log_stream import non_blocking
+from odradek.io.broker.logs.notes import Notes
 from odradek.io.broker.memory import MemoryWatch, tune_heap, with_target
-from odradek.io.broker.net import bind
-from odradek.io.broker.notes import Notes
+from odradek.io.broker.network.net import bind
 from odradek.io.broker.processor import ProcessorWatch
-from odradek.io.broker.start_options import Defaults, add_start_options, settings_of
+from odradek.io.broker.startup.addresses import introduction, own_address, placed, shown
+from odradek.io.broker.startup.client_listener import apply_address_options
+from odradek.io.broker.startup.start_options import Defaults, add_start_options, settings_of
+from odradek.io.broker.storage.datadir import DataDir, Unusable
 
 INDEXED_SEGMENT_BYTES_MIN = 64 << 10
 """A smaller segment is read in one call, and needs no index file."""
@@ -200,7 +200,7 @@ def serve(args: argparse.Namespace, create: Callable[[str, bool], list[str]] | N
     for warning in address_warnings:
         notes.tell(CHECK_ADDRESSES, level="warning", why=warning)
     if args.env or args.kafka_lines:
-        from odradek.io.broker.environment import ignored_variables  # noqa: PLC0415 - start-up time
+        from odradek.io.broker.startup.environment import ignored_variables  # noqa: PLC0415 - start-up time
 
         for name, reason in ignored_variables(os.environ):
             notes.tell("setting is ignored", level="warning", name=name, why=reason)
@@ -270,7 +270,7 @@ def _create_declared(
 
 
 def _ready_json(config: BrokerConfig, clients: list[socket.socket], claim: DataDir, http: socket.socket | None) -> str:
-    from odradek.io.broker.ready import ready_line  # noqa: PLC0415 - start-up time
+    from odradek.io.broker.startup.ready import ready_line  # noqa: PLC0415 - start-up time
 
     assert claim.identity is not None
     urls = {"metrics_url": f"http://{shown(http)}/metrics"} if http else {}
@@ -278,7 +278,7 @@ def _ready_json(config: BrokerConfig, clients: list[socket.socket], claim: DataD
 
 
 def _cluster_id() -> str | None:
-    from odradek.io.broker.environment import cluster_id  # noqa: PLC0415 - start-up time
+    from odradek.io.broker.startup.environment import cluster_id  # noqa: PLC0415 - start-up time
 
     try:
         return cluster_id(os.environ)
@@ -317,7 +317,7 @@ def _add_users(claim: DataDir, config: BrokerConfig, text: str) -> None:
 
 
 def _with_users(identity: Identity, text: str) -> Identity:
-    from odradek.io.broker.first_users import first_users  # noqa: PLC0415 - start-up time
+    from odradek.io.broker.startup.first_users import first_users  # noqa: PLC0415 - start-up time
 
     try:
         return identity._replace(users=first_users([text]))
@@ -391,7 +391,7 @@ class _NodeRunner:
 
             Injector(node.broker)
         if os.environ.get("NOTIFY_SOCKET"):
-            from odradek.io.broker.systemd import Systemd  # noqa: PLC0415 - imports the node
+            from odradek.io.broker.startup.systemd import Systemd  # noqa: PLC0415 - imports the node
 
             systemd = Systemd(node, os.environ, notes.tell)
             self.tasks.append(systemd.run)
@@ -533,7 +533,7 @@ def properties_of(args: argparse.Namespace, warn: Callable[[list[str]], None] = 
         except BadProperties as error:
             raise CannotStart(str(error)) from None
     if args.env:
-        from odradek.io.broker.environment import with_environment  # noqa: PLC0415 - start-up time
+        from odradek.io.broker.startup.environment import with_environment  # noqa: PLC0415 - start-up time
 
         try:
             properties = with_environment(properties, os.environ)
@@ -541,14 +541,14 @@ def properties_of(args: argparse.Namespace, warn: Callable[[list[str]], None] = 
             raise CannotStart(f"{error.name}: {error.message}") from None
     properties |= settings_of(args)
     if (args.env or args.kafka_lines) and os.environ.get("KAFKA_OPTS"):
-        from odradek.io.broker.environment import with_jaas_file  # noqa: PLC0415 - start-up time
+        from odradek.io.broker.startup.environment import with_jaas_file  # noqa: PLC0415 - start-up time
 
         try:
             properties = with_jaas_file(properties, os.environ)
         except ConfigError as error:
             raise CannotStart(f"{error.name}: {error.message}") from None
     if "config.providers" in properties:
-        from odradek.io.broker.providers import resolved  # noqa: PLC0415 - start-up time
+        from odradek.io.broker.startup.providers import resolved  # noqa: PLC0415 - start-up time
 
         try:
             properties = resolved(properties, os.environ)

@@ -18,8 +18,8 @@ from odradek.core.config.foreign import variable_for
 from odradek.core.config.node import protocols_named
 from odradek.core.config.setting import ConfigError
 from odradek.io.base.properties import read_properties
-from odradek.io.broker.environment import read_named_file, variables
-from odradek.io.broker.process import escaped
+from odradek.io.broker.startup.environment import read_named_file, variables
+from odradek.io.broker.startup.process import escaped
 from odradek.io.deploy.settings_file import write_settings
 
 PREFIX = "KAFKA_CFG_"

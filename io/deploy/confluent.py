@@ -16,8 +16,8 @@ from typing import NoReturn
 from odradek.core.config.setting import ConfigError
 from odradek.core.config.values import parse_broker
 from odradek.io.base.properties import BadProperties, read_properties
-from odradek.io.broker.datadir import MARKER
 from odradek.io.broker.serve import CannotStart, options, properties_of
+from odradek.io.broker.storage.datadir import MARKER
 from odradek.io.deploy import image
 from odradek.io.deploy.settings_file import write_settings
 

@@ -14,9 +14,9 @@ from typing import NoReturn
 from odradek.core.config.setting import ConfigError
 from odradek.io.base.launcher import for_this_host
 from odradek.io.base.properties import BadProperties, parse, read_properties
-from odradek.io.broker.datadir import MARKER
-from odradek.io.broker.environment import cluster_id, variables
-from odradek.io.broker.process import SERVE
+from odradek.io.broker.startup.environment import cluster_id, variables
+from odradek.io.broker.startup.process import SERVE
+from odradek.io.broker.storage.datadir import MARKER
 from odradek.io.deploy import bitnami
 from odradek.io.deploy.settings_file import write_settings
 from odradek.io.main import main

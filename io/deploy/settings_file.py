@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from pathlib import Path
 
-from odradek.io.broker.process import escaped
+from odradek.io.broker.startup.process import escaped
 
 
 def write_settings(path: Path, settings: Mapping[str, str]) -> None:

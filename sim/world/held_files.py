@@ -1,8 +1,8 @@
 """A fault of a simulated disk: another program holds some files, as virus scanners do on Windows.
 
 Such a file can be read and appended to, but its removal or replacement waits. As in the real driver
-(`io/broker/held_files.py`), the later effects on that file wait too, and so do later removals in its folder, and
-listings.
+(`io/broker/storage/held_files.py`), the later effects on that file wait too, and so do later removals in its folder,
+and listings.
 
 Invariant: the disk counts as disturbed exactly while an effect waits. A held file that stays disturbs nothing.
 """

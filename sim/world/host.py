@@ -266,7 +266,9 @@ class Host:
     def start(self) -> None:
         """Start a process on what the disk holds."""
         if self.timed_disk.fsync_failed:
-            self.power(0)  # The driver syncs all files, and drops their cached pages (`io/broker/failed_sync.py`).
+            self.power(
+                0
+            )  # The driver syncs all files, and drops their cached pages (`io/broker/storage/failed_sync.py`).
         assert self.node is None, "one process at a time"
         life = self.plan.lives[self.lives % len(self.plan.lives)]
         config = self.config()

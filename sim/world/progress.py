@@ -1,4 +1,5 @@
-"""This module shows a simulated node the progress of its messages, as `io/broker/progress.py` does for a real one.
+"""This module shows a simulated node the progress of its messages, as `io/broker/network/progress.py` does for a real
+one.
 
 A socket is *watched* from when it moves bytes until a check finds it between two messages. All watched sockets of a
 process are checked together, once a second.

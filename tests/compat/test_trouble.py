@@ -9,7 +9,7 @@ import pytest
 
 from odradek.core.controller.identity import new_identity
 from odradek.core.watchdog.watchdog import SLOW_DISK
-from odradek.io.broker.datadir import DataDir
+from odradek.io.broker.storage.datadir import DataDir
 from odradek.io.testing import Broker, Cluster
 from tests.support.small_disk import on_a_small_disk
 from tests.support.waiting import wait_until

@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 
-from odradek.io.broker.client_listener import apply_address_options
+from odradek.io.broker.startup.client_listener import apply_address_options
 from odradek.io.cli.start.local_brokers import add_options, new_brokers, nodes_of
 from odradek.io.testing import SERVE, Broker, BrokerFailed, Cluster, held_port
 from tests.support.proxied import advertised_at

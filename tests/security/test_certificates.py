@@ -11,8 +11,8 @@ from cryptography.hazmat.primitives.serialization import BestAvailableEncryption
 from odradek.core.config.authentication import ListenerSettings
 from odradek.core.config.setting import ConfigError
 from odradek.io.base.tls.stores import key_pair, trusted
-from odradek.io.broker.load_failures import NeedsRestart
-from odradek.io.broker.tls.certificates import Certificates
+from odradek.io.broker.network.load_failures import NeedsRestart
+from odradek.io.broker.network.tls.certificates import Certificates
 from tests.support.pki import Authority
 
 STORE, TRUST = "ssl.keystore.location", "ssl.truststore.location"

@@ -15,7 +15,7 @@ from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from odradek.core.wire.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from odradek.core.wire.topics import CreatableTopic, CreateTopicsRequest
-from odradek.io.broker.warning_rate import WARNINGS_MAX
+from odradek.io.broker.logs.warning_rate import WARNINGS_MAX
 from tests.security.outside import ALIVE, Peer, request, resident
 from tests.support.waiting import wait_until
 

@@ -7,7 +7,7 @@ import pytest
 
 from odradek.core.features.installed import CLIENT_APIS
 from odradek.core.wire.registry import APIS
-from odradek.io.broker.notes import Notes
+from odradek.io.broker.logs.notes import Notes
 from tests.security.specimens import frame_of
 from tests.security.victim import Victim
 

@@ -20,7 +20,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from threading import Thread
 
-from odradek.io.broker.process import ERROR_LOG_VARIABLE
+from odradek.io.broker.startup.process import ERROR_LOG_VARIABLE
 from tests.shipping.images import Image
 from tests.shipping.programs import output_of
 

@@ -10,7 +10,7 @@ import tempfile
 from collections.abc import Mapping
 from pathlib import Path
 
-from odradek.io.broker.process import escaped
+from odradek.io.broker.startup.process import escaped
 from odradek.io.client import Client
 from odradek.io.testing import held_port
 from tests.support.jvm import POMS, QUICK_START, jars, java

@@ -6,7 +6,7 @@ from odradek.core.config.values import parse_broker
 from odradek.core.controller.identity import id_text
 from odradek.core.wire.quorum import AddRaftVoterRequest, AddRaftVoterRequestListener
 from odradek.core.wire.topics import CreatableTopic, CreateTopicsRequest
-from odradek.io.broker.datadir import INITIAL_CONTROLLERS
+from odradek.io.broker.storage.datadir import INITIAL_CONTROLLERS
 from odradek.io.tools.offline.durable import DurableFiles, survey_of
 from tests.support.exchanges import batch, production
 from tests.support.lab_cluster import CONTROLLERS, LabCluster, settings

@@ -11,7 +11,7 @@ from odradek.core.config.authentication import MECHANISMS, UNSIGNED, ListenerSet
 from odradek.core.security.sasl.entropy import Entropy
 from odradek.core.security.sasl.proving import OwnCredentials
 from odradek.core.wire.metadata import MetadataRequest
-from odradek.io.broker.first_users import first_users
+from odradek.io.broker.startup.first_users import first_users
 from tests.support.lab import IDENTITY, Lab
 
 SCRAM = "SCRAM-SHA-256"

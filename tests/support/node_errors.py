@@ -20,7 +20,7 @@ from collections.abc import Generator
 
 import pytest
 
-from odradek.io.broker.process import ERROR_LOG_VARIABLE
+from odradek.io.broker.startup.process import ERROR_LOG_VARIABLE
 
 MARKER = "expects_errors"
 LINES_SHOWN = 10

@@ -254,7 +254,7 @@ def _open(path: str, access: int, disposition: int, attributes: int, flags: int)
 
 def _remove(path: str, root: str) -> None:
     """Move a file or an empty folder into `root`, and delete it there. If that second step fails, the next start of a
-    node repeats it, because the name is a temporary one (`broker/files.py`)."""
+    node repeats it, because the name is a temporary one (`broker/storage/files.py`)."""
     moved = os.path.join(root, f".removed-{os.urandom(8).hex()}.odradek.tmp")
     try:
         with _noticing_holders(path, SHARING_VIOLATION, ACCESS_DENIED):

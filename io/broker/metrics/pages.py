@@ -13,10 +13,10 @@ from odradek.core.features import metric_tables
 from odradek.core.metrics.readiness import why_not_ready
 from odradek.core.node import Node
 from odradek.io.broker.driver import Hub
+from odradek.io.broker.logs.notes import Notes
 from odradek.io.broker.metrics import meter, process
 from odradek.io.broker.metrics.exposition import CONTENT_TYPE, Exposition
 from odradek.io.broker.metrics.server import Page, Server, line
-from odradek.io.broker.notes import Notes
 
 TABLES = (*metric_tables.TABLES, *meter.TABLES, *process.TABLES)
 

@@ -17,8 +17,8 @@ from odradek.core.types import Buffer
 from odradek.io.base.file_calls import file_calls
 from odradek.io.base.private_files import DIRECTORY_MODE, private_opener
 from odradek.io.base.system import system
-from odradek.io.broker.files import is_temporary, parents, temporary
 from odradek.io.broker.objects.store import StoreFailure
+from odradek.io.broker.storage.files import is_temporary, parents, temporary
 
 DRAFTS = ".drafts"
 """The folder for drafts: temporary files into which objects are written before they are renamed to their final

@@ -19,9 +19,9 @@ from crc32c import crc32c
 from odradek.core import effects as ef
 from odradek.core.events import DAMAGED, LOCAL, MISSING, TIMED_OUT, UNAVAILABLE, Event, ObjectDone, ObjectFailed
 from odradek.core.types import Buffer, FileName
-from odradek.io.broker.disk_operations import DiskOperations
 from odradek.io.broker.objects.pacing import Pacing
 from odradek.io.broker.objects.store import ObjectStore, StoreFailure
+from odradek.io.broker.storage.disk_operations import DiskOperations
 
 PUTTERS = 8
 """The number of threads for puts."""

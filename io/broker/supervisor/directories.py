@@ -11,9 +11,9 @@ from random import Random
 
 from odradek.core.controller.identity import new_identity
 from odradek.io.base.private_files import DIRECTORY_MODE
-from odradek.io.broker.datadir import MARKER, DataDir, Unusable
-from odradek.io.broker.files import NODES
-from odradek.io.broker.process import escaped
+from odradek.io.broker.startup.process import escaped
+from odradek.io.broker.storage.datadir import MARKER, DataDir, Unusable
+from odradek.io.broker.storage.files import NODES
 from odradek.io.broker.supervisor.layout import NodeSettings
 
 

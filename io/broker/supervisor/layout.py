@@ -14,8 +14,8 @@ from odradek.core.config.node import BROKER_ROLE, WILDCARD_HOSTS, Listener
 from odradek.core.config.operating import http_address
 from odradek.core.config.setting import ConfigError
 from odradek.core.config.values import BrokerConfig, parse_broker
-from odradek.io.broker.addresses import reachable
-from odradek.io.broker.files import NODES
+from odradek.io.broker.startup.addresses import reachable
+from odradek.io.broker.storage.files import NODES
 
 ID_STEP = 1000
 CONTROLLER = "CONTROLLER"

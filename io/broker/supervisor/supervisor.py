@@ -15,8 +15,8 @@ import trio
 from odradek.core.base.backoff import ExponentialBackoff
 from odradek.io.base.launcher import for_this_host
 from odradek.io.base.signals import endings
-from odradek.io.broker.notes import Notes
-from odradek.io.broker.process import ERROR_LOG_VARIABLE, STOP_TIMEOUT_S
+from odradek.io.broker.logs.notes import Notes
+from odradek.io.broker.startup.process import ERROR_LOG_VARIABLE, STOP_TIMEOUT_S
 
 BACKOFF = ExponentialBackoff(first_ms=250, max_ms=30_000)
 STEADY_S = 60.0

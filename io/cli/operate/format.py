@@ -23,10 +23,10 @@ from odradek.core.raft.voters import Endpoint, ReplicaKey, Voter, VoterSet, vote
 from odradek.core.security.sasl.records import UserScramCredentialRecord
 from odradek.core.types import NodeId
 from odradek.io.base.errors import Failed, Usage
-from odradek.io.broker.addresses import controller_endpoints
-from odradek.io.broker.datadir import DataDir, Unusable
-from odradek.io.broker.environment import CLUSTER_ID
-from odradek.io.broker.first_users import first_users
+from odradek.io.broker.startup.addresses import controller_endpoints
+from odradek.io.broker.startup.environment import CLUSTER_ID
+from odradek.io.broker.startup.first_users import first_users
+from odradek.io.broker.storage.datadir import DataDir, Unusable
 from odradek.io.cli.operate import kafka_releases
 from odradek.io.cli.shared.configured import NodeFile
 from odradek.io.cli.shared.terminal import Parser, run

@@ -46,7 +46,7 @@ def add_controller(argv: list[str]) -> int:
 
 def add_node_of(connected: Client, file: NodeFile, *, dry_run: bool, output: str = "text") -> None:
     """Make the controller of a settings file a voter, and print the result."""
-    from odradek.io.broker.datadir import Unusable, read_identity  # noqa: PLC0415 - start-up time
+    from odradek.io.broker.storage.datadir import Unusable, read_identity  # noqa: PLC0415 - start-up time
 
     node_id, directory, is_controller = file.storage()
     if not is_controller:

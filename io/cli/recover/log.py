@@ -26,7 +26,7 @@ from odradek.core.offline.repair import Repair, RepairChoice
 from odradek.core.offline.survey import Survey
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import shown
-from odradek.io.broker.datadir import FORMAT, MARKER, Unusable
+from odradek.io.broker.storage.datadir import FORMAT, MARKER, Unusable
 from odradek.io.broker.supervisor.directories import further_nodes
 from odradek.io.cli.shared.configured import NodeFile
 from odradek.io.cli.shared.destructive import announce

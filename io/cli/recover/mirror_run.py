@@ -16,7 +16,7 @@ from odradek.core.features.mirroring.client.promotion import abbreviated_list
 from odradek.core.features.mirroring.client.state import MirrorPlan
 from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown, sized
-from odradek.io.broker.notes import Notes
+from odradek.io.broker.logs.notes import Notes
 from odradek.io.cli.recover import mirror_options as options
 from odradek.io.cli.shared.progress import StatusLine
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, int_range, positive
@@ -130,9 +130,9 @@ def _serve(address: str, watch: _Watch) -> str:
     """Serve /metrics and /healthz on `address` in a thread, and return the HOST:PORT that was bound."""
     import trio  # noqa: PLC0415 - memory
 
-    from odradek.io.broker import addresses  # noqa: PLC0415
     from odradek.io.broker.metrics.exposition import CONTENT_TYPE  # noqa: PLC0415
     from odradek.io.broker.metrics.server import Page, Server  # noqa: PLC0415
+    from odradek.io.broker.startup import addresses  # noqa: PLC0415
     from odradek.io.cli.shared.listening import listening  # noqa: PLC0415
 
     async def metrics() -> Page:

@@ -19,7 +19,7 @@ from odradek.io.base.properties import BadProperties, read_properties
 from odradek.io.base.text import lasting, plural, shown, sized
 from odradek.io.broker.objects.opening import open_store
 from odradek.io.broker.objects.store import ObjectStore
-from odradek.io.broker.providers import PROVIDERS, resolved
+from odradek.io.broker.startup.providers import PROVIDERS, resolved
 from odradek.io.cli.recover.restore_report import WITH_DAMAGE, damage_lines, damage_summary, resumable
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import show_errors, show_result

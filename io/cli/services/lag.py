@@ -15,10 +15,10 @@ from time import monotonic, sleep
 import trio
 
 from odradek.core.config.operating import FORMATS
-from odradek.io.broker.addresses import shown
+from odradek.io.broker.logs.notes import Notes
 from odradek.io.broker.metrics.exposition import CONTENT_TYPE
 from odradek.io.broker.metrics.server import Page, Server, line
-from odradek.io.broker.notes import Notes
+from odradek.io.broker.startup.addresses import shown
 from odradek.io.cli.shared.listening import listening
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, positive, run
 from odradek.io.client.errors import ClientError

@@ -16,8 +16,8 @@ from odradek.core.config.setting import ConfigError, similar
 from odradek.core.config.values import BrokerConfig, parse_broker, parse_some
 from odradek.core.raft.voters import Endpoints
 from odradek.io.base.errors import Failed
-from odradek.io.broker.addresses import endpoints_of
-from odradek.io.broker.providers import resolved
+from odradek.io.broker.startup.addresses import endpoints_of
+from odradek.io.broker.startup.providers import resolved
 from odradek.io.cli.shared.terminal import properties_in
 
 STORAGE = ("node.id", "broker.id", "process.roles", "log.dirs", "log.dir", "metadata.log.dir")

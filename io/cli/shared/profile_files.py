@@ -13,7 +13,7 @@ from odradek.io.base.masking import is_secret_setting
 from odradek.io.base.properties import BadProperties, read_properties
 from odradek.io.base.system_support import UNIX
 from odradek.io.base.words import suggestion
-from odradek.io.broker.process import escaped
+from odradek.io.broker.startup.process import escaped
 
 SERVERS = "bootstrap.servers"
 

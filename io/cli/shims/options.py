@@ -19,7 +19,7 @@ from odradek.io.base.quantities import FALSE_WORDS, BadValue, boolean
 from odradek.io.base.repeated_options import warn_of_repeats
 from odradek.io.base.text import shown
 from odradek.io.base.words import unrecognized
-from odradek.io.broker.environment import client_login
+from odradek.io.broker.startup.environment import client_login
 from odradek.io.cli.shared import terminal
 from odradek.io.cli.shared.listings import show_vanished
 from odradek.io.cli.shared.terminal import int_range, properties_in

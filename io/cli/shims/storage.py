@@ -8,7 +8,7 @@ import os
 
 from odradek.core.controller.identity import id_text
 from odradek.io.base.errors import Usage
-from odradek.io.broker.datadir import Unusable, read_identity
+from odradek.io.broker.storage.datadir import Unusable, read_identity
 from odradek.io.cli import commands
 from odradek.io.cli.operate import format as formatting
 from odradek.io.cli.operate import kafka_releases

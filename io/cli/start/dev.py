@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from odradek.core.config.schemas import REGISTRY_URL
 from odradek.io.base.errors import Failed, Usage
-from odradek.io.broker.start_options import PORT_MAX
+from odradek.io.broker.startup.start_options import PORT_MAX
 from odradek.io.cli.shared.terminal import Parser, int_range, run
 from odradek.io.cli.start.cluster_dev import watch
 from odradek.io.cli.start.local_brokers import add_options, new_brokers, nodes_of, owning, showing_warnings

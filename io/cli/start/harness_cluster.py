@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from odradek.core.config.schemas import REGISTRY_URL
 from odradek.io.base.errors import Failed, Usage
-from odradek.io.broker.client_listener import address_of, entries_of
+from odradek.io.broker.startup.client_listener import address_of, entries_of
 from odradek.io.cli.start.fault import parse_fault
 from odradek.io.cli.start.harness_nodes import HarnessNode
 from odradek.io.client import Client, TopicPartition

@@ -14,8 +14,8 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 
 from odradek.io.base.errors import Failed, Usage, reason
 from odradek.io.base.private_files import private_opener
-from odradek.io.broker.client_listener import apply_address_options
-from odradek.io.broker.start_options import PORT_MAX, Defaults, add_start_options, settings_of
+from odradek.io.broker.startup.client_listener import apply_address_options
+from odradek.io.broker.startup.start_options import PORT_MAX, Defaults, add_start_options, settings_of
 from odradek.io.cli.shared.terminal import int_range, properties_in, warn
 from odradek.io.testing import Broker, Cluster
 

@@ -19,11 +19,11 @@ from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.parent import end_with_parent
 from odradek.io.base.system import system
 from odradek.io.broker import serve as single
-from odradek.io.broker.datadir import Unusable
-from odradek.io.broker.log_stream import non_blocking
+from odradek.io.broker.logs.log_stream import non_blocking
+from odradek.io.broker.logs.notes import Notes
 from odradek.io.broker.memory import with_divided_target
-from odradek.io.broker.notes import Notes
-from odradek.io.broker.process import SERVE
+from odradek.io.broker.startup.process import SERVE
+from odradek.io.broker.storage.datadir import Unusable
 from odradek.io.broker.supervisor.directories import further_nodes, prepare, settings_file
 from odradek.io.broker.supervisor.layout import ID_STEP, NodeSettings, layout
 from odradek.io.broker.supervisor.supervisor import Supervisor

@@ -9,7 +9,7 @@ import os
 
 from odradek.io.base.errors import Failed
 from odradek.io.base.parent import end_with_parent
-from odradek.io.broker.ready import ready_line
+from odradek.io.broker.startup.ready import ready_line
 from odradek.io.cli.shared.terminal import discard_output, warn
 from odradek.io.testing import Broker, Cluster
 from odradek.io.tools.apply.declarations import Declared

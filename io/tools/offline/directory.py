@@ -18,7 +18,7 @@ from odradek.core.log.store import partition_of
 from odradek.core.metadata import snapshots, tail
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.wire.primitives import WireError
-from odradek.io.broker.datadir import MARKER
+from odradek.io.broker.storage.datadir import MARKER
 from odradek.io.tools.offline.batches import StoredBatch, batches
 
 

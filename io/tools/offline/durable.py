@@ -23,8 +23,8 @@ from odradek.io.base.file_calls import file_calls, lock, patiently
 from odradek.io.base.properties import parse
 from odradek.io.base.system import page_cache_id, system
 from odradek.io.base.system_support import UNIX
-from odradek.io.broker.datadir import LOCK, MARKER, DataDir, Unusable, read_identity
-from odradek.io.broker.files import DRIVERS_OWN, temporary
+from odradek.io.broker.storage.datadir import LOCK, MARKER, DataDir, Unusable, read_identity
+from odradek.io.broker.storage.files import DRIVERS_OWN, temporary
 from odradek.io.tools.formats.jsonlines import row_line
 
 DRAFT = temporary("repair")

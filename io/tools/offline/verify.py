@@ -25,7 +25,7 @@ from odradek.core.offline.recovering import perform_all, read_all
 from odradek.core.offline.survey import stored_election
 from odradek.core.raft.ballot import ELECTION_FILE
 from odradek.core.types import Now
-from odradek.io.broker.datadir import LOCK, Unusable
+from odradek.io.broker.storage.datadir import LOCK, Unusable
 from odradek.io.tools.offline import bookkeeping
 from odradek.io.tools.offline.batches import Remainder, batches
 from odradek.io.tools.offline.directory import StoredLogs, segments

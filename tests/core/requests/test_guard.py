@@ -11,7 +11,7 @@ from odradek.core.wire.metadata import DescribeTopicPartitionsRequest, MetadataR
 from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.core.wire.registry import APIS, NAMES
 from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
-from odradek.io.broker.warning_rate import WARNINGS_MAX
+from odradek.io.broker.logs.warning_rate import WARNINGS_MAX
 from odradek.sim.clients.contents import filled
 from tests.support.default_log import default_log
 from tests.support.exchanges import (

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from odradek.io.base.masking import MASK, TEXT_MAX, Secrets, secrets_in_command
-from odradek.io.broker.notes import Notes
+from odradek.io.broker.logs.notes import Notes
 
 SECRET = "Zq7xW9vK"
 

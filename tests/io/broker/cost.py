@@ -31,7 +31,7 @@ from odradek.core.wire.frames import encode_request
 from odradek.core.wire.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from odradek.core.wire.topics import CreatableTopic, CreateTopicsRequest
 from odradek.io.broker.driver import Hub
-from odradek.io.broker.net import bind
+from odradek.io.broker.network.net import bind
 
 ROUNDS = 8
 WARM_UP_REQUESTS = 512

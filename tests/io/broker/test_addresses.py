@@ -7,7 +7,7 @@ import pytest
 from odradek.core.config.node import Listener
 from odradek.core.config.values import parse_broker
 from odradek.core.raft.voters import Endpoint
-from odradek.io.broker.addresses import canonical_name, controller_endpoints, introduction, placed
+from odradek.io.broker.startup.addresses import canonical_name, controller_endpoints, introduction, placed
 from odradek.io.broker.supervisor.layout import layout
 from tests.support.patches import patch_for_own_threads
 

@@ -15,8 +15,8 @@ from odradek.core.effects import Clean
 from odradek.core.events import Done, Failed
 from odradek.core.maintenance.compaction.job import CleaningResult
 from odradek.io.base.system import system
-from odradek.io.broker import cleaning, cleaning_worker
-from odradek.io.broker.cleaning_worker import perform
+from odradek.io.broker.storage import cleaning, cleaning_worker
+from odradek.io.broker.storage.cleaning_worker import perform
 from tests.support.compacting import Passes, job_over, keyed
 from tests.support.waiting import wait_until
 

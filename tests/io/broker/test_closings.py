@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core.types import MS
-from odradek.io.broker.tls.closings import PEERS_MAX, Closings
+from odradek.io.broker.network.tls.closings import PEERS_MAX, Closings
 
 
 @pytest.mark.parametrize(

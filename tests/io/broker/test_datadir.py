@@ -15,8 +15,8 @@ from odradek.core.metadata.snapshots import encode, file_of
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.voters import VoterSet
 from odradek.io.base.system import system
-from odradek.io.broker.datadir import INITIAL_SNAPSHOT, DataDir, Unusable
-from odradek.io.broker.files import Files
+from odradek.io.broker.storage.datadir import INITIAL_SNAPSHOT, DataDir, Unusable
+from odradek.io.broker.storage.files import Files
 
 
 def claimed(path, node_id):

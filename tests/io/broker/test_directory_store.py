@@ -8,9 +8,9 @@ import pytest
 from odradek.core.config.setting import ConfigError
 from odradek.core.effects import GetObject, PutObject
 from odradek.core.events import DAMAGED, UNAVAILABLE
-from odradek.io.broker.files import temporary
 from odradek.io.broker.objects.directory import DRAFTS, RENAMES_MAX, DirectoryStore
 from odradek.io.broker.objects.opening import open_store
+from odradek.io.broker.storage.files import temporary
 from tests.test_object_contract import PATIENT_MS, Real, ask, done
 
 

@@ -12,8 +12,8 @@ from odradek.core.events import Done, Failed
 from odradek.core.log.files.marker import MARKER, open_marker
 from odradek.core.log.journal.journal import journal_file
 from odradek.io.base.system import system
-from odradek.io.broker.disk import Disk
-from odradek.io.broker.syncing import EARLY_START_BYTES, FREED_BYTES, PIECE_BYTES, SYNCS_AT_ONCE
+from odradek.io.broker.storage.disk import Disk
+from odradek.io.broker.storage.syncing import EARLY_START_BYTES, FREED_BYTES, PIECE_BYTES, SYNCS_AT_ONCE
 from tests.support.waiting import wait_until
 
 

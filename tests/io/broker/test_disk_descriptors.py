@@ -4,7 +4,7 @@ import threading
 from random import Random
 
 from odradek.core.effects import Append, Read, Release, Remove, Replace, Sync, Truncate
-from odradek.io.broker.disk import Disk
+from odradek.io.broker.storage.disk import Disk
 
 
 def test_a_file_that_waits_for_a_descriptor_always_has_a_wake_up_to_come(tmp_path):

@@ -9,7 +9,7 @@ import pytest
 from odradek.core.effects import Append, FileSlice, HardLink, List, Read, Remove, Replace, Sync, Truncate
 from odradek.core.events import Done, Failed
 from odradek.core.log.files.marker import FAILURE_MARKER, MARKER, open_marker
-from odradek.io.broker.disk import read_at
+from odradek.io.broker.storage.disk import read_at
 from tests.io.broker.test_disk import Bench
 
 

@@ -8,8 +8,8 @@ from odradek.core.controller.identity import Identity
 from odradek.core.log.files.marker import FAILURE_MARKER, MARKER
 from odradek.core.log.recovery.recovery import SYNC_HAD_FAILED
 from odradek.io.base.system import system
-from odradek.io.broker.datadir import DataDir, Unusable
-from odradek.io.broker.failed_sync import record_failure
+from odradek.io.broker.storage.datadir import DataDir, Unusable
+from odradek.io.broker.storage.failed_sync import record_failure
 from tests.support.lab import Lab
 
 FILES = ("journal/1", "t-0/0.log")

@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from odradek.core.connections.backlog import Backlog, RequestPool
-from odradek.io.broker.frame_budget import FrameBudget, Need
+from odradek.io.broker.network.frame_budget import FrameBudget, Need
 
 TOTAL = 1000
 POOL = RequestPool()

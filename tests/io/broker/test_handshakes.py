@@ -9,7 +9,7 @@ import pytest
 from odradek.core.limits import Limits
 from odradek.core.types import MS
 from odradek.io.base.system import system
-from odradek.io.broker.tls.handshakes import Handshakes
+from odradek.io.broker.network.tls.handshakes import Handshakes
 
 
 @pytest.mark.parametrize(("listener", "accepted", "kept"), [("SHARED", 10, [6, 7, 8, 9]), ("CLIENTS", 2, [0, 1])])

@@ -13,9 +13,9 @@ from odradek.core.effects import Append, List, Read, Remove, Replace
 from odradek.core.events import Done
 from odradek.io.base import file_calls
 from odradek.io.base.errors import FileHeld
-from odradek.io.broker import held_files
-from odradek.io.broker.files import temporary
-from odradek.io.broker.held_files import HeldFiles
+from odradek.io.broker.storage import held_files
+from odradek.io.broker.storage.files import temporary
+from odradek.io.broker.storage.held_files import HeldFiles
 from tests.io.broker.test_disk import Bench
 
 

@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from odradek.core.limits import Limits
-from odradek.io.broker.inbox import GROWTH, Inbox, Receiver
+from odradek.io.broker.network.inbox import GROWTH, Inbox, Receiver
 
 
 class Stream(BytesIO):

@@ -5,8 +5,8 @@ import argparse
 import pytest
 
 from odradek.io.broker import serve
-from odradek.io.broker.environment import ignored_variables
-from odradek.io.broker.first_users import first_users
+from odradek.io.broker.startup.environment import ignored_variables
+from odradek.io.broker.startup.first_users import first_users
 from odradek.io.cli.shared import terminal
 from odradek.io.cli.shims.options import _use_jaas_file
 

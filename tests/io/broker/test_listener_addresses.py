@@ -6,7 +6,7 @@ import socket
 from odradek.core import events
 from odradek.core.config.node import Listener
 from odradek.io.broker import serve
-from odradek.io.broker.notes import Notes
+from odradek.io.broker.logs.notes import Notes
 from tests.support.lab import Lab
 
 

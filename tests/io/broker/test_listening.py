@@ -8,8 +8,8 @@ import pytest
 
 from odradek.core.types import MS
 from odradek.io.base.system import system
-from odradek.io.broker.listening import RETRY_MS, Listeners
-from odradek.io.broker.net import bind
+from odradek.io.broker.network.listening import RETRY_MS, Listeners
+from odradek.io.broker.network.net import bind
 from tests.support.waiting import BOUND_S
 
 

@@ -5,7 +5,7 @@ import pytest
 from odradek.core.config.setting import ConfigError
 from odradek.core.events import LoadsFailing
 from odradek.io.base.oauth import ProviderUnavailable
-from odradek.io.broker.load_failures import SETTLE_S, LoadFailures, NeedsRestart
+from odradek.io.broker.network.load_failures import SETTLE_S, LoadFailures, NeedsRestart
 
 DAMAGED = ConfigError("ssl.key.location", "it is damaged")
 

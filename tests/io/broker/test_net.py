@@ -12,7 +12,7 @@ from odradek.core import events as ev
 from odradek.core.base.notes import CLOSED_FOR_BOUND, TLS_ON_PLAIN_LISTENER
 from odradek.core.effects import Remove
 from odradek.io.base.system import system
-from odradek.io.broker.net import CLOSED_FOR_MEMORY
+from odradek.io.broker.network.net import CLOSED_FOR_MEMORY
 from tests.support.waiting import BOUND_S
 
 MIB = 1 << 20

@@ -8,8 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from odradek.core.base.notes import LOG_LINES_DROPPED
-from odradek.io.broker.log_stream import LogStream
-from odradek.io.broker.notes import Notes
+from odradek.io.broker.logs.log_stream import LogStream
+from odradek.io.broker.logs.notes import Notes
 
 
 def line(level="info", **fields):

@@ -11,9 +11,9 @@ import pytest
 from odradek.core.effects import FileSlice
 from odradek.core.limits import KIB, MIB
 from odradek.io.base.system import system
-from odradek.io.broker.files import OpenFile
-from odradek.io.broker.outbox import READ_AT_ONCE_BYTES_MAX, NotCached, Outbox
-from odradek.io.broker.tls.stream import Engine, TlsStream
+from odradek.io.broker.network.outbox import READ_AT_ONCE_BYTES_MAX, NotCached, Outbox
+from odradek.io.broker.network.tls.stream import Engine, TlsStream
+from odradek.io.broker.storage.files import OpenFile
 from tests.support.pki import Authority
 
 DATA = Random(1).randbytes(200_000)

@@ -10,7 +10,7 @@ from odradek.core.effects import Append, List, Remove, Sync, Truncate
 from odradek.core.events import Done
 from odradek.core.log.files.marker import FAILURE_MARKER, MARKER
 from odradek.core.log.journal.journal import journal_file
-from odradek.io.broker import presence
+from odradek.io.broker.storage import presence
 from odradek.io.testing import Broker
 from tests.io.broker.test_disk import Bench
 from tests.support.waiting import wait_until

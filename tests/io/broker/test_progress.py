@@ -14,7 +14,7 @@ from odradek.core.connections.backlog import Backlog
 from odradek.core.limits import KIB, MIB, Limits
 from odradek.core.types import MS
 from odradek.io.broker import driver
-from odradek.io.broker.net import CLOSED_FOR_MEMORY, bind
+from odradek.io.broker.network.net import CLOSED_FOR_MEMORY, bind
 from tests.io.broker.toy_node import ToyNode
 
 STALL_S = 30

@@ -3,8 +3,8 @@
 import pytest
 
 from odradek.core.config.setting import ConfigError
-from odradek.io.broker.providers import DIRECTORY, ENVIRONMENT, FILE, resolved
 from odradek.io.broker.serve import options, properties_of
+from odradek.io.broker.startup.providers import DIRECTORY, ENVIRONMENT, FILE, resolved
 from odradek.io.cli.shared.configured import NodeFile
 
 PROVIDERS = {

@@ -12,9 +12,9 @@ from odradek.core import effects as do
 from odradek.core import events as ev
 from odradek.io.base import page_cache
 from odradek.io.base.system import system
-from odradek.io.broker import disk_operations
-from odradek.io.broker.disk import Disk
-from odradek.io.broker.reading import THREADS_MAX, THREADS_PER_FILE
+from odradek.io.broker.storage import disk_operations
+from odradek.io.broker.storage.disk import Disk
+from odradek.io.broker.storage.reading import THREADS_MAX, THREADS_PER_FILE
 from tests.io.broker.toy_node import ToyNode, reply
 from tests.support.waiting import wait_until
 

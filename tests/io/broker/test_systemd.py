@@ -6,7 +6,7 @@ import tempfile
 
 import pytest
 
-from odradek.io.broker.systemd import _watchdog_s
+from odradek.io.broker.startup.systemd import _watchdog_s
 from odradek.io.testing import Broker
 
 

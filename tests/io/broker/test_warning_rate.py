@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from odradek.core.base.notes import LOGIN_FAILED
-from odradek.io.broker.warning_rate import WARNINGS_MAX, WINDOW_S, WarningRate
+from odradek.io.broker.logs.warning_rate import WARNINGS_MAX, WINDOW_S, WarningRate
 
 
 @pytest.mark.parametrize("users", [3, 1000])

@@ -8,7 +8,7 @@ import pytest
 from odradek.core.config.shares import COPY, DEAD_LETTERS
 from odradek.io.base.masking import MASK
 from odradek.io.broker import serve
-from odradek.io.broker.datadir import NODE_FILE_NAME
+from odradek.io.broker.storage.datadir import NODE_FILE_NAME
 from odradek.io.cli.services import console
 from odradek.io.testing import Broker
 

@@ -7,7 +7,7 @@ import pytest
 from odradek.core.controller.identity import id_text
 from odradek.core.metadata.snapshots import decode
 from odradek.core.raft.voters import Endpoint
-from odradek.io.broker.datadir import DataDir
+from odradek.io.broker.storage.datadir import DataDir
 
 SNAPSHOT = "00000000000000000000-0000000000.checkpoint"
 CONTROLLER = "listeners=PLAINTEXT://:9092,CONTROLLER://:9093\ncontroller.listener.names=CONTROLLER\n"

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 import pytest
 
 from odradek.io.broker import serve
-from odradek.io.broker.start_options import settings_of
+from odradek.io.broker.startup.start_options import settings_of
 from odradek.io.cli.shared.terminal import Parser
 from odradek.io.cli.start.local_brokers import add_options
 from odradek.io.client import Client
@@ -127,7 +127,7 @@ def test_run_is_silent_if_a_client_has_used_one_of_its_nodes():
     program = """
 import os
 from odradek.io.broker import serve
-from odradek.io.broker.start_options import settings_of
+from odradek.io.broker.startup.start_options import settings_of
 from odradek.io.cli.shared.terminal import Parser
 from odradek.io.cli.start.local_brokers import add_options
 from odradek.io.client import Client

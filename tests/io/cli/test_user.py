@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from odradek.io.broker.first_users import first_users
+from odradek.io.broker.startup.first_users import first_users
 from odradek.io.client.admin.users import upsertion
 from odradek.io.testing import SERVE, Broker
 from tests.support.pki import Authority

@@ -9,8 +9,8 @@ import pytest
 
 from odradek.core.config import jaas
 from odradek.core.config.setting import ConfigError
-from odradek.io.broker.datadir import MARKER
-from odradek.io.broker.environment import variables
+from odradek.io.broker.startup.environment import variables
+from odradek.io.broker.storage.datadir import MARKER
 from odradek.io.deploy import bitnami, image
 from tests.io.deploy.test_deploy import ready
 from tests.support.pki import Authority

@@ -12,8 +12,8 @@ import yaml
 from odradek.core.config.setting import ConfigError
 from odradek.core.config.values import parse_broker
 from odradek.io.base.properties import read_properties
-from odradek.io.broker import environment
-from odradek.io.broker.environment import variables, with_environment
+from odradek.io.broker.startup import environment
+from odradek.io.broker.startup.environment import variables, with_environment
 from odradek.io.deploy import image
 from tests.support.waiting import wait_until
 

@@ -28,7 +28,7 @@ from odradek.core.wire.membership import (
     SyncGroupRequest,
     SyncGroupRequestAssignment,
 )
-from odradek.io.broker.net import CLOSED_FOR_MEMORY
+from odradek.io.broker.network.net import CLOSED_FOR_MEMORY
 from odradek.io.testing import Cluster
 from tests.long.memory.clients import (
     INNOCENT_TOPIC,

@@ -9,7 +9,7 @@ from contextlib import ExitStack
 import pytest
 
 from odradek.core.limits import KIB, MIB
-from odradek.io.broker.net import CLOSED_FOR_MEMORY
+from odradek.io.broker.network.net import CLOSED_FOR_MEMORY
 from odradek.io.testing import Broker
 from tests.support.pki import Authority
 from tests.support.shared_link import (

@@ -5,7 +5,7 @@ import json
 
 from odradek.core.base.machine import Out
 from odradek.core.features.audit.lines import LINES_PER_SOURCE, SOURCES_MAX, WINDOW_MS, AuditLine, write
-from odradek.io.broker.notes import Notes
+from odradek.io.broker.logs.notes import Notes
 from tests.support.audited import audited_node, new_lines
 from tests.support.exchanges import create, request_metadata
 from tests.support.secured import as_user

@@ -108,8 +108,13 @@ def test_nothing_of_http_is_loaded_unless_it_is_asked_for():
     with Broker(command=(sys.executable, "-X", "importtime", *SERVE[1:])) as broker:
         loaded = {line.rpartition("|")[2].strip() for line in broker.log().splitlines()}
         assert "metrics at" not in broker.ready_line
-    watched = {"h11", "odradek.io.broker.metrics", "odradek.core.features.metric_tables", "odradek.io.broker.net"}
-    assert loaded & watched == {"odradek.io.broker.net"}
+    watched = {
+        "h11",
+        "odradek.io.broker.metrics",
+        "odradek.core.features.metric_tables",
+        "odradek.io.broker.network.net",
+    }
+    assert loaded & watched == {"odradek.io.broker.network.net"}
 
 
 def test_an_address_that_cannot_be_used_is_a_clear_error():

@@ -9,7 +9,7 @@ import trio
 from trio.testing import wait_all_tasks_blocked
 
 from odradek.io.broker.metrics import server as http
-from odradek.io.broker.net import bind
+from odradek.io.broker.network.net import bind
 
 pytestmark = pytest.mark.trio
 

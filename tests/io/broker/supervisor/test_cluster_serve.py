@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from confluent_kafka.admin import AdminClient
 
-from odradek.io.broker.datadir import DataDir, Unusable
+from odradek.io.broker.storage.datadir import DataDir, Unusable
 from odradek.io.broker.supervisor.supervisor import STEADY_S, labelled, next_pause
 from odradek.io.testing import Broker, held_port
 from tests.support.waiting import wait_until

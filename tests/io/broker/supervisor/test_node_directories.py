@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.io.broker.datadir import MARKER, Unusable
+from odradek.io.broker.storage.datadir import MARKER, Unusable
 from odradek.io.broker.supervisor.directories import prepare
 from tests.io.broker.supervisor.test_layout import ONE_OF_THREE, laid_out
 

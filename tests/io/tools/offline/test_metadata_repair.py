@@ -15,7 +15,7 @@ from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.offline.repair import Repair, RepairChoice
 from odradek.core.raft.ballot import ELECTION_FILE
 from odradek.core.records.batch import HEADER_BYTES, place, scan
-from odradek.io.broker.datadir import FORMAT
+from odradek.io.broker.storage.datadir import FORMAT
 from odradek.io.cli.recover import log as log_command
 from odradek.io.tools.offline.durable import DurableFiles, survey_of
 from tests.io.tools.offline.stored_files import flip

@@ -13,7 +13,7 @@ from odradek.io.base import connecting
 from odradek.io.base.errors import FileHeld
 from odradek.io.base.file_calls import file_calls
 from odradek.io.base.system import system
-from odradek.io.broker.held_files import FILE_IS_HELD
+from odradek.io.broker.storage.held_files import FILE_IS_HELD
 from odradek.io.testing import SERVE, Broker, BrokerFailed, held_port
 from tests.long.windows.native.clients import consume, create, delete, produce, records
 from tests.support.pki import Authority

@@ -25,15 +25,15 @@ from odradek.core.limits import Limits
 from odradek.core.types import MS, ConnId, Instant
 from odradek.io.base.clock import now as look
 from odradek.io.base.system import system
-from odradek.io.broker.dialling import Dialler
-from odradek.io.broker.inbox import ANSWER_BYTES_MIN, END_OF_INPUT, SPEAKS_TLS, Inbox, Receiver
-from odradek.io.broker.listening import BACKLOG, Entrance, Listeners
-from odradek.io.broker.outbox import Lost, NotCached, NotRead, Outbox, Shelf, Stream
-from odradek.io.broker.progress import ProgressWatch
-from odradek.io.broker.reading import ReadJob
+from odradek.io.broker.network.dialling import Dialler
+from odradek.io.broker.network.inbox import ANSWER_BYTES_MIN, END_OF_INPUT, SPEAKS_TLS, Inbox, Receiver
+from odradek.io.broker.network.listening import BACKLOG, Entrance, Listeners
+from odradek.io.broker.network.outbox import Lost, NotCached, NotRead, Outbox, Shelf, Stream
+from odradek.io.broker.network.progress import ProgressWatch
+from odradek.io.broker.storage.reading import ReadJob
 
 if TYPE_CHECKING:
-    from odradek.io.broker.tls.handshakes import Greeted, Handshakes
+    from odradek.io.broker.network.tls.handshakes import Greeted, Handshakes
 
 READ: Final = system.READ
 WRITE: Final = system.WRITE

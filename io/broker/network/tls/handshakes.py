@@ -22,12 +22,12 @@ from odradek.core.types import MS, ConnId, Instant
 from odradek.io.base.system import Poller, system
 from odradek.io.base.tls.contexts import reason
 from odradek.io.base.tls.subjects import subject_of
-from odradek.io.broker.tls.certificates import Certificates
-from odradek.io.broker.tls.closings import Closings
-from odradek.io.broker.tls.stream import Engine, TlsStream
+from odradek.io.broker.network.tls.certificates import Certificates
+from odradek.io.broker.network.tls.closings import Closings
+from odradek.io.broker.network.tls.stream import Engine, TlsStream
 
 if TYPE_CHECKING:
-    from odradek.io.broker.net import Connection
+    from odradek.io.broker.network.net import Connection
 
 RECEIVED_BYTES_MAX = 128 * 1024
 HANDSHAKE_RECORD = 0x16

@@ -17,9 +17,9 @@ from odradek.core.events import Done, Event, Failed
 from odradek.io.base.launcher import launch
 from odradek.io.base.processes import processes
 from odradek.io.base.program import module_command
-from odradek.io.broker.files import temporary
+from odradek.io.broker.storage.files import temporary
 
-WORKER = module_command("odradek.io.broker.cleaning_worker")
+WORKER = module_command("odradek.io.broker.storage.cleaning_worker")
 
 LINGER_S = 2.0
 """How long an idle worker process waits for another job before it exits, so that one process can serve a series of

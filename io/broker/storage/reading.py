@@ -20,8 +20,8 @@ from typing import Final
 from odradek.core.errors import Broken
 from odradek.core.types import FileName
 from odradek.io.base.file_calls import file_calls
-from odradek.io.broker.disk_operations import DiskOperations
-from odradek.io.broker.files import OpenFile
+from odradek.io.broker.storage.disk_operations import DiskOperations
+from odradek.io.broker.storage.files import OpenFile
 
 THREADS_MAX: Final = 16
 """The number of reads of one queue that can wait for the disk at once. A thread is started when all others are busy."""

@@ -17,7 +17,7 @@ from odradek.core.log.journal.journal import JOURNAL_NAME
 from odradek.core.log.store import partition_of
 from odradek.core.types import FileName
 from odradek.io.base.file_calls import file_calls
-from odradek.io.broker.files import OpenFile
+from odradek.io.broker.storage.files import OpenFile
 
 JOURNAL_FOLDER: Final = "journal"
 

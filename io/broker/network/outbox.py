@@ -17,12 +17,12 @@ from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, TypeAlias
 from odradek.core.effects import Chunks, FileSlice
 from odradek.core.types import Buffer, FileName, made
 from odradek.io.base.system import system
-from odradek.io.broker.disk import read_at
-from odradek.io.broker.files import OpenFile
-from odradek.io.broker.reading import ReadJob
+from odradek.io.broker.storage.disk import read_at
+from odradek.io.broker.storage.files import OpenFile
+from odradek.io.broker.storage.reading import ReadJob
 
 if TYPE_CHECKING:
-    from odradek.io.broker.tls.stream import TlsStream
+    from odradek.io.broker.network.tls.stream import TlsStream
 
 Stream: TypeAlias = "socket.socket | TlsStream"
 

@@ -14,9 +14,9 @@ from odradek.core.base.notes import AUDIT_LINE, LOG_LINES_DROPPED
 from odradek.core.config.operating import LEVELS
 from odradek.io.base.errors import Failed
 from odradek.io.base.file_calls import file_calls
-from odradek.io.broker.log_stream import LogStream
-from odradek.io.broker.process import ERROR_LOG_VARIABLE
-from odradek.io.broker.warning_rate import WarningRate
+from odradek.io.broker.logs.log_stream import LogStream
+from odradek.io.broker.logs.warning_rate import WarningRate
+from odradek.io.broker.startup.process import ERROR_LOG_VARIABLE
 
 VALUE_CHARS_MAX = 500
 ITEMS_MAX = 50

@@ -19,9 +19,9 @@ from odradek.io.base.file_calls import file_calls, lock, patiently
 from odradek.io.base.private_files import DIRECTORY_MODE, FILE_MODE, private_opener
 from odradek.io.base.properties import BadProperties, parse
 from odradek.io.base.system import system
-from odradek.io.broker.failed_sync import drop_unwritten_pages
-from odradek.io.broker.files import LOST_AND_FOUND, is_temporary, temporary
-from odradek.io.broker.own_names import NODE_FILE_NAME, link_in_place_of_data
+from odradek.io.broker.storage.failed_sync import drop_unwritten_pages
+from odradek.io.broker.storage.files import LOST_AND_FOUND, is_temporary, temporary
+from odradek.io.broker.storage.own_names import NODE_FILE_NAME, link_in_place_of_data
 
 MARKER = "meta.properties"
 LOCK = ".lock"

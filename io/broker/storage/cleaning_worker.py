@@ -24,9 +24,9 @@ from odradek.io.base.file_calls import file_calls, patiently
 from odradek.io.base.private_files import FILE_MODE
 from odradek.io.base.processes import processes
 from odradek.io.base.system import system
-from odradek.io.broker.cleaning import unfinished
-from odradek.io.broker.disk import read_at, write_all
-from odradek.io.broker.files import FILE_FLAGS, Files, OpenFile, check
+from odradek.io.broker.storage.cleaning import unfinished
+from odradek.io.broker.storage.disk import read_at, write_all
+from odradek.io.broker.storage.files import FILE_FLAGS, Files, OpenFile, check
 
 SYNC_BYTES = 8 * MIB
 """The output file is synced each time this many bytes have been written, so that the broker's own syncs never wait

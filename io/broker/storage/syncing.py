@@ -26,8 +26,8 @@ from odradek.io.base.errors import FileHeld
 from odradek.io.base.file_calls import file_calls
 from odradek.io.base.private_files import FILE_MODE
 from odradek.io.base.system import system
-from odradek.io.broker.disk_operations import DiskOperations
-from odradek.io.broker.files import NO_DESCRIPTOR, Files, OpenFile, temporary
+from odradek.io.broker.storage.disk_operations import DiskOperations
+from odradek.io.broker.storage.files import NO_DESCRIPTOR, Files, OpenFile, temporary
 
 SYNCS_IN_TURN = 4
 """If the jobs that the thread takes together name at most this many files, the files are synced one after the other.

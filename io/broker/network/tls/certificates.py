@@ -18,8 +18,8 @@ from odradek.io.base.reloading import RETRY_S, file_stamps
 from odradek.io.base.tls.chains import path_of_trust
 from odradek.io.base.tls.contexts import client_context, reason, server_context
 from odradek.io.base.tls.stores import FILES, TRUST_STORE, KeyPair, key_pair, trusted
-from odradek.io.broker.load_failures import NeedsRestart
-from odradek.io.broker.tls.stream import Engine
+from odradek.io.broker.network.load_failures import NeedsRestart
+from odradek.io.broker.network.tls.stream import Engine
 
 ROUNDS = 4
 PATH_LENGTH_MAX = 20

@@ -19,10 +19,10 @@ from odradek.core.events import TrafficMeasured
 from odradek.core.limits import Limits
 from odradek.core.types import MS, ConnId, Instant
 from odradek.io.base.system import system
-from odradek.io.broker.inbox import UNREAD_BYTES_MIN, Inbox, Receiver
+from odradek.io.broker.network.inbox import UNREAD_BYTES_MIN, Inbox, Receiver
 
 if TYPE_CHECKING:
-    from odradek.io.broker.net import Connection
+    from odradek.io.broker.network.net import Connection
 
 CHECK_MS_MAX: Final = 1000
 

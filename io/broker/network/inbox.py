@@ -14,7 +14,7 @@ from typing import Final, NamedTuple, Protocol
 from odradek.core.connections.backlog import RequestPool
 from odradek.core.limits import Limits
 from odradek.core.wire.frames import peek_client_id
-from odradek.io.broker.frame_budget import FrameBudget, Need
+from odradek.io.broker.network.frame_budget import FrameBudget, Need
 
 FRAME_BYTES_MIN: Final = 8
 """The minimum size of a request: its header has an api key, a version and a correlation id."""

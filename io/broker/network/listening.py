@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from odradek.core.types import MS, Instant
 from odradek.io.base.system import Poller, system
-from odradek.io.broker.inbox import Receiver
+from odradek.io.broker.network.inbox import Receiver
 
 RETRY_MS = 100
 BACKLOG = 1024

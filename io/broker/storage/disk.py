@@ -28,13 +28,13 @@ from odradek.core.types import Buffer, FileName, Instant, made
 from odradek.io.base import page_cache
 from odradek.io.base.errors import FileHeld
 from odradek.io.base.file_calls import file_calls
-from odradek.io.broker.disk_operations import DiskOperations
-from odradek.io.broker.failed_sync import forget_last_run, record_failure
-from odradek.io.broker.files import NO_DESCRIPTOR, Files, OpenFile, check, parents
-from odradek.io.broker.held_files import HeldFiles
-from odradek.io.broker.presence import Presence
-from odradek.io.broker.reading import Readers, ReadJob
-from odradek.io.broker.syncing import (
+from odradek.io.broker.storage.disk_operations import DiskOperations
+from odradek.io.broker.storage.failed_sync import forget_last_run, record_failure
+from odradek.io.broker.storage.files import NO_DESCRIPTOR, Files, OpenFile, check, parents
+from odradek.io.broker.storage.held_files import HeldFiles
+from odradek.io.broker.storage.presence import Presence
+from odradek.io.broker.storage.reading import Readers, ReadJob
+from odradek.io.broker.storage.syncing import (
     HELD_AFTER_WRITE,
     HELD_BEFORE_WRITE,
     CloseJob,

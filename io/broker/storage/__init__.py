@@ -1,0 +1,1 @@
+"""The data directory, and the effects of a node on its files."""
