@@ -26,8 +26,8 @@ from odradek.core.cluster.producer_ids import ProducerIds
 from odradek.core.config.values import BrokerConfig
 from odradek.core.connections.accept import Acceptor
 from odradek.core.connections.session import Call, CallUnblocked, Session
-from odradek.core.controller.identity import Identity
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.identity import Identity
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.effects import Effect
 from odradek.core.errors import Broken, ErrorCode
 from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS, DELEGATED, INSTALLED

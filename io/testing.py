@@ -459,7 +459,7 @@ class Cluster:
 
     def _format(self) -> None:
         """Format new directories with the id of this cluster."""
-        from odradek.core.controller.identity import new_identity  # noqa: PLC0415 - only a cluster needs them
+        from odradek.core.controller.state.identity import new_identity  # noqa: PLC0415 - only a cluster needs them
         from odradek.io.broker.storage.datadir import DataDir  # noqa: PLC0415
 
         randomness = Random(os.urandom(32))

@@ -28,7 +28,7 @@
    (Reread) and their files are gone.  (3) A leader that does not know a producer receives its first record first.  Since
    KIP-360 such a leader accepts any number, so a second batch that overtakes the first leaves a gap; the first is then
    refused, never stored after it.  (4) No two producers have one id.  After a cluster has lost its metadata, or has
-   returned to a snapshot, that is only very probable (core/controller/producer_blocks.py).
+   returned to a snapshot, that is only very probable (core/controller/brokers/producer_blocks.py).
 
    Sources.  KIP-98 (exactly once delivery), KIP-360 (unknown producers begin anywhere; epochs are bumped by clients),
    KAFKA-5494 (five batches in flight, five remembered), KAFKA-7190 (producers outlive the deletion of their

@@ -21,9 +21,9 @@ from odradek.core.config.node import BROKER_ROLE, CONTROLLER_ROLE
 from odradek.core.config.setting import ReadBy, Setting, safest
 from odradek.core.config.totals import NEARLY_FULL
 from odradek.core.config.values import BrokerConfig
-from odradek.core.controller.defaults import violations
-from odradek.core.controller.image import BROKER_RESOURCE, Image
-from odradek.core.controller.placement import machine_count
+from odradek.core.controller.partitions.placement import machine_count
+from odradek.core.controller.state.image import BROKER_RESOURCE, Image
+from odradek.core.controller.topics.defaults import violations
 from odradek.core.services import NodeServices
 
 TOO_FEW_REPLICAS: Final = "an internal topic has too few replicas: its clients stop when one broker does"

@@ -11,7 +11,7 @@ for the result, which is only reported (`metrics/readiness.py`), so nodes that s
 Invariant: once `done` is true, it stays true for the life of the process.
 """
 
-from odradek.core.controller.image import NO_LEADER, Image, PartitionImage
+from odradek.core.controller.state.image import NO_LEADER, Image, PartitionImage
 from odradek.core.types import NodeId, TopicPartition
 
 

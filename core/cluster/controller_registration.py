@@ -11,8 +11,8 @@ from typing import Final, Protocol
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.ports import ClusterServices
-from odradek.core.controller.brokers import FATAL_REGISTRATION_ERRORS, rejection_message
-from odradek.core.controller.features import supported
+from odradek.core.controller.brokers.brokers import FATAL_REGISTRATION_ERRORS, rejection_message
+from odradek.core.controller.brokers.features import supported
 from odradek.core.errors import ErrorCode
 from odradek.core.types import MS, NodeId, Now
 from odradek.core.wire.brokers import (

@@ -22,7 +22,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.observations import Observed
 from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.ports import ClusterServices
-from odradek.core.controller.damage import LOST, can_do_without
+from odradek.core.controller.brokers.damage import LOST, can_do_without
 from odradek.core.errors import received_code
 from odradek.core.log.store import log_name
 from odradek.core.replica.follower import Follower

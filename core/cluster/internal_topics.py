@@ -8,7 +8,7 @@ Invariant: a shortfall is reported only if the cluster has enough brokers to fix
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
-from odradek.core.controller.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
 
 DEFAULT_FACTOR: Final = 3
 

@@ -6,7 +6,7 @@ Both sides of a connection between nodes send one, in a tagged field of ApiVersi
 from enum import IntEnum
 
 from odradek.core.config.setting import shown
-from odradek.core.controller.era import EraRecord, era_in, have_one_history
+from odradek.core.controller.state.era import EraRecord, era_in, have_one_history
 from odradek.core.types import Buffer
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.schema import array, boolean, int8, int32, nested, record, string, uuid

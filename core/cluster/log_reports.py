@@ -13,9 +13,9 @@ from collections.abc import Iterable
 from typing import Final
 
 from odradek.core.cluster.ports import ClusterServices
-from odradek.core.controller.image import NO_LEADER
-from odradek.core.controller.log_ends import REPORTED_EPOCHS_MAX, REPORTED_LOGS_MAX
-from odradek.core.controller.records import Metadata, PartitionChangeRecord, PartitionRecord
+from odradek.core.controller.state.image import NO_LEADER
+from odradek.core.controller.state.log_ends import REPORTED_EPOCHS_MAX, REPORTED_LOGS_MAX
+from odradek.core.controller.state.records import Metadata, PartitionChangeRecord, PartitionRecord
 from odradek.core.log.partition.log import Log
 from odradek.core.log.store import log_name
 from odradek.core.types import NO_EPOCH, NO_OFFSET, Offset, TopicPartition

@@ -11,7 +11,7 @@ from odradek.core.base.facts import Returned
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import LinkKey, Requester, RequestFailure
 from odradek.core.cluster.ports import PeerServices
-from odradek.core.controller.image import ListenerAddress, RegisteredBroker
+from odradek.core.controller.state.image import ListenerAddress, RegisteredBroker
 from odradek.core.types import NodeId, Now
 
 REPLICATION_LANE: Final = "replica"

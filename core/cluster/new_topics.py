@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 from odradek.core.cluster.internal_topics import DEFAULT_FACTOR, FACTOR_SETTINGS, configured_factor
-from odradek.core.controller.placement import machine_count
-from odradek.core.controller.ports import ImageServices
-from odradek.core.controller.topics import default_shape, internal_settings
+from odradek.core.controller.partitions.placement import machine_count
+from odradek.core.controller.state.ports import ImageServices
+from odradek.core.controller.topics.topics import default_shape, internal_settings
 from odradek.core.wire.topics import CreatableTopic, CreatableTopicConfig
 
 CREATE_MS: Final = 5_000

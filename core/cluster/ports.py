@@ -6,8 +6,8 @@ from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Links, Requester
 from odradek.core.connections.backlog import Backlog
 from odradek.core.controller.controller import Controller
-from odradek.core.controller.image import Image
-from odradek.core.controller.ports import CommittedMetadata, ImageServices
+from odradek.core.controller.state.image import Image
+from odradek.core.controller.state.ports import CommittedMetadata, ImageServices
 from odradek.core.log.partition.log import Log
 from odradek.core.raft.raft import Raft
 from odradek.core.raft.voters import Endpoint

@@ -12,7 +12,7 @@ from typing import Protocol
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.ports import ClusterServices
-from odradek.core.controller.producer_blocks import ProducerIdBlock
+from odradek.core.controller.brokers.producer_blocks import ProducerIdBlock
 from odradek.core.types import Now
 from odradek.core.wire.producers import AllocateProducerIdsRequest, AllocateProducerIdsResponse
 

@@ -23,12 +23,12 @@ from odradek.core.cluster.log_reports import LogReports
 from odradek.core.cluster.ports import ClusterServices
 from odradek.core.cluster.stalled_leaders import StalledLeaders
 from odradek.core.config.node import protocol_code
-from odradek.core.controller.brokers import EMPTY_DIRECTORY, FATAL_REGISTRATION_ERRORS, rejection_message
-from odradek.core.controller.defaults import violations
-from odradek.core.controller.features import supported
-from odradek.core.controller.log_ends import REPORTS_LOGS
-from odradek.core.controller.partitions import HANDS_OVER
-from odradek.core.controller.placement import machine_feature
+from odradek.core.controller.brokers.brokers import EMPTY_DIRECTORY, FATAL_REGISTRATION_ERRORS, rejection_message
+from odradek.core.controller.brokers.features import supported
+from odradek.core.controller.partitions.partitions import HANDS_OVER
+from odradek.core.controller.partitions.placement import machine_feature
+from odradek.core.controller.state.log_ends import REPORTS_LOGS
+from odradek.core.controller.topics.defaults import violations
 from odradek.core.errors import ErrorCode, received_code
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.types import MS, NO_OFFSET, Instant, NodeId, Now

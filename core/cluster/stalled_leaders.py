@@ -26,8 +26,8 @@ from odradek.core.base.machine import Out
 from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.neighbours import REPLICATION_LANE, Neighbour
 from odradek.core.cluster.ports import ClusterServices
-from odradek.core.controller import level
-from odradek.core.controller.sites import broker_sites, failure_domains
+from odradek.core.controller.partitions.sites import broker_sites, failure_domains
+from odradek.core.controller.state import level
 from odradek.core.replica.config import STALL_MS
 from odradek.core.types import MS, Instant, NodeId, Now
 from odradek.core.wire.keys import ApiKey

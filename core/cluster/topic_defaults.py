@@ -15,7 +15,7 @@ from odradek.core.config.node import BROKER_ROLE, CONTROLLER_ROLE
 from odradek.core.config.setting import ReadBy, as_text
 from odradek.core.config.topic import TOPIC
 from odradek.core.config.values import BrokerConfig
-from odradek.core.controller.ports import ImageServices
+from odradek.core.controller.state.ports import ImageServices
 
 PARTITIONS, FACTOR = "num.partitions", "default.replication.factor"
 

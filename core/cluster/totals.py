@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from odradek.core.controller.image import Image
+from odradek.core.controller.state.image import Image
 from odradek.core.limits import SETTINGS, Limits
 
 

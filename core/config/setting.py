@@ -83,7 +83,8 @@ class Scope(Enum):
     CLUSTER = auto()
     """A client can set it only for the whole cluster."""
     AGREED = auto()
-    """From the second broker on, the cluster always has a value, which overrides all files (`controller/agreed.py`)."""
+    """From the second broker on, the cluster always has a value, which overrides all files
+    (`controller/brokers/agreed.py`)."""
 
 
 class CopyRule(Enum):
@@ -145,8 +146,8 @@ class Setting(NamedTuple):
     listed: bool = True
     """Whether DescribeConfigs always shows the setting. Otherwise it shows it only while it is set."""
     level: int = 1
-    """The feature level (`controller/level.py`) from which a client may set it. A node of an earlier release stops at a
-    topic setting that it does not know, and ignores such a broker setting."""
+    """The feature level (`controller/state/level.py`) from which a client may set it. A node of an earlier release
+    stops at a topic setting that it does not know, and ignores such a broker setting."""
     value_level: Callable[[str], int] | None = None
     """Returns the feature level that a valid, stripped text needs, if some values are newer than the setting."""
     read_by: ReadBy = ReadBy.ANY_ROLE

@@ -1,4 +1,4 @@
-"""This module defines the settings of the rules for topics, which `controller/topic_policy.py` enforces."""
+"""This module defines the settings of the rules for topics, which `controller/topics/topic_policy.py` enforces."""
 
 from collections.abc import Mapping
 from functools import lru_cache

@@ -13,8 +13,8 @@ from functools import lru_cache
 import attrs
 
 from odradek.core.connections.ports import LoginServices
-from odradek.core.controller.records import RegisterBrokerRecord
-from odradek.core.controller.tokens import TokenRules
+from odradek.core.controller.access.tokens import TokenRules
+from odradek.core.controller.state.records import RegisterBrokerRecord
 from odradek.core.security.sasl.exchange import AuthenticatedIdentity
 from odradek.core.security.sasl.records import UserRecord, UserScramCredentialRecord
 from odradek.core.security.sasl.scram import ITERATIONS_MIN, SCRAMS, Account, ChangedKeys, Scram, ScramKeys

@@ -22,7 +22,7 @@ from odradek.core.connections.accounts import Accounts
 from odradek.core.connections.login import Login
 from odradek.core.connections.ports import LoginServices
 from odradek.core.connections.session import Session
-from odradek.core.controller.tokens import SECRET, TokenRules
+from odradek.core.controller.access.tokens import SECRET, TokenRules
 from odradek.core.security.sasl.bearer import KEY_WANTED, BearerVerifier, UnknownKey
 from odradek.core.security.sasl.entropy import Entropy
 from odradek.core.security.sasl.exchange import LoginFailed, Verifier

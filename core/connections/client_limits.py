@@ -16,8 +16,8 @@ from odradek.core.config.setting import INT_MAX
 from odradek.core.config.values import BrokerConfig
 from odradek.core.connections.ports import AcceptorServices
 from odradek.core.connections.session import Session
-from odradek.core.controller.image import BROKER_RESOURCE
-from odradek.core.controller.ports import ImageServices
+from odradek.core.controller.state.image import BROKER_RESOURCE
+from odradek.core.controller.state.ports import ImageServices
 
 UNPROTECTED: Final = ""
 """The pool in which the connections of all unprotected listeners are counted. A protected listener is its own pool."""

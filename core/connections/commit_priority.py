@@ -26,7 +26,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.work import Scheduler, Sliced
 from odradek.core.connections.commit_gain import CommitGain
 from odradek.core.connections.session import Call, Session
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.progress import NEVER
 from odradek.core.replica.topic import Topic

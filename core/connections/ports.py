@@ -8,9 +8,9 @@ from odradek.core.base.machine import Out
 from odradek.core.connections.backlog import Backlog
 from odradek.core.connections.session import Call, Parked, Session
 from odradek.core.connections.throttling import Throttler
-from odradek.core.controller.identity import Identity
-from odradek.core.controller.ports import CommittedMetadata, ImageServices
-from odradek.core.controller.records import Metadata
+from odradek.core.controller.state.identity import Identity
+from odradek.core.controller.state.ports import CommittedMetadata, ImageServices
+from odradek.core.controller.state.records import Metadata
 from odradek.core.security.access import AccessRules
 from odradek.core.types import ConnId, Now
 

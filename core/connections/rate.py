@@ -20,7 +20,7 @@ from odradek.core.connections.ports import AcceptorServices
 from odradek.core.connections.refusals import close_for_bound
 from odradek.core.connections.session import Session
 from odradek.core.connections.throttling import SECOND, Allowance
-from odradek.core.controller.image import BROKER_RESOURCE
+from odradek.core.controller.state.image import BROKER_RESOURCE
 from odradek.core.types import MS, Instant, Now
 
 NODE: Final = ""

@@ -14,13 +14,15 @@ from random import Random
 from typing import Any
 
 from odradek.core.config.values import BrokerConfig, TopicConfig, topic_config, with_dynamic
-from odradek.core.controller import brokers, damage, features, in_sync, leaders, reassign, settings, topics
-from odradek.core.controller import records as r
-from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image, feature_ranges
-from odradek.core.controller.log_ends import LogEnds
-from odradek.core.controller.producer_blocks import ProducerBlocks, ProducerIdBlock
-from odradek.core.controller.settings import Altered, Replacement, ResourceChange
-from odradek.core.controller.view import Decision, DecisionAction, View
+from odradek.core.controller.brokers import brokers, damage, features, in_sync
+from odradek.core.controller.brokers.producer_blocks import ProducerBlocks, ProducerIdBlock
+from odradek.core.controller.partitions import leaders
+from odradek.core.controller.state import records as r
+from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image, feature_ranges
+from odradek.core.controller.state.log_ends import LogEnds
+from odradek.core.controller.state.view import Decision, DecisionAction, View
+from odradek.core.controller.topics import reassign, settings, topics
+from odradek.core.controller.topics.settings import Altered, Replacement, ResourceChange
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.limits import Limits
 from odradek.core.types import NodeId, TopicPartition, WallMs

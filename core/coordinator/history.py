@@ -14,7 +14,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.core.coordinator.checkpoint import ShardCheckpoint, checkpoint_batch
 from odradek.core.coordinator.out import Budget, Record, work_of
 from odradek.core.coordinator.ports import CoordinatorServices

@@ -3,7 +3,7 @@
 from typing import Protocol
 
 from odradek.core.base.client_notes import ClientNotes
-from odradek.core.controller.ports import ImageServices
+from odradek.core.controller.state.ports import ImageServices
 from odradek.core.coordinator.pacer import Pacer
 from odradek.core.replica.ports import ReplicaServices
 from odradek.core.replica.topic import Topic

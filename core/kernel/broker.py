@@ -32,7 +32,7 @@ from odradek.core.connections.session import Call, Handlers, Parked, Session
 from odradek.core.connections.throttle_notes import ThrottleNotes
 from odradek.core.connections.throttling import Throttler
 from odradek.core.connections.writers import Writers
-from odradek.core.controller.identity import Identity
+from odradek.core.controller.state.identity import Identity
 from odradek.core.coordinator.host import ShardHost
 from odradek.core.coordinator.hosts import ShardHosts
 from odradek.core.coordinator.pacer import Pacer

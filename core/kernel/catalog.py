@@ -16,12 +16,12 @@ from odradek.core.base.notes import ISR_SHRUNK
 from odradek.core.base.work import Sweep
 from odradek.core.cluster.neighbours import REPLICATION_LANE, Neighbour
 from odradek.core.config.values import TopicConfig, apply_dynamic, topic_config
-from odradek.core.controller import level
-from odradek.core.controller.image import BROKER_RESOURCE, NO_LEADER, TOPIC_RESOURCE, Image, PartitionImage
-from odradek.core.controller.image import TopicImage as Described
-from odradek.core.controller.names import INTERNAL_TOPICS
-from odradek.core.controller.partitions import awaited_successors, can_finish_reassignment
-from odradek.core.controller.records import (
+from odradek.core.controller.partitions.partitions import awaited_successors, can_finish_reassignment
+from odradek.core.controller.state import level
+from odradek.core.controller.state.image import BROKER_RESOURCE, NO_LEADER, TOPIC_RESOURCE, Image, PartitionImage
+from odradek.core.controller.state.image import TopicImage as Described
+from odradek.core.controller.state.names import INTERNAL_TOPICS
+from odradek.core.controller.state.records import (
     ConfigRecord,
     EraseTopicRecord,
     FeatureLevelRecord,

@@ -19,8 +19,8 @@ from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import REPLICA_REMOVED
-from odradek.core.controller.image import Image
-from odradek.core.controller.records import EraseTopicRecord, Metadata, RemoveTopicRecord
+from odradek.core.controller.state.image import Image
+from odradek.core.controller.state.records import EraseTopicRecord, Metadata, RemoveTopicRecord
 from odradek.core.kernel.broker import Broker
 from odradek.core.log.files.losses import LOSSES_FILE
 from odradek.core.log.files.trash_names import TRASH_FOLDERS, Reason

@@ -17,8 +17,8 @@ from odradek.core.base.machine import Out
 from odradek.core.cluster.totals import Total
 from odradek.core.config.values import TopicConfig
 from odradek.core.connections.session import Call
-from odradek.core.controller.image import Image, PartitionImage
-from odradek.core.controller.records import Metadata
+from odradek.core.controller.state.image import Image, PartitionImage
+from odradek.core.controller.state.records import Metadata
 from odradek.core.events import ObjectDone, ObjectFailed, SchemaLookedUp
 from odradek.core.kernel.broker import Broker
 from odradek.core.log.partition.log import Log

@@ -24,9 +24,9 @@ from odradek.core.cluster.controller_registration import ControllerRegistration
 from odradek.core.cluster.log_reports import leaves_no_leader
 from odradek.core.cluster.registration import BrokerRegistration, registration
 from odradek.core.config.node import BROKER_ROLE, WILDCARD_HOSTS
-from odradek.core.controller import level
-from odradek.core.controller.identity import Identity
-from odradek.core.controller.records import Metadata
+from odradek.core.controller.state import level
+from odradek.core.controller.state.identity import Identity
+from odradek.core.controller.state.records import Metadata
 from odradek.core.effects import Halt
 from odradek.core.kernel.broker import Broker
 from odradek.core.kernel.catalog import Catalog

@@ -10,7 +10,7 @@ from odradek.core.config.memory import shrunk
 from odradek.core.config.tiering import local_retention
 from odradek.core.config.totals import DECOMPRESSED_BATCH
 from odradek.core.config.values import BrokerConfig, TopicConfig
-from odradek.core.controller.names import INTERNAL_TOPICS
+from odradek.core.controller.state.names import INTERNAL_TOPICS
 from odradek.core.limits import IDLE_FOREVER_MS, SETTINGS, Limits
 from odradek.core.log.config import CompactionConfig, Durability, LogConfig
 from odradek.core.raft.history import VoterHistory

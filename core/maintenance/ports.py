@@ -3,7 +3,7 @@
 
 from typing import Protocol
 
-from odradek.core.controller.ports import ImageServices
+from odradek.core.controller.state.ports import ImageServices
 from odradek.core.replica.ports import ReplicaServices
 
 

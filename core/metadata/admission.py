@@ -36,9 +36,9 @@ from odradek.core.cluster.introduction import (
 from odradek.core.cluster.links import LinkKey, versions_request
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.connections.session import Session
-from odradek.core.controller import records as r
-from odradek.core.controller.era import Era, EraRecord, Origin, era_in, era_record
-from odradek.core.controller.image import ListenerAddress
+from odradek.core.controller.state import records as r
+from odradek.core.controller.state.era import Era, EraRecord, Origin, era_in, era_record
+from odradek.core.controller.state.image import ListenerAddress
 from odradek.core.metadata.addresses import address_of, address_text
 from odradek.core.metadata.ports import MetadataServices
 from odradek.core.raft.voters import Endpoint

@@ -22,11 +22,11 @@ from odradek.core.base.disk_faults import HEALED_FAULT_MS
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import BROKER_FENCED, NODE_GONE
 from odradek.core.base.observations import Observed
-from odradek.core.controller.image import ListenerAddress
-from odradek.core.controller.leaders import Reporters
-from odradek.core.controller.liveness import Liveness
-from odradek.core.controller.view import Decision
-from odradek.core.controller.withdrawal import WithdrawalNeeded
+from odradek.core.controller.brokers.liveness import Liveness
+from odradek.core.controller.partitions.leaders import Reporters
+from odradek.core.controller.partitions.withdrawal import WithdrawalNeeded
+from odradek.core.controller.state.image import ListenerAddress
+from odradek.core.controller.state.view import Decision
 from odradek.core.errors import Refused
 from odradek.core.metadata.elections import Elections
 from odradek.core.metadata.leader_reports import LeaderReports

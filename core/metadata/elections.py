@@ -19,10 +19,10 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
-from odradek.core.controller import leaders, moves
 from odradek.core.controller.controller import Controller
-from odradek.core.controller.moves import LeaderMove, MoveRule
-from odradek.core.controller.withdrawal import Withdrawal, withdraw
+from odradek.core.controller.partitions import leaders, moves
+from odradek.core.controller.partitions.moves import LeaderMove, MoveRule
+from odradek.core.controller.partitions.withdrawal import Withdrawal, withdraw
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.metadata.ports import MetadataServices
 from odradek.core.types import MS, Instant, NodeId, Now, Offset

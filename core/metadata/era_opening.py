@@ -12,9 +12,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
-from odradek.core.controller import era_stages, inventory
+from odradek.core.controller.brokers import era_stages
 from odradek.core.controller.controller import Controller
-from odradek.core.controller.era import EraStage
+from odradek.core.controller.partitions import inventory
+from odradek.core.controller.state.era import EraStage
 from odradek.core.errors import Refused
 from odradek.core.metadata.ports import MetadataServices
 from odradek.core.types import MS, Instant, Now

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.introduction import Introduction, NodeVerdict
-from odradek.core.controller.era import era_in
+from odradek.core.controller.state.era import era_in
 from odradek.core.metadata.addresses import address_of
 from odradek.core.metadata.ports import MetadataServices
 from odradek.core.types import MS, Instant, NodeId, Now

@@ -17,10 +17,10 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.base.observations import FaultKind, Observed
-from odradek.core.controller import level
-from odradek.core.controller.image import Image
-from odradek.core.controller.leaders import Reporters, depose_stalled, stalled_moves
-from odradek.core.controller.sites import broker_sites, failure_domains
+from odradek.core.controller.partitions.leaders import Reporters, depose_stalled, stalled_moves
+from odradek.core.controller.partitions.sites import broker_sites, failure_domains
+from odradek.core.controller.state import level
+from odradek.core.controller.state.image import Image
 from odradek.core.metadata.elections import Elections
 from odradek.core.types import NodeId, Now, Offset
 from odradek.core.wire.brokers import BrokerHeartbeatRequest

@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING, Final
 from odradek.core.base.disk_faults import HEALED_FAULT_MS, LOST_DISK, TWO_HISTORIES, WENT_BACK
 from odradek.core.base.machine import Out
 from odradek.core.base.observations import Observed
-from odradek.core.controller.brokers import has_new_disk
-from odradek.core.controller.comparison import Logs, Reported, compare
+from odradek.core.controller.brokers.brokers import has_new_disk
 from odradek.core.controller.controller import Controller
-from odradek.core.controller.image import Image, PartitionImage
-from odradek.core.controller.log_ends import lacking_committed
+from odradek.core.controller.partitions.comparison import Logs, Reported, compare
+from odradek.core.controller.state.image import Image, PartitionImage
+from odradek.core.controller.state.log_ends import lacking_committed
 from odradek.core.errors import Refused
 from odradek.core.types import NodeId, Now, TopicPartition
 from odradek.core.wire.brokers import BrokerHeartbeatRequest, BrokerRegistrationRequest

@@ -24,14 +24,14 @@ from odradek.core.base.work import Computation
 from odradek.core.cluster.advice import Advice
 from odradek.core.cluster.links import RequestFailure
 from odradek.core.connections.session import Call
-from odradek.core.controller import era_stages, features
-from odradek.core.controller import records as r
+from odradek.core.controller.brokers import era_stages, features
 from odradek.core.controller.controller import Controller
-from odradek.core.controller.era import EraRecord
-from odradek.core.controller.image import Image, TopicImage
-from odradek.core.controller.log_ends import LogEnds
-from odradek.core.controller.records import Metadata
-from odradek.core.controller.view import DecisionAction
+from odradek.core.controller.state import records as r
+from odradek.core.controller.state.era import EraRecord
+from odradek.core.controller.state.image import Image, TopicImage
+from odradek.core.controller.state.log_ends import LogEnds
+from odradek.core.controller.state.records import Metadata
+from odradek.core.controller.state.view import DecisionAction
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.partition.log import Log
 from odradek.core.log.store import log_name

@@ -7,7 +7,7 @@ from typing import Protocol
 from odradek.core.base.machine import Out
 from odradek.core.cluster.ports import PeerServices
 from odradek.core.connections.session import Call, Session
-from odradek.core.controller.identity import Identity
+from odradek.core.controller.state.identity import Identity
 from odradek.core.security.access import AccessRules
 from odradek.core.services import DiskServices
 from odradek.core.types import ConnId, Now

@@ -21,7 +21,7 @@ from odradek.core.base.backoff import ExponentialBackoff
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.ports import PeerServices
-from odradek.core.controller.image import ListenerAddress
+from odradek.core.controller.state.image import ListenerAddress
 from odradek.core.types import MS, NodeId, Now
 
 REFUSALS_REQUIRED: Final = 2

@@ -18,10 +18,10 @@ from crc32c import crc32c
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Sliced, finished
-from odradek.core.controller import records as r
-from odradek.core.controller.era import Era, EraRecord, era_record
-from odradek.core.controller.jumps import era_number_at
-from odradek.core.controller.records import Metadata
+from odradek.core.controller.state import records as r
+from odradek.core.controller.state.era import Era, EraRecord, era_record
+from odradek.core.controller.state.jumps import era_number_at
+from odradek.core.controller.state.records import Metadata
 from odradek.core.effects import FileSlice, Remove, Replace
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.raft.control import VotersRecord, voters_of, voters_record

@@ -7,7 +7,7 @@ copied or moved would then call the nodes that it has left. So a node stops if t
 from typing import Final
 
 from odradek.core.config.values import BrokerConfig
-from odradek.core.controller.era import Era
+from odradek.core.controller.state.era import Era
 from odradek.core.metadata.addresses import address_text
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.voters import Voter, VoterSet

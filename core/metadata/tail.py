@@ -11,9 +11,9 @@ from collections.abc import Iterator
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from odradek.core.controller import level
-from odradek.core.controller import records as r
-from odradek.core.controller.records import Metadata
+from odradek.core.controller.state import level
+from odradek.core.controller.state import records as r
+from odradek.core.controller.state.records import Metadata
 from odradek.core.records.batch import parse, scan
 from odradek.core.records.read import records
 from odradek.core.types import Buffer, Offset

@@ -13,8 +13,8 @@ from typing import NamedTuple, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
-from odradek.core.controller.records import Metadata
-from odradek.core.controller.view import DecisionAction
+from odradek.core.controller.state.records import Metadata
+from odradek.core.controller.state.view import DecisionAction
 from odradek.core.errors import ErrorCode
 from odradek.core.metadata.ports import MetadataServices
 from odradek.core.types import Now, Offset

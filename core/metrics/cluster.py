@@ -6,7 +6,7 @@ from operator import attrgetter
 from typing import Final
 
 from odradek.core.config.node import CONTROLLER_ROLE
-from odradek.core.controller.image import NO_LEADER, PartitionImage
+from odradek.core.controller.state.image import NO_LEADER, PartitionImage
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.metadata.metadata_log import MetadataLog
 from odradek.core.metrics.metric import Kind, Labels, Metric, ObservedNode, Source, Table

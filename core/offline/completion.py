@@ -31,7 +31,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import product
 from typing import NamedTuple
 
-from odradek.core.controller.log_ends import LogEnd
+from odradek.core.controller.state.log_ends import LogEnd
 from odradek.core.log.files.inventory import revision_of
 from odradek.core.log.segments.epochs import AFTER_ALL_OFFSETS
 from odradek.core.log.segments.segment import log_file

@@ -11,8 +11,8 @@ from collections.abc import Sequence
 
 from odradek.core.config.node import CONTROLLER_ROLE, QuorumVoter
 from odradek.core.config.values import BrokerConfig
-from odradek.core.controller.era import Origin
-from odradek.core.controller.identity import id_text
+from odradek.core.controller.state.era import Origin
+from odradek.core.controller.state.identity import id_text
 from odradek.core.errors import Unusable
 from odradek.core.kernel.machine_settings import first_voters, own_voter
 from odradek.core.metadata.addresses import address_text

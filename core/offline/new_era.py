@@ -9,13 +9,14 @@ Invariant: the change is one new snapshot, so it is made wholly or not at all.
 
 from collections.abc import Iterable
 
-from odradek.core.controller import features, level
-from odradek.core.controller import records as r
-from odradek.core.controller.era import Origin
-from odradek.core.controller.image import NO_LEADER, Image, PartitionImage
-from odradek.core.controller.jumps import EPOCH_JUMP, OFFSET_JUMP, PRODUCER_ID_JUMP, SKIPS_JUMPED
-from odradek.core.controller.names import METADATA_TOPIC
-from odradek.core.controller.producer_blocks import longest_skip
+from odradek.core.controller.brokers import features
+from odradek.core.controller.brokers.producer_blocks import longest_skip
+from odradek.core.controller.state import level
+from odradek.core.controller.state import records as r
+from odradek.core.controller.state.era import Origin
+from odradek.core.controller.state.image import NO_LEADER, Image, PartitionImage
+from odradek.core.controller.state.jumps import EPOCH_JUMP, OFFSET_JUMP, PRODUCER_ID_JUMP, SKIPS_JUMPED
+from odradek.core.controller.state.names import METADATA_TOPIC
 from odradek.core.errors import Refused, Unusable
 from odradek.core.limits import Limits
 from odradek.core.metadata import snapshots

@@ -10,7 +10,7 @@ from random import Random
 from typing import Any, NamedTuple, Protocol
 
 from odradek.core import effects as ef
-from odradek.core.controller.identity import Identity
+from odradek.core.controller.state.identity import Identity
 from odradek.core.types import Buffer, FileName, NodeId, Now
 
 Row = dict[str, Any]

@@ -9,8 +9,8 @@ or newer: a lost voter returns as an observer.
 
 from odradek.core.config.node import CONTROLLER_ROLE
 from odradek.core.config.values import BrokerConfig
-from odradek.core.controller.era import Origin
-from odradek.core.controller.identity import new_topic_id
+from odradek.core.controller.state.era import Origin
+from odradek.core.controller.state.identity import new_topic_id
 from odradek.core.errors import Unusable
 from odradek.core.kernel.machine_settings import first_voters, own_voter
 from odradek.core.offline import new_era

@@ -17,9 +17,9 @@ from typing import NamedTuple
 from odradek.core.base.machine import Out
 from odradek.core.base.offset_ranges import between, union, widened
 from odradek.core.config.values import BrokerConfig
-from odradek.core.controller import level
-from odradek.core.controller.image import TOPIC_RESOURCE
-from odradek.core.controller.names import METADATA_TOPIC
+from odradek.core.controller.state import level
+from odradek.core.controller.state.image import TOPIC_RESOURCE
+from odradek.core.controller.state.names import METADATA_TOPIC
 from odradek.core.errors import Unusable
 from odradek.core.log.commit.commit import Committer
 from odradek.core.log.config import LogConfig

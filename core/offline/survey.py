@@ -7,7 +7,7 @@ Invariant: the image has no record that follows a lost one.
 from typing import NamedTuple
 
 from odradek.core.base.machine import Out
-from odradek.core.controller.image import Image
+from odradek.core.controller.state.image import Image
 from odradek.core.effects import List
 from odradek.core.errors import Refused, Unusable
 from odradek.core.limits import Limits

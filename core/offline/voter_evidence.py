@@ -1,6 +1,6 @@
 """This module finds out from a damaged data directory whether the metadata quorum has other voters."""
 
-from odradek.core.controller.era import EraRecord, EraStage, Origin
+from odradek.core.controller.state.era import EraRecord, EraStage, Origin
 from odradek.core.metadata import tail
 from odradek.core.raft.ballot import VoteState
 from odradek.core.raft.control import LeaderChangeMessage, VotersRecord, read_control, voters_of

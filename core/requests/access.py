@@ -12,8 +12,8 @@ from typing import Any, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
-from odradek.core.controller import acls, quotas
-from odradek.core.controller.view import Decision, View
+from odradek.core.controller.access import acls, quotas
+from odradek.core.controller.state.view import Decision, View
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.requests.decisions import SPREAD_MS, respond

@@ -9,8 +9,8 @@ are `Lazy`.
 from typing import Final
 
 from odradek.core.connections.throttling import Exempt
-from odradek.core.controller import level
-from odradek.core.controller.image import TOPIC_RESOURCE
+from odradek.core.controller.state import level
+from odradek.core.controller.state.image import TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Handler
 from odradek.core.requests import (

@@ -10,12 +10,12 @@ controller's own process has no session timeout.
 from odradek.core.base.machine import Out
 from odradek.core.cluster.controllers import INTERNAL_CONN
 from odradek.core.connections.session import Call
-from odradek.core.controller import level
 from odradek.core.controller.controller import Controller
-from odradek.core.controller.image import Image
-from odradek.core.controller.records import Metadata
-from odradek.core.controller.view import Decision
-from odradek.core.controller.withdrawal import WithdrawalNeeded
+from odradek.core.controller.partitions.withdrawal import WithdrawalNeeded
+from odradek.core.controller.state import level
+from odradek.core.controller.state.image import Image
+from odradek.core.controller.state.records import Metadata
+from odradek.core.controller.state.view import Decision
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
 from odradek.core.requests.decisions import SPREAD_MS, respond

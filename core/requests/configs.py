@@ -12,10 +12,10 @@ from odradek.core.base.machine import Out
 from odradek.core.base.notes import SETTINGS_KEPT
 from odradek.core.connections.session import Call
 from odradek.core.controller.controller import Controller
-from odradek.core.controller.group_settings import configured
-from odradek.core.controller.image import BROKER_RESOURCE, CLIENT_METRICS_RESOURCE, TOPIC_RESOURCE
-from odradek.core.controller.settings import Altered, Replacement, ResourceChange, kept_settings
-from odradek.core.controller.view import Decision
+from odradek.core.controller.state.image import BROKER_RESOURCE, CLIENT_METRICS_RESOURCE, TOPIC_RESOURCE
+from odradek.core.controller.state.view import Decision
+from odradek.core.controller.topics.group_settings import configured
+from odradek.core.controller.topics.settings import Altered, Replacement, ResourceChange, kept_settings
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
 from odradek.core.requests import loggers

@@ -14,7 +14,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.notes import REFUSED_BY_CONTROLLER
 from odradek.core.connections.session import Call
 from odradek.core.controller.controller import Controller
-from odradek.core.controller.view import Decision
+from odradek.core.controller.state.view import Decision
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
 from odradek.core.types import Now

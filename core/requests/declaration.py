@@ -77,7 +77,7 @@ class PartitionQuota(NamedTuple):
 
 class Level(NamedTuple):
     """Declares that an API's requests are rejected while the cluster's feature level `odradek.version` is below `level`
-    (see `controller/level.py`)."""
+    (see `controller/state/level.py`)."""
 
     level: int
     subject: str

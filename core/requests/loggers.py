@@ -10,7 +10,7 @@ from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.config.setting import shown
-from odradek.core.controller.settings import SET, Altered, ResourceChange
+from odradek.core.controller.topics.settings import SET, Altered, ResourceChange
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
 from odradek.core.wire.configs import DescribeConfigsResource, DescribeConfigsResourceResult, DescribeConfigsResult

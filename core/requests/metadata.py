@@ -15,11 +15,11 @@ from typing import Any
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
-from odradek.core.controller import level
-from odradek.core.controller.features import SHARE_VERSION
-from odradek.core.controller.image import NO_LEADER
-from odradek.core.controller.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, why_invalid
-from odradek.core.controller.topics import default_shape
+from odradek.core.controller.brokers.features import SHARE_VERSION
+from odradek.core.controller.state import level
+from odradek.core.controller.state.image import NO_LEADER
+from odradek.core.controller.state.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, why_invalid
+from odradek.core.controller.topics.topics import default_shape
 from odradek.core.coordinator.routing import shard_of, txn_shard_of
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker

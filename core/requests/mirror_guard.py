@@ -10,7 +10,7 @@ from typing import Final
 
 from odradek.core.config.topic import ACCEPTED
 from odradek.core.connections.session import Call
-from odradek.core.controller.image import Image
+from odradek.core.controller.state.image import Image
 
 REFUSAL: Final = "The topic is a mirror, or is being restored: make this change at its source, or after its promotion."
 

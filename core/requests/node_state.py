@@ -22,9 +22,9 @@ from odradek.core.cluster.topic_defaults import topic_defaults
 from odradek.core.config.address import Address
 from odradek.core.config.node import CONTROLLER_ROLE
 from odradek.core.connections.session import Call, Session
-from odradek.core.controller.defaults import violations_in_force
-from odradek.core.controller.image import BROKER_RESOURCE, NO_LEADER
-from odradek.core.controller.names import INTERNAL_TOPICS
+from odradek.core.controller.state.image import BROKER_RESOURCE, NO_LEADER
+from odradek.core.controller.state.names import INTERNAL_TOPICS
+from odradek.core.controller.topics.defaults import violations_in_force
 from odradek.core.kernel.broker import Broker
 from odradek.core.log.files.losses import Loss, LossList
 from odradek.core.replica.leader import Leader

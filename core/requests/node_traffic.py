@@ -20,7 +20,7 @@ from typing import Final, NamedTuple
 from odradek.core.cluster.links import NODE_CLIENT_ID, SOFTWARE
 from odradek.core.config.shares import TAKES_DEAD_LETTERS
 from odradek.core.connections.session import Call, Session
-from odradek.core.controller.image import TOPIC_RESOURCE, Image
+from odradek.core.controller.state.image import TOPIC_RESOURCE, Image
 from odradek.core.kernel.broker import Broker
 from odradek.core.replica.leadership import is_confirmation_request
 from odradek.core.requests.declaration import Api, Listeners

@@ -8,9 +8,10 @@ from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
-from odradek.core.controller import leaders, moves, reassign
 from odradek.core.controller.controller import Controller
-from odradek.core.controller.view import Decision
+from odradek.core.controller.partitions import leaders, moves
+from odradek.core.controller.state.view import Decision
+from odradek.core.controller.topics import reassign
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
 from odradek.core.metadata.converted_addresses import with_tested_addresses

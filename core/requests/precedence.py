@@ -13,7 +13,7 @@ from functools import cached_property
 from typing import Any, Final
 
 from odradek.core.connections.session import Call
-from odradek.core.controller.names import why_invalid
+from odradek.core.controller.state.names import why_invalid
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
 from odradek.core.security.acl import Operation, ResourceType

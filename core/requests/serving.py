@@ -13,7 +13,7 @@ from odradek.core.config.values import BrokerConfig
 from odradek.core.connections.served import ServedApi
 from odradek.core.connections.session import Call, Handlers
 from odradek.core.connections.throttling import Exempt, Meter, Quota
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.core.errors import Refused
 from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.requests import forward, mutations, pieces

@@ -14,7 +14,7 @@ from odradek.core.base.notes import RELOAD_REQUESTED
 from odradek.core.config.authentication import PREFIX, ListenerSettings, unprefixed
 from odradek.core.config.setting import shown
 from odradek.core.connections.session import Call
-from odradek.core.controller.image import BROKER_RESOURCE
+from odradek.core.controller.state.image import BROKER_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.events import StoresReloaded
 from odradek.core.kernel.broker import Broker

@@ -9,8 +9,8 @@ from typing import Any
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import ANONYMOUS, Call, Session
-from odradek.core.controller.tokens import TokenRules, may_change
-from odradek.core.controller.view import Decision, View
+from odradek.core.controller.access.tokens import TokenRules, may_change
+from odradek.core.controller.state.view import Decision, View
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
 from odradek.core.requests.decisions import SPREAD_MS, respond

@@ -15,8 +15,8 @@ from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.new_topics import CREATE_MS, auto_created_topic
 from odradek.core.connections.session import Call
 from odradek.core.controller.controller import Controller
-from odradek.core.controller.names import INTERNAL_TOPICS, NAME_CHARS_MAX
-from odradek.core.controller.view import Decision
+from odradek.core.controller.state.names import INTERNAL_TOPICS, NAME_CHARS_MAX
+from odradek.core.controller.state.view import Decision
 from odradek.core.errors import ErrorCode, received_code
 from odradek.core.kernel.broker import Broker
 from odradek.core.requests.decisions import settle

@@ -10,10 +10,10 @@ from heapq import nsmallest
 from odradek.core.base.machine import Out
 from odradek.core.cluster.log_reports import describe_log
 from odradek.core.connections.session import Call
-from odradek.core.controller.image import DeletedTopic
-from odradek.core.controller.records import EraseTopicRecord
-from odradek.core.controller.restore import restore
-from odradek.core.controller.view import Decision, View
+from odradek.core.controller.state.image import DeletedTopic
+from odradek.core.controller.state.records import EraseTopicRecord
+from odradek.core.controller.state.view import Decision, View
+from odradek.core.controller.topics.restore import restore
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
 from odradek.core.log.files.trash_names import SET_ASIDE_FOLDER

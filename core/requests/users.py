@@ -9,7 +9,7 @@ from collections import Counter
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
-from odradek.core.controller import users
+from odradek.core.controller.access import users
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
 from odradek.core.requests.decisions import settle

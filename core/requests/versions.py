@@ -15,7 +15,7 @@ from odradek.core.cluster.controllers import LANE as CONTROL
 from odradek.core.cluster.introduction import read_introduction
 from odradek.core.cluster.links import SOFTWARE
 from odradek.core.connections.session import Call, Handlers
-from odradek.core.controller.features import levels, supported
+from odradek.core.controller.brokers.features import levels, supported
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
 from odradek.core.raft.reconfig import FEATURE as QUORUM_FEATURE

@@ -20,7 +20,7 @@ from typing import Any, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.config.values import BrokerConfig
-from odradek.core.controller.records import EraseTopicRecord
+from odradek.core.controller.state.records import EraseTopicRecord
 from odradek.core.effects import HardLink, Remove, Sync
 from odradek.core.errors import Refused
 from odradek.core.limits import MIB

@@ -18,7 +18,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from enum import IntEnum
 from typing import Final, NamedTuple
 
-from odradek.core.controller.sites import Groups, Site, failure_domains, machines_of
+from odradek.core.controller.partitions.sites import Groups, Site, failure_domains, machines_of
 from odradek.core.limits import KIB
 from odradek.core.types import NodeId
 

@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import CONNECT_ONLY_LANE
 from odradek.core.cluster.neighbours import REPLICATION_LANE, Neighbour
-from odradek.core.controller.sites import Groups, Site, failure_domains
+from odradek.core.controller.partitions.sites import Groups, Site, failure_domains
 from odradek.core.metadata.admission import PROBE_LANE
 from odradek.core.replica.config import STALL_MS
 from odradek.core.types import NodeId, Now

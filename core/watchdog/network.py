@@ -23,8 +23,8 @@ from odradek.core.base.machine import Out
 from odradek.core.base.observations import FaultKind
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.config.address import Address
-from odradek.core.controller import level
-from odradek.core.controller.sites import Site, broker_sites
+from odradek.core.controller.partitions.sites import Site, broker_sites
+from odradek.core.controller.state import level
 from odradek.core.metadata.leader_reports import STALLED_LEADER
 from odradek.core.replica.context import NO_BROKER_EPOCH
 from odradek.core.types import MS, Instant, NodeId, Now

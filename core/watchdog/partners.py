@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from odradek.core.controller.sites import Groups
+from odradek.core.controller.partitions.sites import Groups
 from odradek.core.types import NodeId
 from odradek.core.watchdog.blame import WITNESSES_MIN
 

@@ -17,7 +17,7 @@ from odradek.core.base.machine import Out
 from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.config.node import BROKER_ROLE
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.core.metadata.addresses import address_of
 from odradek.core.replica.context import NO_BROKER_EPOCH
 from odradek.core.types import MS, Instant, NodeId, Now

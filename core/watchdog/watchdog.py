@@ -27,7 +27,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.observations import FaultKind, Observed
 from odradek.core.cluster.registration import BrokerRegistration, RegistrationState
 from odradek.core.config.address import Address
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.core.events import DiskMeasured
 from odradek.core.replica.context import NO_BROKER_EPOCH
 from odradek.core.types import MS, Instant, NodeId, Now, Offset

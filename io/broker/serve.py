@@ -29,7 +29,7 @@ from odradek.core.config.schemas import has_registry
 from odradek.core.config.setting import ConfigError
 from odradek.core.config.values import BrokerConfig, adjust, parse_broker
 from odradek.core.connections.backlog import Backlog
-from odradek.core.controller.identity import Identity, new_identity
+from odradek.core.controller.state.identity import Identity, new_identity
 from odradek.core.kernel.machine_settings import bounded_by
 from odradek.core.limits import Limits
 from odradek.core.types import VERSION

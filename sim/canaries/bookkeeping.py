@@ -30,7 +30,7 @@ BOOKKEEPING_CANARIES: Final = (
         nodes=3,
         workloads=("transactions", "fast-ending", "step-budget"),
         edit=Edit(
-            "odradek.core.controller.producer_blocks",
+            "odradek.core.controller.brokers.producer_blocks",
             "max(next_id(image), self._first_ids[ceiling(image)])",
             "self._first_ids[ceiling(image)]",
         ),

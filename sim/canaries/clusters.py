@@ -19,7 +19,8 @@ import attrs
 
 from odradek.core.cluster import registration
 from odradek.core.cluster.log_reports import LogReports
-from odradek.core.controller import brokers, in_sync, partitions
+from odradek.core.controller.brokers import brokers, in_sync
+from odradek.core.controller.partitions import partitions
 from odradek.core.log.segments.epochs import Epochs
 from odradek.core.raft import ballot, following, leading, voting
 from odradek.core.raft import leader as quorum_leader

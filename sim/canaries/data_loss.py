@@ -44,10 +44,10 @@ MIRROR: Final = CORE + "features.mirroring.client."
 # fmt: off
 DATA_LOSS_CANARIES: Final = (
     _drawn("DL1", "an empty disk is elected while a replica has the records", "AckedSurvives", 3, "operator",
-           Edit(CORE + "controller.partitions", "catching_up=(*earlier, node_id)", "catching_up=()"),
+           Edit(CORE + "controller.partitions.partitions", "catching_up=(*earlier, node_id)", "catching_up=()"),
            )._replace(plant=no_comparison_of_logs),
     _drawn("DL2", "a feature is raised below the level of its release", "WayBackStays", 1, "upgrade",
-           Edit(CORE + "controller.features", "if not is_raised or", "if True or")),
+           Edit(CORE + "controller.brokers.features", "if not is_raised or", "if True or")),
     _drawn("DL3", "replicas discard what one node has uploaded to another bucket", "SurvivesOneMachine", 3,
            "tiering tiering-misconfigured",
            Edit(CORE + "log.partition.retention", "gate.removable_until(log, expired, now)", "expired")),

@@ -93,7 +93,7 @@ MISBEHAVIOUR_CANARIES: Final = (
     _bearer("L7", "a token logs in after its end", TOKENS, "connections.accounts",
             " and wall < token.expiration_timestamp", ""),
     _bearer("L8", "a token's session gets tokens", TOKENS, "requests.tokens", "session.by_token or ", ""),
-    _bearer("L9", "anyone may change a token", TOKENS, "controller.tokens",
+    _bearer("L9", "anyone may change a token", TOKENS, "controller.access.tokens",
             "not may_change(token, principal)", "False"),
     _bearer("L10", "a deleted user logs in", FORGED, "security.sasl.records",
             "del self.users[change.name, change.mechanism]", "pass"),

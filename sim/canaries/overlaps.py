@@ -23,7 +23,7 @@ FOUNDS_FROM_ITS_FILE: Final = Edit(
 )
 IGNORES_STARTING_VOTERS: Final = Edit("odradek.core.watchdog.watchdog", ".difference(status.reached_voters)", "")
 PLACES_ON_NO_STOPPED_BROKER: Final = Edit(
-    "odradek.core.controller.placement",
+    "odradek.core.controller.partitions.placement",
     "if node_id in self._absent]",
     "if node_id in self._absent and not image.brokers[node_id].in_controlled_shutdown]",
 )

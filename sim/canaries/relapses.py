@@ -54,7 +54,7 @@ ELECTS_AT_ONCE: Final = Edit("odradek.core.cluster.registration", ", REPORTS_LOG
 """With this edit, an election without an ISR does not wait for the reports of the logs."""
 
 IGNORES_LOG_ENDS: Final = Edit(
-    "odradek.core.controller.log_ends", "if state is None or preferred not in", "if True or 0 in"
+    "odradek.core.controller.state.log_ends", "if state is None or preferred not in", "if True or 0 in"
 )
 """With this edit, an unclean election does not prefer a longer log."""
 
@@ -174,7 +174,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     )._replace(later_fixes=READ_BACKS_TAKE_TURNS),
     "move-erases-what-the-bucket-lacks": _without(
         "core.kernel.discards", "if any(hooks.holds_log(", "if any(False and hooks.holds_log(", "LastCopyKept"
-    )._replace(later_fixes=(Edit("odradek.core.controller.gate", "if not state.removing or", "if True or"),)),
+    )._replace(
+        later_fixes=(Edit("odradek.core.controller.partitions.gate", "if not state.removing or", "if True or"),)
+    ),
     "gap-of-a-repair-is-copied": _without(
         "core.offline.repair", "marks_gaps = is_replicated and", "marks_gaps = False and", "AckedSurvives"
     ),
@@ -240,7 +242,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.watchdog.watchdog", "self.disk.measured = event", "pass", "WorkingLeader"
     ),
     "added-again-after-a-recovery": _without(
-        "core.controller.topics", "if not era.number or epoch < 0:", "if True:", "OneLeaderPerEpoch"
+        "core.controller.topics.topics", "if not era.number or epoch < 0:", "if True:", "OneLeaderPerEpoch"
     ),
     "ahead-of-a-deposed-leader": _without(
         "core.requests.fetch.general", "self._reject_if_unconfirmed(replica)", "pass", "PositionStays"
@@ -448,7 +450,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.raft.voting", "if _is_mistaken_for_a_static_voter(raft, part):", "if False:", "StaleLeaderResigns"
     ),
     "last-leader-with-the-shortest-log": _without(
-        "core.controller.partitions", "back[0] if longest_log is None", "back[0] if True", "AckedSurvives"
+        "core.controller.partitions.partitions", "back[0] if longest_log is None", "back[0] if True", "AckedSurvives"
     ),
     "journal-gone-before-the-sync": _without(
         "core.log.recovery.write_back", " and file in files:", " and False:", "QuarantineKeepsJournaledRecords"
@@ -540,10 +542,13 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.config.values", "if name in _RETENTIONS and value == 0:", "if False:", "InvalidSettingsLeaveNoTrace"
     ),
     "default-local-retention-above-the-total": _without(
-        "core.controller.defaults", "if config.remote_storage_url:", "if False:", "InvalidSettingsLeaveNoTrace"
+        "core.controller.topics.defaults", "if config.remote_storage_url:", "if False:", "InvalidSettingsLeaveNoTrace"
     ),
     "default-session-below-the-heartbeat": _without(
-        "core.controller.brokers", "if request.has_invalid_defaults and", "if False and", "SettingsAreCheckedAtTheStart"
+        "core.controller.brokers.brokers",
+        "if request.has_invalid_defaults and",
+        "if False and",
+        "SettingsAreCheckedAtTheStart",
     ),
     "deleted-and-quarantined": _without(
         "core.log.commit.commit", "log.generation = next(self.generations)", "pass", "OvertakenReadsDoNoHarm"
@@ -564,7 +569,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.replica.leader", "self.log.end, self.log.written)", "self.log.end, self.log.end)", "EveryoneFinishes"
     ),
     "empty-heir": _without(
-        "core.controller.partitions",
+        "core.controller.partitions.partitions",
         "if node not in old.replicas]",
         "if False]",
         "CandidateCompleteness",
@@ -611,7 +616,10 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "EveryoneFinishes",
     )._replace(later_fixes=(ELECTS_AT_ONCE, IGNORES_LOG_ENDS)),
     "killed-before-reading-its-epoch": _without(
-        "core.controller.brokers", "image.last_served_epochs.get(old.node_id, old.epoch)", "old.epoch", "AckedSurvives"
+        "core.controller.brokers.brokers",
+        "image.last_served_epochs.get(old.node_id, old.epoch)",
+        "old.epoch",
+        "AckedSurvives",
     )._replace(later_fixes=(ELECTS_AT_ONCE,)),
     "tail-lost-while-rewritten": _without("core.log.recovery.write_back", "if tail:", "if False:", "AckedSurvives"),
     "frames-behind-a-misplaced-one": _without(
@@ -662,7 +670,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "RecoveredIsPrefix",
     ),
     "raised-while-shrinking": _without(
-        "core.controller.partitions", "changes.renew(topic, number)", "pass", "QuorumSuperset"
+        "core.controller.partitions.partitions", "changes.renew(topic, number)", "pass", "QuorumSuperset"
     ),
     "ready-while-stopping": _without(
         "core.kernel.lifecycle", "if self.stage is Stage.STOPPING and not broker.ready:", "if False:", "StepAllowed"
@@ -777,7 +785,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.cluster.registration", "body.is_caught_up and ", "", "CommittedOffsetKept"
     ),
     "wiped-under-a-dead-leader": _without(
-        "core.controller.partitions", "= catching_up.index(node) if", "= 0 if", "AckedSurvives"
+        "core.controller.partitions.partitions", "= catching_up.index(node) if", "= 0 if", "AckedSurvives"
     )._replace(later_fixes=(IGNORES_LOG_ENDS,)),
     "sole-voter-runs-in-a-loop": _without(
         "core.raft.raft", "max(retry_at, self.election_deadline(now))", "None", "RecoveredVoterLeads"
@@ -786,7 +794,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.raft.leader", "self.leader_end_time.wall", "self.last_fetch_wall", "QuorumCommitsWithAMajority"
     ),
     "elected-beside-a-starting-broker": _without(
-        "core.controller.comparison",
+        "core.controller.partitions.comparison",
         "if len(logs) == len(state.replicas):",
         "if True:",
         "ElectionWaitsForStartingBrokers",
@@ -818,7 +826,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.cluster.host_names", "name.fresh_until = 0", "name.addresses = ()", "FencedByAFault", "HealthyLeaderStays"
     ),
     "fenced-after-a-pause-of-the-controller": _without(
-        "core.controller.liveness", "session.ends + late", "session.ends", "HealthyLeaderStays"
+        "core.controller.brokers.liveness", "session.ends + late", "session.ends", "HealthyLeaderStays"
     ),
     "woken-again-and-again": _without(
         "core.log.commit.commit",

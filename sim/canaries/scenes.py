@@ -16,7 +16,7 @@ import attrs
 
 from odradek.core.base.notes import REPLICA_COPIED_AGAIN, REPLICA_REMOVED
 from odradek.core.config.tiering import ENABLE
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.sim.canaries.overlaps import with_choices
 from odradek.sim.canaries.scene_builder import CLIENT_OPTIONS, CRASH, TOPIC, Scene

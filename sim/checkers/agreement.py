@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.controller.image import Image
+from odradek.core.controller.state.image import Image
 from odradek.core.log.partition.log import Log
 from odradek.core.node import Node
 from odradek.core.records.batch import ATTRIBUTES_AT, DELETE_HORIZON_BIT, Header, check_crc, scan

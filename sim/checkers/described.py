@@ -10,7 +10,7 @@ newest copy of each of its compacted logs, refer only to objects that exist.
 
 from collections.abc import Iterator
 
-from odradek.core.controller.image import TOPIC_RESOURCE, Image
+from odradek.core.controller.state.image import TOPIC_RESOURCE, Image
 from odradek.core.effects import DeleteObject, PutObject
 from odradek.core.features.tiering.layout import description, formats, names
 from odradek.core.features.tiering.layout.description import CLUSTER, COPY, PIECE, DescriptionName

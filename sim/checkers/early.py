@@ -27,7 +27,7 @@ from odradek.core.base.notes import (
     TRANSACTION_TIMED_OUT,
     TRANSACTIONAL_ID_EXPIRED,
 )
-from odradek.core.controller.names import TRANSACTIONS_TOPIC
+from odradek.core.controller.state.names import TRANSACTIONS_TOPIC
 from odradek.core.features.transactions.schema import TxnEntry, TxnState
 from odradek.core.log.segments.segment import Segment
 from odradek.core.maintenance.compaction.job import CleaningResult

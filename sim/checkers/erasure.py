@@ -15,7 +15,7 @@ from typing import Final
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.controller.records import TopicRecord
+from odradek.core.controller.state.records import TopicRecord
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log.files.tokens import Appended
 from odradek.core.log.files.trash_names import TOPICS_FILE

@@ -16,8 +16,8 @@ from typing import Final
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.base.notes import BROKER_FENCED
-from odradek.core.controller import level
-from odradek.core.controller.image import Image
+from odradek.core.controller.state import level
+from odradek.core.controller.state.image import Image
 from odradek.core.types import MS, Instant, Offset
 from odradek.core.wire.frames import decode_request
 from odradek.core.wire.keys import ApiKey

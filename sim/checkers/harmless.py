@@ -19,7 +19,7 @@ from typing import Any, Final
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.base.notes import HAND_OVER_FORCED
-from odradek.core.controller.image import Image
+from odradek.core.controller.state.image import Image
 from odradek.core.types import MS, Instant
 from odradek.sim.checkers.account.evidence import Evidence
 from odradek.sim.checkers.model import NamedPartition

@@ -12,7 +12,7 @@ from typing import Final
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.core.metadata.leader_reports import LEADERS_DEPOSED, STALLED_LEADER
 from odradek.core.types import MS, Instant
 from odradek.core.watchdog.watchdog import FULL_DISK, GIVES_WAY, PAUSED, RECOVERED, SLOW_DISK, WRONG_CLOCK

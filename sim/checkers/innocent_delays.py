@@ -19,7 +19,7 @@ from typing import Any, Final, NamedTuple
 
 import attrs
 
-from odradek.core.controller.image import PartitionImage
+from odradek.core.controller.state.image import PartitionImage
 from odradek.core.types import MS, Instant
 from odradek.sim.checkers.account.evidence import Evidence
 from odradek.sim.checkers.excuses import has_damage

@@ -7,7 +7,7 @@ acknowledged before the fetch was sent, unless a commit of another generation we
 from collections.abc import Callable, Container
 from typing import Protocol
 
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.world import Violation, World
 

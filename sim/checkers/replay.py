@@ -12,9 +12,9 @@ from functools import lru_cache
 from typing import Any, Final
 
 from odradek.core import effects as ef
-from odradek.core.controller.image import Image
-from odradek.core.controller.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
-from odradek.core.controller.records import decode
+from odradek.core.controller.state.image import Image
+from odradek.core.controller.state.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from odradek.core.controller.state.records import decode
 from odradek.core.coordinator.checkpoint import HEADER_NAME, checkpoint_in
 from odradek.core.coordinator.host import ShardHost
 from odradek.core.coordinator.memory import CoordinatorMemory

@@ -10,7 +10,7 @@ It only reads. A single step can break these rules of progress, so they are chec
 
 from odradek.core import effects as ef
 from odradek.core.base.notes import REPLICA_CUT
-from odradek.core.controller.image import Image
+from odradek.core.controller.state.image import Image
 from odradek.core.node import Node
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader

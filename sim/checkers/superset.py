@@ -14,8 +14,8 @@ from collections.abc import Container
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.base.notes import REPLICA_COPIED_AGAIN
-from odradek.core.controller.image import TOPIC_RESOURCE, Image
-from odradek.core.controller.names import INTERNAL_TOPICS
+from odradek.core.controller.state.image import TOPIC_RESOURCE, Image
+from odradek.core.controller.state.names import INTERNAL_TOPICS
 from odradek.core.log.partition.log import Log
 from odradek.core.log.store import log_name
 from odradek.core.node import Node

@@ -15,7 +15,7 @@ from odradek.core.base.notes import (
     REPLICA_MISSED_TOMBSTONES,
     REPLICA_REMOVED,
 )
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log.files.tokens import Appended
 from odradek.core.node import Node

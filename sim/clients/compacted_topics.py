@@ -9,7 +9,7 @@ Invariant: every record has a unique name in a header, so that even a tombstone 
 from collections.abc import Generator, Sequence
 from typing import Any, Final
 
-from odradek.core.controller.image import TOPIC_RESOURCE
+from odradek.core.controller.state.image import TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.records.batch import scan
 from odradek.core.records.build import Record

@@ -8,7 +8,7 @@ it.
 from collections.abc import Callable
 from typing import Any, Final
 
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.errors import ErrorCode
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_OVERHEAD, LOG_APPEND_BIT, Header, pack, parse, seal
 from odradek.sim.checkers.model import Model, Payload

@@ -11,7 +11,7 @@ from collections.abc import Callable, Generator, Mapping, Sequence
 from functools import partial
 from typing import Any, Final
 
-from odradek.core.controller.image import BROKER_RESOURCE
+from odradek.core.controller.state.image import BROKER_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader

@@ -8,8 +8,8 @@ from collections.abc import Callable, Generator, Iterable
 from itertools import product
 from typing import Any, Final
 
-from odradek.core.controller.image import Image
-from odradek.core.controller.leaders import UNCLEAN
+from odradek.core.controller.partitions.leaders import UNCLEAN
+from odradek.core.controller.state.image import Image
 from odradek.core.node import Node
 from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.offline.repair import Repair, RepairChoice

@@ -7,10 +7,10 @@ Invariant: the operator gives up records only where the manual has no other way.
 
 from typing import Final
 
-from odradek.core.controller.era import have_one_history
-from odradek.core.controller.image import NO_LEADER, Image
-from odradek.core.controller.names import METADATA_TOPIC
-from odradek.core.controller.partitions import is_undecidable
+from odradek.core.controller.partitions.partitions import is_undecidable
+from odradek.core.controller.state.era import have_one_history
+from odradek.core.controller.state.image import NO_LEADER, Image
+from odradek.core.controller.state.names import METADATA_TOPIC
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.offline.recovering import read_all
 from odradek.sim.clients.auditor import Auditor

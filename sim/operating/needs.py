@@ -10,7 +10,7 @@ Other checkers judge each change of an ISR, of the eligible replicas and of a re
 from collections.abc import Collection, Iterator
 from typing import Final
 
-from odradek.core.controller.image import Image, PartitionImage
+from odradek.core.controller.state.image import Image, PartitionImage
 from odradek.core.raft.voters import ReplicaKey, VoterSet
 from odradek.core.types import NodeId
 from odradek.sim.checkers.quorum import votes

@@ -6,7 +6,7 @@ Invariant (RoutineWorkEnds): each step of a task ends within `STEP_MS`, whatever
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.wire.placement import ElectLeadersRequest
 from odradek.sim.checkers.harmless import Harmless
 from odradek.sim.checkers.model import NamedPartition

@@ -13,7 +13,7 @@ back, and commit an offset. The only exception is a cluster that has lost every 
 from collections.abc import Generator
 from typing import Any, Final
 
-from odradek.core.controller.names import INTERNAL_TOPICS
+from odradek.core.controller.state.names import INTERNAL_TOPICS
 from odradek.core.errors import ErrorCode
 from odradek.core.features.gate.key import GATE
 from odradek.core.features.tiering.key import TIERING

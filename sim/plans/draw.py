@@ -10,7 +10,7 @@ from typing import Any
 
 import attrs
 
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.sim.plans.plan import (
     IN_SYNC_MIN,
     PORT,

@@ -5,7 +5,7 @@ Invariant: when a method that changes the metadata returns, every running node h
 
 from typing import Any, Final
 
-from odradek.core.controller.image import TOPIC_RESOURCE
+from odradek.core.controller.state.image import TOPIC_RESOURCE
 from odradek.core.records.build import Record, build
 from odradek.core.wire import commits, configs, placement, share_offsets
 from odradek.core.wire.groups import ListGroupsRequest

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.controller.image import Image
+from odradek.core.controller.state.image import Image
 from odradek.core.node import Node
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.checkers.pending_work import WORK_MS_MAX, pauses_until_work_ends

@@ -5,7 +5,7 @@ Invariant: a request is sent again only after an error that clients retry, and n
 
 from typing import Any, Final
 
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.membership import FindCoordinatorRequest
 from odradek.sim.checkers.model import NamedPartition

@@ -18,7 +18,7 @@ import attrs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.base.notes import ACCESS_DENIED, AUDIT_LINE, LOGIN_FAILED
-from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE
+from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE
 from odradek.core.types import MS, Instant
 from odradek.core.wire.topics import CreatableTopic, CreateTopicsRequest
 from odradek.sim.clients.client import Client, Program

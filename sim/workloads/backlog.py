@@ -14,7 +14,7 @@ from typing import Final
 import attrs
 
 from odradek.core.config.tiering import ENABLE
-from odradek.core.controller.image import TOPIC_RESOURCE, TopicImage
+from odradek.core.controller.state.image import TOPIC_RESOURCE, TopicImage
 from odradek.core.types import MS
 from odradek.core.wire.produce import ProduceRequest
 from odradek.core.wire.topics import CreatableReplicaAssignment, DeleteTopicsRequest, DeleteTopicState

@@ -19,7 +19,7 @@ from typing import Any, Final
 
 import attrs
 
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.types import MS, Instant
 from odradek.sim.checkers.model import NamedPartition, Payload
 from odradek.sim.clients import messages

@@ -13,7 +13,7 @@ from typing import Final
 
 import attrs
 
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.sim.clients.options import LIBRARIES, imitating
 from odradek.sim.plans.plan import ClientPlan, FaultPlan, Options, Plan, TopicPlan, configured
 from odradek.sim.world import aiming, roles, windows

@@ -17,7 +17,7 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.base.notes import CONNECTION_REFUSED, CONNECTION_WAITS
 from odradek.core.config.setting import INT_MAX
-from odradek.core.controller.image import BROKER_RESOURCE
+from odradek.core.controller.state.image import BROKER_RESOURCE
 from odradek.core.types import CLI_SOFTWARE, MS, VERSION
 from odradek.core.wire.frames import API_VERSIONS, encode_request
 from odradek.core.wire.versions import ApiVersionsRequest

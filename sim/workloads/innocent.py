@@ -16,7 +16,7 @@ from typing import Any, Final
 
 import attrs
 
-from odradek.core.controller.image import PartitionImage
+from odradek.core.controller.state.image import PartitionImage
 from odradek.core.wire.fetch import FetchRequest
 from odradek.sim.checkers.innocent_delays import InnocentDelays
 from odradek.sim.checkers.model import Model

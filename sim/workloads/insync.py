@@ -12,7 +12,7 @@ from typing import Final
 
 import attrs
 
-from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE
+from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.sim.checkers.model import Payload
 from odradek.sim.clients import messages

@@ -18,7 +18,7 @@ from typing import Final
 
 import attrs
 
-from odradek.core.controller.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.types import MS, NodeId
 from odradek.sim.clients.client import Client, Program, Sleep
 from odradek.sim.operating import everyday, needs

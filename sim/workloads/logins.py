@@ -13,7 +13,7 @@ from typing import Any, Final
 import attrs
 
 from odradek.core.config.authentication import PLAIN, SCRAM_256, ListenerSettings
-from odradek.core.controller.users import credential
+from odradek.core.controller.access.users import credential
 from odradek.core.security.sasl.entropy import Entropy
 from odradek.core.security.sasl.exchange import LoginFailed
 from odradek.core.security.sasl.proving import OwnCredentials

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 import attrs
 
-from odradek.core.controller.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
+from odradek.core.controller.state.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.features.installed import CLIENT_APIS
 from odradek.core.requests.declaration import READS_ONLY

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import attrs
 
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.coordinator.routing import shard_of
 from odradek.core.types import NO_OFFSET, TopicId
 from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState

@@ -12,7 +12,7 @@ from typing import Final
 import attrs
 
 from odradek.core.config.shares import RETRY_BACKOFF
-from odradek.core.controller.names import SHARE_STATE_TOPIC
+from odradek.core.controller.state.names import SHARE_STATE_TOPIC
 from odradek.sim.checkers.refinement.shares import SharePartitions
 from odradek.sim.clients.share_consumers import DEAD_LETTERS, GROUP, ShareGroup
 from odradek.sim.plans.plan import ClientPlan, Options, Plan, TopicPlan, configured, with_reassigned_topics

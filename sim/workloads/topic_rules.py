@@ -12,7 +12,7 @@ from typing import Any, Final
 import attrs
 
 from odradek.core.config.topic_policy import MIN_FACTOR_RULE, MIN_ISR_RULE, NAME_RULE
-from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE
+from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.wire import configs, placement, topics
 from odradek.sim.clients.admins import setup

@@ -9,7 +9,7 @@ from typing import Final
 
 import attrs
 
-from odradek.core.controller.names import TRANSACTIONS_TOPIC
+from odradek.core.controller.state.names import TRANSACTIONS_TOPIC
 from odradek.core.limits import Limits
 from odradek.sim.checkers.atomicity import GROUP, INPUT, OUTPUT, SIDE, Atomicity, Excuses
 from odradek.sim.checkers.model import NamedPartition

@@ -13,7 +13,8 @@ from typing import Any, Final
 
 import attrs
 
-from odradek.core.controller import features, level
+from odradek.core.controller.brokers import features
+from odradek.core.controller.state import level
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.features import FeatureUpdateKey, UpdateFeaturesRequest
 from odradek.sim.clients.client import Client, ClientOperation, Program, Sleep

@@ -1,7 +1,7 @@
 """This module finds the durations of the core, and shortens them for the time of one run.
 
 A *duration* is a constant of a module in `core/` that is an integer with `MS` or `NS` in its name, or a `BACKOFF`,
-whose longest pause counts. Its name is its path below `core`, such as "watchdog.disk.HUNG_MS", without a `ROOM`. So a
+whose longest pause counts. Its name is its path below `core`, such as "watchdog.disk.HUNG_MS", without a `LAYER`. So a
 new constant needs no entry anywhere, and a production node pays nothing. A plan lists the shortened ones in
 `Plan.durations`.
 
@@ -31,8 +31,8 @@ CHECK: Final = "watchdog.watchdog.CHECK_MS_MIN"
 NAME: Final = re.compile(r"\b(?:[A-Z0-9_]+(?<!_PER)_(?:MS|NS)(?:_[A-Z0-9_]+)?|[A-Z0-9_]*BACKOFF)\b")
 DEFINITION: Final = re.compile(rf"\n({NAME.pattern})(?::[^=\n]+)? = ")
 IMPORT: Final = re.compile(r"\nfrom odradek\.core\.([\w.]+) import (\([^)]*\)|.*)")
-ROOM: Final = re.compile(r"^(log|features\.groups|features\.tiering)\.(?!classic\.)\w+(?=\.)")
-"""The folders into which three large packages are divided. They are no part of a duration's name, so a module can move
+LAYER: Final = re.compile(r"^(controller|log|features\.groups|features\.tiering)\.(?!classic\.)\w+(?=\.)")
+"""The folders into which four large packages are divided. They are no part of a duration's name, so a module can move
 between them, and stored plans and the draws of seeds stay the same."""
 
 
@@ -69,7 +69,7 @@ def read_sources() -> Iterator[tuple[str, str]]:
 
 def duration_name(module: str, constant: str) -> str:
     """Return the name that plans use for a constant of a module of the core."""
-    return ROOM.sub(r"\1", module.removeprefix(CORE)) + "." + constant
+    return LAYER.sub(r"\1", module.removeprefix(CORE)) + "." + constant
 
 
 @cache
@@ -83,7 +83,7 @@ def all_durations() -> dict[str, Duration]:
             if isinstance(value, int | ExponentialBackoff):
                 units_per_ms = MS if "NS" in constant.split("_") else 1
                 name = duration_name(module, constant)
-                assert name not in found, f"two rooms have the duration {name}"
+                assert name not in found, f"two layers have the duration {name}"
                 found[name] = Duration(value, units_per_ms, [module])
     for module, source in sources.items():
         for origin, imported in IMPORT.findall(source):

@@ -9,8 +9,8 @@ Invariant: every initial voter starts with the same snapshot, which names these 
 
 from collections.abc import Mapping, Sequence
 
-from odradek.core.controller import features
-from odradek.core.controller.image import Image
+from odradek.core.controller.brokers import features
+from odradek.core.controller.state.image import Image
 from odradek.core.limits import Limits
 from odradek.core.metadata.first_snapshot import BEGINNING, first_snapshot
 from odradek.core.metadata.snapshots import encode, file_of

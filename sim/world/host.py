@@ -18,7 +18,7 @@ import attrs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.config.values import BrokerConfig, parse_broker
-from odradek.core.controller.identity import Identity
+from odradek.core.controller.state.identity import Identity
 from odradek.core.kernel.advertised import Machine, with_addresses
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.limits import Limits

@@ -5,7 +5,7 @@ It only reads, and relies on the committed metadata of the active controller.
 
 from collections.abc import Container, Iterable, Mapping
 
-from odradek.core.controller.image import Image
+from odradek.core.controller.state.image import Image
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.types import Offset, TopicPartition
 from odradek.sim.world.host import AMONG_NODES, Host

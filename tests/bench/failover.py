@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 from odradek.core import events as ev
 from odradek.core.base.notes import BROKER_FENCED, HAND_OVER_FORCED
-from odradek.core.controller.image import PartitionImage
+from odradek.core.controller.state.image import PartitionImage
 from odradek.core.types import MS, ConnId, Now
 from odradek.core.wire.placement import ElectLeadersRequest
 from odradek.core.wire.produce import PartitionProduceData

@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from odradek.core.controller.identity import new_identity
+from odradek.core.controller.state.identity import new_identity
 from odradek.core.watchdog.watchdog import SLOW_DISK
 from odradek.io.broker.storage.datadir import DataDir
 from odradek.io.testing import Broker, Cluster

@@ -8,7 +8,7 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.config.broker import RACK_AWARE
-from odradek.core.controller.image import PartitionImage
+from odradek.core.controller.state.image import PartitionImage
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.log.commit.fullness import SPACE_AVAILABLE

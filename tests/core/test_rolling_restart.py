@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core.base.notes import ISR_SHRUNK, NODE_GONE
-from odradek.core.controller.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.placement import AlterPartitionReassignmentsRequest
 from odradek.core.wire.topics import CreatePartitionsRequest, CreatePartitionsTopic

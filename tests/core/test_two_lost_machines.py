@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from odradek.core.controller.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.wire.keys import ApiKey
 from tests.support.bad_machines import PROMISED_MS, BadMachines
 from tests.support.exchanges import batch, coordinating, creation, produced, production, read_all

@@ -12,7 +12,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from odradek.core.controller import brokers, in_sync, partitions
+from odradek.core.controller.brokers import brokers, in_sync
+from odradek.core.controller.partitions import partitions
 from tests.core.controller.controller_world import MAY_REST, World, walk
 from tests.support.walks import Bug, InvariantBroken, named
 

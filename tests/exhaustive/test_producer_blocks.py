@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from odradek.core.controller.image import Image
+from odradek.core.controller.state.image import Image
 from tests.core.controller.test_producer_blocks import elect_and_reserve, mirroring
 
 

@@ -13,7 +13,7 @@ import attrs
 from odradek.core import effects as do
 from odradek.core import events as ev
 from odradek.core.config.values import parse_broker
-from odradek.core.controller.identity import Identity
+from odradek.core.controller.state.identity import Identity
 from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.share_partitions.partition import SharePartition
 from odradek.core.kernel.lifecycle import Stage

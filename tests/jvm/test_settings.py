@@ -13,7 +13,7 @@ from odradek.core.config.broker import BROKER, SINGLE_NODE_DEFAULTS
 from odradek.core.config.kafka import UNIMPLEMENTED
 from odradek.core.config.setting import ConfigError, read
 from odradek.core.config.topic import ACCEPTED, is_odradek_only
-from odradek.core.controller.describe import broker_setting_named
+from odradek.core.controller.topics.describe import broker_setting_named
 from odradek.io.cli.commands import main
 from odradek.io.cli.shims import tools
 from odradek.io.testing import Broker

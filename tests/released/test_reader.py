@@ -13,10 +13,10 @@ import pytest
 from odradek.core.config.broker import BROKER
 from odradek.core.config.kafka import UNIMPLEMENTED
 from odradek.core.config.topic import ACCEPTED
-from odradek.core.controller import level
-from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE
-from odradek.core.controller.records import Metadata, encode
-from odradek.core.controller.settings import SET
+from odradek.core.controller.state import level
+from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE
+from odradek.core.controller.state.records import Metadata, encode
+from odradek.core.controller.topics.settings import SET
 from odradek.core.limits import Limits
 from odradek.core.types import NodeId
 from odradek.core.wire.brokers import BrokerRegistrationRequestFeature

@@ -13,7 +13,7 @@ from types import ModuleType
 import pytest
 from confluent_kafka.admin import AdminClient
 
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.io.client import Client
 from odradek.io.client.admin.cluster import describe_cluster
 from odradek.io.testing import Broker, BrokerFailed, Cluster

@@ -5,7 +5,7 @@ from types import SimpleNamespace as Fake
 import attrs
 import pytest
 
-from odradek.core.controller.image import PartitionImage
+from odradek.core.controller.state.image import PartitionImage
 from odradek.core.effects import Append
 from odradek.core.log.segments.segment import log_file
 from odradek.core.records.build import Record, build

@@ -6,7 +6,7 @@ from pathlib import Path
 import attrs
 import pytest
 
-from odradek.core.controller import comparison
+from odradek.core.controller.partitions import comparison
 from odradek.sim.checkers.account import ledger
 from odradek.sim.checkers.model import Payload
 from odradek.sim.checkers.trial_recoveries import TrialRecoveries

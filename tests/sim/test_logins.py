@@ -4,7 +4,7 @@ import attrs
 import pytest
 
 from odradek.core.connections.login import Login
-from odradek.core.controller import users
+from odradek.core.controller.access import users
 from odradek.core.security.sasl import plain
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.run import OK, perform

@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable
 from random import Random
 
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.io.testing import BrokerFailed
 from tests.soak.faults import MOODS, started
 from tests.soak.moves import move

@@ -5,7 +5,7 @@ from typing import Any
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.controller.image import Image, PartitionImage
+from odradek.core.controller.state.image import Image, PartitionImage
 from odradek.core.types import MS
 from odradek.core.wire.node_state import DescribeNodeStateRequest
 from odradek.core.wire.topics import CreatableReplicaAssignment

@@ -3,8 +3,8 @@
 from itertools import count
 
 from odradek.core.config.values import parse_broker
-from odradek.core.controller import records as r
-from odradek.core.controller.image import GROUP_RESOURCE, Image
+from odradek.core.controller.state import records as r
+from odradek.core.controller.state.image import GROUP_RESOURCE, Image
 from odradek.core.features.groups.context.cluster_view import ClusterView
 
 

@@ -3,7 +3,7 @@
 from copy import deepcopy
 
 from odradek.core.config.values import parse_broker
-from odradek.core.controller.identity import id_text
+from odradek.core.controller.state.identity import id_text
 from odradek.core.wire.quorum import AddRaftVoterRequest, AddRaftVoterRequestListener
 from odradek.core.wire.topics import CreatableTopic, CreateTopicsRequest
 from odradek.io.broker.storage.datadir import INITIAL_CONTROLLERS

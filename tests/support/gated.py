@@ -3,9 +3,9 @@
 from random import Random
 from typing import Any
 
-from odradek.core.controller.gate_records import NO_EVIDENCE, CopyEvidence
-from odradek.core.controller.identity import Identity
-from odradek.core.controller.image import Image, PartitionImage
+from odradek.core.controller.state.gate_records import NO_EVIDENCE, CopyEvidence
+from odradek.core.controller.state.identity import Identity
+from odradek.core.controller.state.image import Image, PartitionImage
 from odradek.core.limits import Limits
 from odradek.core.log.partition.log import Log
 from odradek.core.log.store import log_name

@@ -14,7 +14,7 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.base.machine import Out
 from odradek.core.config.values import parse_broker
-from odradek.core.controller.identity import Identity
+from odradek.core.controller.state.identity import Identity
 from odradek.core.limits import Limits
 from odradek.core.log.commit.fullness import RESERVE
 from odradek.core.maintenance.compaction.copying import clean

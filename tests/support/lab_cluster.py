@@ -10,8 +10,8 @@ from typing import Any
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.controller import level
-from odradek.core.controller.identity import Identity
+from odradek.core.controller.state import level
+from odradek.core.controller.state.identity import Identity
 from odradek.core.limits import Limits
 from odradek.core.types import MS, ConnId
 from odradek.sim.world.bucket import Objects

@@ -13,8 +13,8 @@ import tarfile
 from io import BytesIO
 from pathlib import Path
 
-from odradek.core.controller import level
-from odradek.core.controller.features import FEATURES
+from odradek.core.controller.brokers.features import FEATURES
+from odradek.core.controller.state import level
 from odradek.core.wire.registry import APIS, shapes
 from odradek.io.testing import SERVE
 

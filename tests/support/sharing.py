@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from odradek.core.controller.image import GROUP_RESOURCE
+from odradek.core.controller.state.image import GROUP_RESOURCE
 from odradek.core.wire import share as wire
 from odradek.core.wire import share_offsets
 from odradek.sim.clients.scripted.share_session import Acknowledgement, ScriptedShareSession

@@ -5,7 +5,7 @@ from typing import Any
 import attrs
 
 from odradek.core import effects as ef
-from odradek.core.controller.image import PartitionImage
+from odradek.core.controller.state.image import PartitionImage
 from odradek.core.features.tiering.layout import names
 from odradek.core.limits import Limits
 from odradek.core.log.partition.log import Log

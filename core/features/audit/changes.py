@@ -7,8 +7,8 @@ the log by accident.
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from odradek.core.controller.image import Image
-from odradek.core.controller.names import NAME_CHARS_MAX
+from odradek.core.controller.state.image import Image
+from odradek.core.controller.state.names import NAME_CHARS_MAX
 from odradek.core.features.audit.lines import Value
 from odradek.core.features.audit.ports import AuditServices
 

@@ -3,8 +3,8 @@
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
-from odradek.core.controller.features import IMPLICIT_LEVELS, levels
-from odradek.core.controller.identity import id_text
+from odradek.core.controller.brokers.features import IMPLICIT_LEVELS, levels
+from odradek.core.controller.state.identity import id_text
 from odradek.core.features.audit.changes import Change, Description, newest_image
 from odradek.core.features.audit.lines import Value
 from odradek.core.features.audit.ports import AuditServices

@@ -11,10 +11,10 @@ from typing import Any, Final
 from odradek.core.config.groups import GROUP
 from odradek.core.config.setting import Setting
 from odradek.core.config.topic import ACCEPTED
-from odradek.core.controller.describe import broker_setting_named
-from odradek.core.controller.image import BROKER_RESOURCE, CLIENT_METRICS_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
-from odradek.core.controller.settings import DELETE
-from odradek.core.controller.subscriptions import setting_definitions
+from odradek.core.controller.state.image import BROKER_RESOURCE, CLIENT_METRICS_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
+from odradek.core.controller.topics.describe import broker_setting_named
+from odradek.core.controller.topics.settings import DELETE
+from odradek.core.controller.topics.subscriptions import setting_definitions
 from odradek.core.features.audit.changes import Change, Description, Results, newest_image
 from odradek.core.features.audit.ports import AuditServices
 from odradek.core.requests.loggers import BROKER_LOGGER, ROOT

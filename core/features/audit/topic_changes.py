@@ -4,9 +4,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
 from typing import Any, Final
 
-from odradek.core.controller.identity import id_text
-from odradek.core.controller.image import NO_LEADER, TOPIC_RESOURCE, Image, PartitionImage, TopicImage
-from odradek.core.controller.leaders import UNCLEAN
+from odradek.core.controller.partitions.leaders import UNCLEAN
+from odradek.core.controller.state.identity import id_text
+from odradek.core.controller.state.image import NO_LEADER, TOPIC_RESOURCE, Image, PartitionImage, TopicImage
 from odradek.core.errors import ErrorCode
 from odradek.core.features.audit.changes import Change, Description, Results, by_partition, newest_image, partition_name
 from odradek.core.features.audit.lines import LINES_PER_SOURCE, Value

@@ -4,7 +4,7 @@
 
 from typing import Final
 
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.core.kernel.broker import Handler
 from odradek.core.requests.declaration import (
     BETWEEN_NODES,

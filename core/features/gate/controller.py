@@ -7,13 +7,13 @@ loses its log gets a new partition epoch, so a report from before that loss is i
 from typing import Final
 
 from odradek.core.base.offset_ranges import OffsetSet, difference, intersection, union, widened
-from odradek.core.controller import level
-from odradek.core.controller.brokers import registration_of
-from odradek.core.controller.gate_records import NO_EVIDENCE, CopyEvidence, GapReport, evidence_record, offsets_in
-from odradek.core.controller.image import PartitionImage
-from odradek.core.controller.partitions import PartitionChanges, can_finish_reassignment
-from odradek.core.controller.records import Metadata
-from odradek.core.controller.view import Decision, View
+from odradek.core.controller.brokers.brokers import registration_of
+from odradek.core.controller.partitions.partitions import PartitionChanges, can_finish_reassignment
+from odradek.core.controller.state import level
+from odradek.core.controller.state.gate_records import NO_EVIDENCE, CopyEvidence, GapReport, evidence_record, offsets_in
+from odradek.core.controller.state.image import PartitionImage
+from odradek.core.controller.state.records import Metadata
+from odradek.core.controller.state.view import Decision, View
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.files.gap_files import GAPS_MAX
 from odradek.core.types import NO_OFFSET, NodeId, TopicPartition

@@ -9,9 +9,9 @@ from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
-from odradek.core.controller.gate_records import CopyEvidenceRecord
-from odradek.core.controller.image import NO_LEADER, Image
-from odradek.core.controller.records import Metadata
+from odradek.core.controller.state.gate_records import CopyEvidenceRecord
+from odradek.core.controller.state.image import NO_LEADER, Image
+from odradek.core.controller.state.records import Metadata
 from odradek.core.errors import ErrorCode
 from odradek.core.features.feature import Feature
 from odradek.core.features.gate.apis import APIS

@@ -21,9 +21,9 @@ from collections.abc import Callable
 from odradek.core.base.facts import ReplicaDamaged
 from odradek.core.base.machine import Out
 from odradek.core.base.offset_ranges import OffsetInterval, OffsetSet, between, difference, union
-from odradek.core.controller.gate import has_more_records
-from odradek.core.controller.gate_records import CopyEvidence
-from odradek.core.controller.image import PartitionImage
+from odradek.core.controller.partitions.gate import has_more_records
+from odradek.core.controller.state.gate_records import CopyEvidence
+from odradek.core.controller.state.image import PartitionImage
 from odradek.core.features.gate.gap_scan import GapScan
 from odradek.core.features.gate.ports import GateServices
 from odradek.core.log.partition.log import Log

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import CallbackTask, Sweep
-from odradek.core.controller.image import PartitionImage
+from odradek.core.controller.state.image import PartitionImage
 from odradek.core.features.gate.controller import REPORTS_MAX
 from odradek.core.features.gate.ports import GateServices
 from odradek.core.features.gate.watch import PartitionWatch

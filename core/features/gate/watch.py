@@ -14,11 +14,15 @@ from typing import Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.base.offset_ranges import OffsetInterval, OffsetSet, between, union
-from odradek.core.controller import level
-from odradek.core.controller.gate import first_uncovered_upload
-from odradek.core.controller.gate_records import NO_EVIDENCE, CopyEvidence, spans_of
-from odradek.core.controller.image import PartitionImage
-from odradek.core.controller.partitions import awaited_successors, can_finish_reassignment, has_new_replicas_in_sync
+from odradek.core.controller.partitions.gate import first_uncovered_upload
+from odradek.core.controller.partitions.partitions import (
+    awaited_successors,
+    can_finish_reassignment,
+    has_new_replicas_in_sync,
+)
+from odradek.core.controller.state import level
+from odradek.core.controller.state.gate_records import NO_EVIDENCE, CopyEvidence, spans_of
+from odradek.core.controller.state.image import PartitionImage
 from odradek.core.effects import Remove
 from odradek.core.features.gate.controller import is_unaware_of, with_report
 from odradek.core.features.gate.local_gaps import LocalGaps

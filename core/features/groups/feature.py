@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.totals import Total, total_of
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.features.feature import Feature
 from odradek.core.features.groups.apis import APIS
 from odradek.core.features.groups.context.config import group_config

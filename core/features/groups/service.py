@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.newest import NewestConnections
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.coordinator.host import ShardKind
 from odradek.core.coordinator.hosts import ShardHosts
 from odradek.core.coordinator.routing import shard_of

@@ -8,9 +8,9 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from odradek.core.base.machine import Out
-from odradek.core.controller.image import Image
-from odradek.core.controller.mirror_records import MirroringRecord, MirrorPartitionRecord, MirrorRecord
-from odradek.core.controller.records import Metadata
+from odradek.core.controller.state.image import Image
+from odradek.core.controller.state.mirror_records import MirroringRecord, MirrorPartitionRecord, MirrorRecord
+from odradek.core.controller.state.records import Metadata
 from odradek.core.features.feature import Feature
 from odradek.core.features.mirroring.apis import APIS
 from odradek.core.kernel.broker import Broker

@@ -10,7 +10,7 @@ from typing import Any, Final
 from odradek.core.base.machine import Out
 from odradek.core.connections.refusals import report_refusal
 from odradek.core.connections.session import Call
-from odradek.core.controller.ports import ImageServices
+from odradek.core.controller.state.ports import ImageServices
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
 from odradek.core.features.groups.handlers import resets
 from odradek.core.features.groups.handlers.provision import Provision

@@ -22,7 +22,7 @@ from odradek.core.base.client_notes import ClientEvent, NoteKind
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import SHARE_LIMIT_REACHED
 from odradek.core.config.shares import duration_ms
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.core.effects import Chunks
 from odradek.core.errors import ErrorCode, Refused, received_code
 from odradek.core.features.share_partitions import reading, states

@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING, Any, Final
 from odradek.core.base.facts import Soon
 from odradek.core.base.machine import Out
 from odradek.core.base.work import CallbackTask
-from odradek.core.controller.image import NO_LEADER
-from odradek.core.controller.names import SHARE_STATE_TOPIC
+from odradek.core.controller.state.image import NO_LEADER
+from odradek.core.controller.state.names import SHARE_STATE_TOPIC
 from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import ErrorCode
 from odradek.core.features.share_partitions.coordinator_shard import StateResult

@@ -11,9 +11,9 @@ from random import Random
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from odradek.core.connections.newest import NewestConnections
-from odradek.core.controller.features import SHARE_VERSION
-from odradek.core.controller.image import GROUP_RESOURCE
-from odradek.core.controller.names import SHARE_STATE_TOPIC
+from odradek.core.controller.brokers.features import SHARE_VERSION
+from odradek.core.controller.state.image import GROUP_RESOURCE
+from odradek.core.controller.state.names import SHARE_STATE_TOPIC
 from odradek.core.coordinator.host import ShardKind
 from odradek.core.coordinator.hosts import ShardHosts
 from odradek.core.coordinator.memory import CoordinatorMemory

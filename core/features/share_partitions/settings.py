@@ -4,8 +4,8 @@ from typing import NamedTuple
 
 from odradek.core.config import shares as names
 from odradek.core.config.setting import INT_MAX
-from odradek.core.controller.features import SHARE_VERSION
-from odradek.core.controller.image import GROUP_RESOURCE
+from odradek.core.controller.brokers.features import SHARE_VERSION
+from odradek.core.controller.state.image import GROUP_RESOURCE
 from odradek.core.features.groups.context.cluster_view import ClusterView
 from odradek.core.features.groups.context.settings import (
     SHARE_DELIVERY_COUNT_LIMIT,

@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple
 from odradek.core.base.machine import Out
 from odradek.core.cluster.controllers import INTERNAL_CONN
 from odradek.core.connections.session import Call
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.handlers.share_handlers import check_shares

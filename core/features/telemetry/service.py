@@ -14,8 +14,8 @@ from odradek.core.base.timers import Timers
 from odradek.core.config.client_metrics import ALL, INTERVAL_MS, SELECTORS, MetricsSubscription, subscription
 from odradek.core.config.pattern import Matcher, OutOfSteps
 from odradek.core.connections.session import Call
-from odradek.core.controller import subscriptions
-from odradek.core.controller.image import CLIENT_METRICS_RESOURCE, Image
+from odradek.core.controller.state.image import CLIENT_METRICS_RESOURCE, Image
+from odradek.core.controller.topics import subscriptions
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
 from odradek.core.features.telemetry.readings import Readings
 from odradek.core.limits import Limits

@@ -11,12 +11,12 @@ from collections.abc import Iterator
 from typing import Final
 
 from odradek.core.config.tiering import ENABLE
-from odradek.core.controller import level
-from odradek.core.controller.brokers import registration_of
-from odradek.core.controller.image import TOPIC_RESOURCE, Image, is_true
-from odradek.core.controller.records import ConfigRecord, Metadata, PartitionChangeRecord
-from odradek.core.controller.tier_records import IncarnationRecord, tier_in, tier_record
-from odradek.core.controller.view import Decision, View
+from odradek.core.controller.brokers.brokers import registration_of
+from odradek.core.controller.state import level
+from odradek.core.controller.state.image import TOPIC_RESOURCE, Image, is_true
+from odradek.core.controller.state.records import ConfigRecord, Metadata, PartitionChangeRecord
+from odradek.core.controller.state.tier_records import IncarnationRecord, tier_in, tier_record
+from odradek.core.controller.state.view import Decision, View
 from odradek.core.log.partition.tier import NO_GENERATION, Tier
 from odradek.core.types import Offset, TopicPartition
 from odradek.core.wire.mirrors import OFFSET_MAX

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 from odradek.core.base.machine import Out
 from odradek.core.config.values import TopicConfig
-from odradek.core.controller.records import Metadata
-from odradek.core.controller.tier_records import TieringRecord, TierRecord
+from odradek.core.controller.state.records import Metadata
+from odradek.core.controller.state.tier_records import TieringRecord, TierRecord
 from odradek.core.features.feature import Feature
 from odradek.core.features.tiering.apis import APIS
 from odradek.core.kernel.broker import Broker

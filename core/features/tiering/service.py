@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING, Final
 from odradek.core.base.machine import Out
 from odradek.core.base.traffic import TierTraffic
 from odradek.core.base.work import Sweep
-from odradek.core.controller import level
-from odradek.core.controller.era import Origin
-from odradek.core.controller.image import PartitionImage
+from odradek.core.controller.state import level
+from odradek.core.controller.state.era import Origin
+from odradek.core.controller.state.image import PartitionImage
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.tiering.bucket.store_requests import Completion, StoreCalls
 from odradek.core.features.tiering.caching.cache import ChunkCache

@@ -18,7 +18,7 @@ from odradek.core.base.facts import Soon
 from odradek.core.base.machine import Out
 from odradek.core.connections.newest import sender_of
 from odradek.core.connections.session import Call
-from odradek.core.controller.names import TRANSACTIONS_TOPIC
+from odradek.core.controller.state.names import TRANSACTIONS_TOPIC
 from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import ErrorCode, Refused, RoutineRefusal
 from odradek.core.features.transactions.batching import Batcher

@@ -5,7 +5,7 @@ producers without transactions use them too."""
 
 from typing import Final
 
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Handler
 from odradek.core.requests.declaration import (

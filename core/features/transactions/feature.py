@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from odradek.core.cluster.totals import Total, total_of
-from odradek.core.controller.names import TRANSACTIONS_TOPIC
+from odradek.core.controller.state.names import TRANSACTIONS_TOPIC
 from odradek.core.features.feature import Feature
 from odradek.core.features.transactions.apis import APIS
 from odradek.core.kernel.broker import Broker, Handler

@@ -16,8 +16,8 @@ from odradek.core.base.notes import FENCED_PRODUCER_REFUSED
 from odradek.core.connections.newest import drop_delayed, sender_of
 from odradek.core.connections.refusals import report_refusal
 from odradek.core.connections.session import Call, CallUnblocked
-from odradek.core.controller import level
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state import level
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.coordinator.routing import shard_of
 from odradek.core.errors import BoundExceeded, ErrorCode
 from odradek.core.features.transactions.key import TRANSACTIONS

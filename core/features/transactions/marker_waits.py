@@ -15,7 +15,7 @@ from odradek.core.base.machine import Out
 from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.connections.session import Call, CallUnblocked
-from odradek.core.controller.names import TRANSACTIONS_TOPIC
+from odradek.core.controller.state.names import TRANSACTIONS_TOPIC
 from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import ErrorCode
 from odradek.core.features.transactions.key import TRANSACTIONS

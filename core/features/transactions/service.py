@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 from odradek.core.base.machine import Out
 from odradek.core.config.totals import NEARLY_FULL, TXN_IDS
 from odradek.core.connections.newest import NewestConnections
-from odradek.core.controller.names import TRANSACTIONS_TOPIC
+from odradek.core.controller.state.names import TRANSACTIONS_TOPIC
 from odradek.core.coordinator.host import ShardHost, ShardKind, ShardRequester
 from odradek.core.coordinator.hosts import ShardHosts
 from odradek.core.coordinator.memory import CoordinatorMemory

@@ -16,7 +16,7 @@ from odradek.core.base.client_notes import TOPICS_PER_EVENT, ClientEvent, NoteKi
 from odradek.core.base.facts import Returned
 from odradek.core.base.notes import TRANSACTION_TIMED_OUT, TRANSACTIONAL_ID_EXPIRED
 from odradek.core.base.timers import Timers
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.coordinator.error_codes import coordinator_error
 from odradek.core.coordinator.memory import CoordinatorMemory, family_of
 from odradek.core.coordinator.out import Budget, Record, Reply, ShardAppend, ShardOut, Ticket

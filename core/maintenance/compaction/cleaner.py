@@ -16,7 +16,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.notes import LOG_COMPACTED
 from odradek.core.base.observations import Observed
 from odradek.core.base.work import Sweep
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.core.effects import Clean, Remove, StopCleaning
 from odradek.core.log.config import CompactionConfig
 from odradek.core.log.files.tokens import Copied, Dropped

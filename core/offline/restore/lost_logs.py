@@ -7,7 +7,7 @@ every group's offset stays valid.
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
-from odradek.core.controller.image import TopicImage
+from odradek.core.controller.state.image import TopicImage
 from odradek.core.features.tiering.layout.description import CLUSTER, DescribedCluster, folder_of
 from odradek.core.offline.restore import undescribed
 from odradek.core.offline.restore.copied_log import CopyReader

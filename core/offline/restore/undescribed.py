@@ -6,8 +6,8 @@ replica, and keeps its records for ever.
 """
 
 from odradek.core.config.tiering import ENABLE
-from odradek.core.controller import records
-from odradek.core.controller.image import TOPIC_RESOURCE, Image
+from odradek.core.controller.state import records
+from odradek.core.controller.state.image import TOPIC_RESOURCE, Image
 from odradek.core.features.tiering.layout import description, names
 from odradek.core.features.tiering.layout.description import DescribedCluster
 from odradek.core.features.tiering.reconciling.receipts import parse_receipt

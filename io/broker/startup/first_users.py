@@ -6,7 +6,7 @@ Invariant: no error repeats a part of the option's text, which contains password
 import re
 from base64 import b64decode
 
-from odradek.core.controller.users import credential
+from odradek.core.controller.access.users import credential
 from odradek.core.errors import Refused
 from odradek.core.security.sasl.records import UserScramCredentialRecord
 from odradek.core.security.sasl.scram import ITERATIONS_MAX, ITERATIONS_MIN

@@ -9,7 +9,7 @@ import os
 import re
 from typing import NoReturn
 
-from odradek.core.controller.identity import Identity, id_bytes, id_text
+from odradek.core.controller.state.identity import Identity, id_bytes, id_text
 from odradek.core.errors import Refused
 from odradek.core.errors import Unusable as Unusable  # noqa: PLC0414 - re-exported
 from odradek.core.security.sasl.records import UserScramCredentialRecord

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from random import Random
 
-from odradek.core.controller.identity import new_identity
+from odradek.core.controller.state.identity import new_identity
 from odradek.io.base.private_files import DIRECTORY_MODE
 from odradek.io.broker.startup.process import escaped
 from odradek.io.broker.storage.datadir import MARKER, DataDir, Unusable

@@ -8,7 +8,7 @@ Invariant: a value that the cluster did not report is shown as `-`, never as 0.
 import json
 from collections.abc import Iterable
 
-from odradek.core.controller.identity import id_text
+from odradek.core.controller.state.identity import id_text
 from odradek.core.raft.voters import NO_DIRECTORY
 from odradek.io.base.text import shown
 from odradek.io.cli.shared.lazily import verb_in as _in

@@ -16,8 +16,8 @@ from random import Random
 from odradek.core.config.address import parse_address, why_invalid_host
 from odradek.core.config.node import CONTROLLER_ROLE
 from odradek.core.config.values import BrokerConfig
-from odradek.core.controller import features
-from odradek.core.controller.identity import Identity, id_bytes, new_identity
+from odradek.core.controller.brokers import features
+from odradek.core.controller.state.identity import Identity, id_bytes, new_identity
 from odradek.core.metadata.first_snapshot import first_snapshot
 from odradek.core.raft.voters import Endpoint, ReplicaKey, Voter, VoterSet, voter_set
 from odradek.core.security.sasl.records import UserScramCredentialRecord

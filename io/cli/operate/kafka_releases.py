@@ -1,6 +1,6 @@
 """This module lists Apache Kafka's names for the levels of `metadata.version`, and the levels of its other features.
 
-The data is that of Kafka 4.4.  The levels that Odradek supports are in `core.controller.features`.
+The data is that of Kafka 4.4.  The levels that Odradek supports are in `core.controller.brokers.features`.
 """
 
 from odradek.io.base.errors import Usage

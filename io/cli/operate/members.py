@@ -1,7 +1,7 @@
 """The commands `odradek cluster add-controller`, `remove-controller` and `unregister` change the members of a cluster.
 They print the same messages as Kafka's tools."""
 
-from odradek.core.controller.identity import id_bytes, id_text
+from odradek.core.controller.state.identity import id_bytes, id_text
 from odradek.core.raft.voters import ReplicaKey
 from odradek.core.types import NodeId
 from odradek.io.base.errors import Failed, Usage

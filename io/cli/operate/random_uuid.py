@@ -3,7 +3,7 @@
 import os
 from random import Random
 
-from odradek.core.controller.identity import new_cluster_id
+from odradek.core.controller.state.identity import new_cluster_id
 from odradek.io.cli.shared.terminal import Parser, run
 
 

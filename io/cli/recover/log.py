@@ -16,8 +16,8 @@ from pathlib import Path
 
 from odradek.core.config.node import parse_voters
 from odradek.core.config.setting import ConfigError
-from odradek.core.controller.era import NO_ERA_ID
-from odradek.core.controller.identity import id_bytes
+from odradek.core.controller.state.era import NO_ERA_ID
+from odradek.core.controller.state.identity import id_bytes
 from odradek.core.offline.fork import Fork
 from odradek.core.offline.other_replicas import OtherReplica
 from odradek.core.offline.ports import Row, StoppedNode

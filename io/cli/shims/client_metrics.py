@@ -3,7 +3,7 @@
 import argparse
 from random import SystemRandom
 
-from odradek.core.controller.identity import new_cluster_id
+from odradek.core.controller.state.identity import new_cluster_id
 from odradek.io.base.errors import Usage
 from odradek.io.base.text import shown
 from odradek.io.cli.shared.destructive import announce

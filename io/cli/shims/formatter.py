@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 
-from odradek.core.controller.identity import id_text
+from odradek.core.controller.state.identity import id_text
 from odradek.core.errors import Refused
 from odradek.core.records.batch import parse
 from odradek.core.records.read import Record

@@ -6,7 +6,7 @@ The formatting itself is in `cli.operate.format`.
 import argparse
 import os
 
-from odradek.core.controller.identity import id_text
+from odradek.core.controller.state.identity import id_text
 from odradek.io.base.errors import Usage
 from odradek.io.broker.storage.datadir import Unusable, read_identity
 from odradek.io.cli import commands

@@ -3,7 +3,7 @@ recognizes the ACLs that a broker would store although they do not do what they 
 
 from collections.abc import Iterable, Sequence
 
-from odradek.core.controller.names import why_invalid
+from odradek.core.controller.state.names import why_invalid
 from odradek.core.security.acl import (
     APPLICABLE,
     CREATION,

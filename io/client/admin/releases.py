@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from odradek.core.config.address import Address
-from odradek.core.controller.level import FEATURE
+from odradek.core.controller.state.level import FEATURE
 from odradek.core.types import RELEASE_QUERY, VERSION
 from odradek.core.wire.versions import ApiVersionsRequest
 from odradek.io.client import Client

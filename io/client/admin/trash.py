@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from odradek.core.controller.identity import id_text
+from odradek.core.controller.state.identity import id_text
 from odradek.core.log.files.trash_names import Reason
 from odradek.core.types import batched
 from odradek.core.wire.trash import (

@@ -12,7 +12,7 @@ import sys
 from collections.abc import Callable
 from typing import NamedTuple, Protocol, TypeVar
 
-from odradek.core.controller.names import why_invalid
+from odradek.core.controller.state.names import why_invalid
 from odradek.core.errors import Refused
 from odradek.core.security.acl import (
     CLUSTER_NAME,

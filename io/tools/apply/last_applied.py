@@ -11,7 +11,7 @@ import json
 from collections.abc import Collection
 from time import time
 
-from odradek.core.controller.names import LAST_APPLIED_TOPIC
+from odradek.core.controller.state.names import LAST_APPLIED_TOPIC
 from odradek.core.errors import ErrorCode
 from odradek.core.records.batch import GZIP
 from odradek.core.records.read import Record

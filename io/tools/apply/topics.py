@@ -5,7 +5,7 @@ from contextlib import suppress
 from functools import cached_property, partial
 
 from odradek.core.config.topic_policy import DELETION_PROTECTION, MIN_FACTOR_RULE, MIN_ISR_RULE
-from odradek.core.controller.names import metric_name
+from odradek.core.controller.state.names import metric_name
 from odradek.core.security.acl import APPLICABLE, Operation, ResourceType
 from odradek.io.base.errors import Failed
 from odradek.io.base.text import lasting, plural

@@ -8,8 +8,8 @@ from odradek.core.config.setting import ConfigError, CopyRule, as_text
 from odradek.core.config.tiering import ENABLE
 from odradek.core.config.topic import names_copied
 from odradek.core.config.values import parse_stored, topic_config, with_dynamic
-from odradek.core.controller.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE, Image, is_true
-from odradek.core.controller.names import INTERNAL_TOPICS, OFFSETS_TOPIC, SHARE_STATE_TOPIC
+from odradek.core.controller.state.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE, Image, is_true
+from odradek.core.controller.state.names import INTERNAL_TOPICS, OFFSETS_TOPIC, SHARE_STATE_TOPIC
 from odradek.core.errors import Refused
 from odradek.core.features.groups.ledger import schema
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare, read_state_key, state_after

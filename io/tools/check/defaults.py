@@ -7,7 +7,7 @@ or share group.  The resource of a finding is the name of the setting.
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from odradek.core.controller.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
 from odradek.io.base.text import plural
 from odradek.io.tools.check.evidence import DEFAULT_FACTOR, Evidence
 from odradek.io.tools.check.findings import Command, Findings, Gap, Unchecked, on_nodes

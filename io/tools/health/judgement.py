@@ -7,7 +7,7 @@ Invariant: `judge` is pure. What is not known gives a gap, never a finding and n
 import shlex
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
-from odradek.core.controller.level import FEATURE
+from odradek.core.controller.state.level import FEATURE
 from odradek.core.events import DENIED
 from odradek.core.raft.voters import NO_DIRECTORY
 from odradek.io.base.text import lasting, sized

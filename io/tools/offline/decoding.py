@@ -12,9 +12,9 @@ from typing import Any
 
 from odradek.core.config.broker import BROKER
 from odradek.core.config.topic import ACCEPTED
-from odradek.core.controller import records as metadata
-from odradek.core.controller.identity import id_text
-from odradek.core.controller.names import METADATA_TOPIC, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
+from odradek.core.controller.state import records as metadata
+from odradek.core.controller.state.identity import id_text
+from odradek.core.controller.state.names import METADATA_TOPIC, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.errors import Refused
 from odradek.core.features.groups.ledger import schema as groups
 from odradek.core.features.groups.ledger import state_records

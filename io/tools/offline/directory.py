@@ -10,8 +10,8 @@ from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
-from odradek.core.controller.names import METADATA_TOPIC
-from odradek.core.controller.records import Metadata, TopicRecord
+from odradek.core.controller.state.names import METADATA_TOPIC
+from odradek.core.controller.state.records import Metadata, TopicRecord
 from odradek.core.errors import Refused
 from odradek.core.log.files.inventory import FILE_NAME, revision_of
 from odradek.core.log.store import partition_of

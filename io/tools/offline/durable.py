@@ -13,7 +13,7 @@ from pathlib import Path
 from random import Random
 from time import time
 
-from odradek.core.controller.identity import Identity
+from odradek.core.controller.state.identity import Identity
 from odradek.core.limits import MIB
 from odradek.core.log.files.trash_names import EntryOrigin, Reason
 from odradek.core.offline.ports import Row, StoppedNode, WritableDisk

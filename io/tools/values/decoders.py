@@ -11,7 +11,7 @@ user chooses that decoder.
 from collections.abc import Callable
 from typing import NamedTuple
 
-from odradek.core.controller.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
 from odradek.io.tools.values.connect import decode_envelope
 from odradek.io.tools.values.model import Decoded, Part, Undecodable
 from odradek.io.tools.values.names import AUTO, CONNECT, INTERNAL, RAW, SCHEMA, window_parts

@@ -8,8 +8,8 @@ Invariant: a record counts as deleted with its topic only if a client has reques
 
 from typing import Any
 
-from odradek.core.controller.image import TOPIC_RESOURCE, TopicImage
-from odradek.core.controller.names import INTERNAL_TOPICS
+from odradek.core.controller.state.image import TOPIC_RESOURCE, TopicImage
+from odradek.core.controller.state.names import INTERNAL_TOPICS
 from odradek.core.wire.produce import ProduceRequest
 from odradek.core.wire.topics import DeleteTopicsRequest
 from odradek.sim.checkers.account.evidence import Evidence, Partition

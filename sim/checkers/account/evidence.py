@@ -16,8 +16,8 @@ from typing import Final, NamedTuple
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.config.tiering import ENABLE
-from odradek.core.controller.comparison import WAIT_DIVISOR
-from odradek.core.controller.image import TOPIC_RESOURCE, Image, PartitionImage
+from odradek.core.controller.partitions.comparison import WAIT_DIVISOR
+from odradek.core.controller.state.image import TOPIC_RESOURCE, Image, PartitionImage
 from odradek.core.log.files.tokens import Appended
 from odradek.core.log.store import log_name, partition_of
 from odradek.core.replica.leader import Leader

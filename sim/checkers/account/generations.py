@@ -15,8 +15,8 @@ from collections.abc import Iterable
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.controller.image import TOPIC_RESOURCE
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.image import TOPIC_RESOURCE
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.features.groups.ledger.schema import GroupKey, read_group, read_key
 from odradek.sim.checkers.account.evidence import Evidence, Partition
 from odradek.sim.checkers.account.leader_logs import LeaderLog, LeaderLogs

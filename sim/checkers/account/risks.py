@@ -11,9 +11,9 @@ metadata, or for a difference between that metadata and the one of a recovered q
 from collections import defaultdict
 from collections.abc import Callable
 
-from odradek.core.controller.image import Image, PartitionImage
-from odradek.core.controller.jumps import EPOCH_JUMP
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.image import Image, PartitionImage
+from odradek.core.controller.state.jumps import EPOCH_JUMP
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.coordinator.routing import shard_of
 from odradek.core.log.store import log_name, partition_of
 from odradek.core.metadata.metadata_log import METADATA_LOG

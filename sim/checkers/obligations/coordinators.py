@@ -4,7 +4,7 @@ its response. `table.py` has the rule and the deadline of each."""
 from collections.abc import Iterator
 from typing import Any, Final
 
-from odradek.core.controller.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.states import GroupState
 from odradek.core.features.groups.modern.epoch_group import EpochGroup

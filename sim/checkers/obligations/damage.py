@@ -12,8 +12,8 @@ that the repair has left, and never from what the node believes.
 from collections.abc import Iterator
 
 from odradek.core.base.offset_ranges import OffsetInterval, OffsetSet, between, union
-from odradek.core.controller import level
-from odradek.core.controller.image import PartitionImage
+from odradek.core.controller.state import level
+from odradek.core.controller.state.image import PartitionImage
 from odradek.core.log.files.gap_files import GAP_SUFFIX, announced_gap
 from odradek.core.log.partition.log import Log
 from odradek.core.replica.follower import Follower

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Final
 
-from odradek.core.controller.image import TOPIC_RESOURCE, Image
+from odradek.core.controller.state.image import TOPIC_RESOURCE, Image
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.hand_over import Cause, HandOverPhase

@@ -6,7 +6,7 @@ miss a delay.
 
 from collections.abc import Iterator
 
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.core.features.tiering.layout.formats import DamagedObject, decode_manifest
 from odradek.core.log.partition.log import Log
 from odradek.core.log.partition.tier import Tier, continues

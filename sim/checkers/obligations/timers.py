@@ -11,7 +11,7 @@ from odradek.core.base.timers import Timers
 from odradek.core.connections.rate import AddressDelay
 from odradek.core.connections.reserve import UNTIL_ADMITTED
 from odradek.core.connections.throttling import Muted
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.context import shard_context
 from odradek.core.features.groups.context.shard_context import Timer

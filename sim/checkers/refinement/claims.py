@@ -15,8 +15,8 @@ from typing import Any, Final
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.controller.image import Image
-from odradek.core.controller.view import DecisionAction
+from odradek.core.controller.state.image import Image
+from odradek.core.controller.state.view import DecisionAction
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log.store import log_name
 from odradek.core.metadata.waiting import WrittenDecision

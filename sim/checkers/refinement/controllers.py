@@ -22,10 +22,10 @@ from collections.abc import Callable, Collection
 from functools import lru_cache
 from typing import Any, Final
 
-from odradek.core.controller.image import Image, PartitionImage
-from odradek.core.controller.in_sync import ANY_EPOCH
-from odradek.core.controller.partitions import ElectionSettings
-from odradek.core.controller.view import DecisionAction, LogsCompared
+from odradek.core.controller.brokers.in_sync import ANY_EPOCH
+from odradek.core.controller.partitions.partitions import ElectionSettings
+from odradek.core.controller.state.image import Image, PartitionImage
+from odradek.core.controller.state.view import DecisionAction, LogsCompared
 from odradek.sim.checkers.refinement.decisions import End, Known, Start
 from odradek.sim.checkers.refinement.modules import load_module
 from odradek.sim.checkers.refinement.walk import Walk

@@ -10,7 +10,7 @@ entry of `UNSEEN` names an existing action or branch.
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from odradek.core.controller.partitions import ElectionSettings
+from odradek.core.controller.partitions.partitions import ElectionSettings
 from odradek.sim.checkers.refinement import (
     controllers,
     eligible,

@@ -17,12 +17,12 @@ from typing import NamedTuple, Protocol
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.config.values import BrokerConfig, with_dynamic
-from odradek.core.controller import records as r
 from odradek.core.controller.controller import Controller
-from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image, PartitionImage, TopicImage
-from odradek.core.controller.jumps import EPOCH_JUMP, OFFSET_JUMP
-from odradek.core.controller.partitions import ElectionSettings, terms_of
-from odradek.core.controller.view import DecisionAction
+from odradek.core.controller.partitions.partitions import ElectionSettings, terms_of
+from odradek.core.controller.state import records as r
+from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image, PartitionImage, TopicImage
+from odradek.core.controller.state.jumps import EPOCH_JUMP, OFFSET_JUMP
+from odradek.core.controller.state.view import DecisionAction
 from odradek.core.log.partition.log import Log
 from odradek.core.metadata.metadata_log import MetadataLog
 from odradek.core.metadata.waiting import WrittenDecision

@@ -28,9 +28,9 @@ from collections.abc import Callable, Collection
 from functools import lru_cache
 from typing import Any, Final
 
-from odradek.core.controller.image import Image, PartitionImage
-from odradek.core.controller.partitions import ElectionSettings, is_undecidable
-from odradek.core.controller.view import DecisionAction
+from odradek.core.controller.partitions.partitions import ElectionSettings, is_undecidable
+from odradek.core.controller.state.image import Image, PartitionImage
+from odradek.core.controller.state.view import DecisionAction
 from odradek.sim.checkers.refinement.controllers import NO_ONE, registrations
 from odradek.sim.checkers.refinement.decisions import End, Known, Start
 from odradek.sim.checkers.refinement.modules import load_module

@@ -21,7 +21,7 @@ from zlib import crc32
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.controller.image import Image
+from odradek.core.controller.state.image import Image
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log.partition.log import Log
 from odradek.core.log.producers.producer_txns import ALL_PRODUCERS, outcome_in

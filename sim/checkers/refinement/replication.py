@@ -15,10 +15,10 @@ from typing import Final, NamedTuple, cast
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.base.machine import Label
-from odradek.core.controller import level
-from odradek.core.controller.comparison import WAIT_DIVISOR
-from odradek.core.controller.image import Image, PartitionImage
-from odradek.core.controller.jumps import EPOCH_JUMP
+from odradek.core.controller.partitions.comparison import WAIT_DIVISOR
+from odradek.core.controller.state import level
+from odradek.core.controller.state.image import Image, PartitionImage
+from odradek.core.controller.state.jumps import EPOCH_JUMP
 from odradek.core.log.config import Durability
 from odradek.core.node import Node
 from odradek.core.raft.ports import SnapshotId

@@ -21,9 +21,9 @@ from typing import Final
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.controller.image import NO_LEADER, Image, PartitionImage
-from odradek.core.controller.records import LEADER_UNCHANGED, PartitionChangeRecord
-from odradek.core.controller.view import DecisionAction, LogsCompared
+from odradek.core.controller.state.image import NO_LEADER, Image, PartitionImage
+from odradek.core.controller.state.records import LEADER_UNCHANGED, PartitionChangeRecord
+from odradek.core.controller.state.view import DecisionAction, LogsCompared
 from odradek.core.log.partition.log import Log
 from odradek.core.log.store import log_name
 from odradek.core.metadata.waiting import WrittenDecision

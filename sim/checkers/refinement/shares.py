@@ -25,7 +25,7 @@ from typing import Any, Final, NamedTuple
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.controller.names import SHARE_STATE_TOPIC
+from odradek.core.controller.state.names import SHARE_STATE_TOPIC
 from odradek.core.errors import ErrorCode
 from odradek.core.features.share_partitions.in_flight import Flight
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS

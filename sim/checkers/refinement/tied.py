@@ -12,7 +12,7 @@ from typing import Concatenate, ParamSpec, TypeVar
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.coordinator.host import ShardHost
 from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.log.files.tokens import Appended

@@ -30,7 +30,7 @@ from typing import NamedTuple
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.controller.image import Image
+from odradek.core.controller.state.image import Image
 from odradek.core.features.tiering.key import TIERING
 from odradek.core.features.tiering.layout import formats, names
 from odradek.core.log.partition.log import Log

@@ -11,7 +11,7 @@ from typing import Any
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.controller.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.coordinator.routing import shard_of
 from odradek.core.kernel.broker import Broker
 from odradek.core.records.batch import parse

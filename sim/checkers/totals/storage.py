@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from odradek.core.controller.image import Image
+from odradek.core.controller.state.image import Image
 from odradek.core.kernel.broker import Broker
 from odradek.core.log.commit.commit import Committer
 from odradek.core.log.journal.deferred_removals import DeferredRemovals

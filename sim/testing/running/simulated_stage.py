@@ -15,7 +15,7 @@ import attrs
 
 from odradek.core.config.setting import ConfigError
 from odradek.core.config.values import parse_broker
-from odradek.core.controller.defaults import violations
+from odradek.core.controller.topics.defaults import violations
 from odradek.core.types import MS
 from odradek.sim.plans.draw import draw_deaths
 from odradek.sim.plans.plan import PORT, Plan, configured

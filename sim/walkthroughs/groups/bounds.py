@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any, Final
 
 from odradek.core.config.totals import NEARLY_FULL
-from odradek.core.controller.image import GROUP_RESOURCE
+from odradek.core.controller.state.image import GROUP_RESOURCE
 from odradek.core.wire.groups import DeleteGroupsRequest
 from odradek.core.wire.streams import StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequestTaskOffset
 from odradek.sim.clients.scripted.requests import classic_sync, topic_growth

@@ -2,8 +2,8 @@
 
 from typing import Final
 
-from odradek.core.controller.image import GROUP_RESOURCE
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.image import GROUP_RESOURCE
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.errors import ErrorCode
 from odradek.core.types import MS
 from odradek.core.wire.commits import OffsetDeleteRequest

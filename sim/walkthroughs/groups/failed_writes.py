@@ -3,7 +3,7 @@
 from itertools import count
 from typing import Any, Final
 
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.records.batch import scan
 from odradek.core.wire.commits import OffsetCommitRequest, OffsetDeleteRequest
 from odradek.core.wire.groups import DeleteGroupsRequest

@@ -3,7 +3,7 @@
 from collections import Counter
 from typing import Any, Final
 
-from odradek.core.controller.image import GROUP_RESOURCE
+from odradek.core.controller.state.image import GROUP_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.wire import streams as wire
 from odradek.sim.clients.malformed import REBALANCE_MS, topology

@@ -3,7 +3,7 @@
 from random import Random
 from typing import Any, Final
 
-from odradek.core.controller.image import GROUP_RESOURCE
+from odradek.core.controller.state.image import GROUP_RESOURCE
 from odradek.core.wire.streams import CopartitionGroup, Status, StreamsGroupDescribeRequest
 from odradek.core.wire.streams import StreamsGroupHeartbeatRequestSubtopology as Subtopology
 from odradek.core.wire.streams import StreamsGroupHeartbeatRequestTopicInfo as TopicInfo

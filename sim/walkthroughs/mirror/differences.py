@@ -4,7 +4,7 @@ mirror judge each (`docs/operating/moving-from-kafka.md`)."""
 from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
 
-from odradek.core.controller.image import TOPIC_RESOURCE
+from odradek.core.controller.state.image import TOPIC_RESOURCE
 from odradek.core.features.mirroring.client.comparison import Verification
 from odradek.core.features.mirroring.client.machine import Mirror
 from odradek.core.features.mirroring.client.promotion import Promotion, PromotionPlan

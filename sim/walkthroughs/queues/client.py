@@ -6,7 +6,7 @@ Invariant: when a walkthrough is over and its sessions are closed, the nodes kee
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final, NamedTuple
 
-from odradek.core.controller.image import GROUP_RESOURCE
+from odradek.core.controller.state.image import GROUP_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.wire import share, share_offsets

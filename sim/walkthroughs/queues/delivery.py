@@ -1,6 +1,6 @@
 """These walkthroughs check the promises about share groups (`docs/using/queues.md`)."""
 
-from odradek.core.controller.image import GROUP_RESOURCE
+from odradek.core.controller.state.image import GROUP_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.groups import DeleteGroupsRequest
 from odradek.core.wire.share import ShareGroupDescribeRequest

@@ -4,7 +4,7 @@
 from functools import partial
 from typing import Final
 
-from odradek.core.controller.image import GROUP_RESOURCE
+from odradek.core.controller.state.image import GROUP_RESOURCE
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode
 from odradek.core.events import MISSING, UNAVAILABLE

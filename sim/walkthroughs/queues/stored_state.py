@@ -5,7 +5,7 @@ from typing import Any, Final
 
 import attrs
 
-from odradek.core.controller.image import GROUP_RESOURCE
+from odradek.core.controller.state.image import GROUP_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.wire import share_state as wire
 from odradek.sim.clients.contents import filled

@@ -3,8 +3,8 @@
 from operator import methodcaller
 from typing import Any, Final
 
-from odradek.core.controller import records
-from odradek.core.controller.image import BROKER_RESOURCE
+from odradek.core.controller.state import records
+from odradek.core.controller.state.image import BROKER_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.wire import brokers
 from odradek.core.wire.envelope import DefaultPrincipalData, EnvelopeRequest, EnvelopeResponse

@@ -2,8 +2,8 @@
 
 from typing import Any, Final
 
-from odradek.core.controller.brokers import EMPTY_DIRECTORY
-from odradek.core.controller.image import BROKER_RESOURCE
+from odradek.core.controller.brokers.brokers import EMPTY_DIRECTORY
+from odradek.core.controller.state.image import BROKER_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.wire import acls, placement, scram
 from odradek.sim.clients.contents import filled

@@ -2,9 +2,9 @@
 
 from typing import Final, NamedTuple
 
-from odradek.core.controller.image import NO_LEADER
-from odradek.core.controller.leaders import UNCLEAN
-from odradek.core.controller.log_ends import REPORTS_LOGS
+from odradek.core.controller.partitions.leaders import UNCLEAN
+from odradek.core.controller.state.image import NO_LEADER
+from odradek.core.controller.state.log_ends import REPORTS_LOGS
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.brokers import BrokerHeartbeatRequest, ReportedLogEnd
 from odradek.core.wire.placement import ElectLeadersRequest

@@ -4,7 +4,7 @@ import json
 from typing import Any, Final
 
 from odradek.core.base.notes import REPLICA_COPIED_AGAIN
-from odradek.core.controller.tier_records import TierRecord
+from odradek.core.controller.state.tier_records import TierRecord
 from odradek.core.errors import ErrorCode
 from odradek.core.log.files.losses import Loss
 from odradek.core.types import MS

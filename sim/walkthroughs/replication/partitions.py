@@ -2,7 +2,7 @@
 
 from typing import Any, Final
 
-from odradek.core.controller.image import TOPIC_RESOURCE
+from odradek.core.controller.state.image import TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.wire import placement
 from odradek.core.wire.brokers import UnregisterBrokerRequest

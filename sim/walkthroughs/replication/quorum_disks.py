@@ -4,7 +4,7 @@ from functools import partial
 from typing import Final
 
 from odradek.core.base.disk_faults import METADATA_CONFLICT
-from odradek.core.controller import level, records
+from odradek.core.controller.state import level, records
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.metadata import snapshots

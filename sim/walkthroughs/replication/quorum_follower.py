@@ -2,8 +2,8 @@
 
 from typing import Any, Final
 
-from odradek.core.controller import records
-from odradek.core.controller.image import BROKER_RESOURCE
+from odradek.core.controller.state import records
+from odradek.core.controller.state.image import BROKER_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.metadata import snapshots
 from odradek.core.raft.control import build_control, voters_record

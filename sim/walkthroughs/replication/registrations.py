@@ -2,7 +2,7 @@
 
 from typing import Any, Final
 
-from odradek.core.controller.features import FEATURES
+from odradek.core.controller.brokers.features import FEATURES
 from odradek.core.errors import ErrorCode
 from odradek.core.types import NodeId
 from odradek.core.wire.brokers import UnregisterBrokerRequest, UnregisterControllerRequest

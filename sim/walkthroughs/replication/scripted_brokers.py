@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from odradek.core.controller.features import FEATURES
+from odradek.core.controller.brokers.features import FEATURES
 from odradek.core.errors import ErrorCode
 from odradek.core.wire import brokers, placement, topics
 from odradek.sim.clients.contents import filled

@@ -2,9 +2,9 @@
 
 from typing import Any, Final
 
-from odradek.core.controller import records
-from odradek.core.controller.features import FEATURES
-from odradek.core.controller.image import TOPIC_RESOURCE
+from odradek.core.controller.brokers.features import FEATURES
+from odradek.core.controller.state import records
+from odradek.core.controller.state.image import TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.wire import brokers
 from odradek.core.wire.fetch import FetchRequest

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
 
 from odradek.core.base.notes import QUORUM_ROLE
-from odradek.core.controller import records as metadata
+from odradek.core.controller.state import records as metadata
 from odradek.core.errors import ErrorCode
 from odradek.core.metadata import snapshots
 from odradek.core.raft.ports import SnapshotId

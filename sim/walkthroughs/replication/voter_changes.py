@@ -3,7 +3,7 @@
 from typing import Any
 
 from odradek.core.cluster.introduction import Introduction
-from odradek.core.controller.era import EraRecord
+from odradek.core.controller.state.era import EraRecord
 from odradek.core.errors import ErrorCode
 from odradek.core.wire import quorum
 from odradek.core.wire.cluster import DescribeClusterRequest

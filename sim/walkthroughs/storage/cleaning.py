@@ -5,7 +5,7 @@ from itertools import pairwise
 from typing import Final
 
 from odradek.core.base.notes import LOG_COMPACTED
-from odradek.core.controller.image import BROKER_RESOURCE
+from odradek.core.controller.state.image import BROKER_RESOURCE
 from odradek.core.records.batch import GZIP
 from odradek.core.records.build import Record, build
 from odradek.sim.walkthroughs.sandbox import Sandbox

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from odradek.core.controller.image import BROKER_RESOURCE
+from odradek.core.controller.state.image import BROKER_RESOURCE
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode
 from odradek.sim.walkthroughs.client import SandboxClient

@@ -3,7 +3,7 @@
 from typing import Final
 
 from odradek.core.config.values import BrokerConfig, parse_broker
-from odradek.core.controller.names import METADATA_TOPIC
+from odradek.core.controller.state.names import METADATA_TOPIC
 from odradek.core.errors import Unusable
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.metadata.snapshots import snapshot_in

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from odradek.core.controller.names import METADATA_TOPIC
+from odradek.core.controller.state.names import METADATA_TOPIC
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.offline.repair import Repair, RepairChoice
 from odradek.core.raft.ballot import ELECTION_FILE, VoteState, decode_election, encode_election

@@ -3,7 +3,7 @@
 from itertools import pairwise
 from typing import Final
 
-from odradek.core.controller.image import BROKER_RESOURCE
+from odradek.core.controller.state.image import BROKER_RESOURCE
 from odradek.core.effects import Read, Replace
 from odradek.core.types import MS
 from odradek.sim.walkthroughs.sandbox import Sandbox

@@ -4,7 +4,7 @@ never committed, a second recovery, and changes during a search of the bucket (`
 from copy import deepcopy
 from typing import Any, Final
 
-from odradek.core.controller.image import TOPIC_RESOURCE
+from odradek.core.controller.state.image import TOPIC_RESOURCE
 from odradek.core.features.tiering.layout import formats, names
 from odradek.core.features.tiering.reconciling.reconciler import ADOPTED
 from odradek.core.log.partition.tier import Tier

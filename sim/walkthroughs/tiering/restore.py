@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from odradek.core.controller.image import TOPIC_RESOURCE
+from odradek.core.controller.state.image import TOPIC_RESOURCE
 from odradek.core.features.tiering.layout import description, formats, names
 from odradek.core.offline.restore.damage import DamageReport, OffsetRange
 from odradek.core.offline.restore.lost_logs import COPIED, NOTHING, TIERED, LostLog, LostLogs, newest_description

@@ -4,7 +4,7 @@ checks that tiered storage gives away no secret (`docs/operating/tiered-storage.
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from odradek.core.controller.image import BROKER_RESOURCE
+from odradek.core.controller.state.image import BROKER_RESOURCE
 from odradek.core.features.tiering.layout import description, formats, names
 from odradek.core.offline.restore.damage import DamageReport
 from odradek.core.offline.restore.lost_logs import LostLog, LostLogs, newest_description

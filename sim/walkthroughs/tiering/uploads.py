@@ -1,6 +1,6 @@
 """These walkthroughs check the promises about tiered storage (`docs/operating/tiered-storage.md`)."""
 
-from odradek.core.controller.image import TOPIC_RESOURCE
+from odradek.core.controller.state.image import TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.features.tiering.layout import description, names
 from odradek.core.types import TopicPartition

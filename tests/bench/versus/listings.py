@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator, Mapping
 from statistics import median
 from typing import Any, NamedTuple
 
-from odradek.core.controller.image import TOPIC_RESOURCE
+from odradek.core.controller.state.image import TOPIC_RESOURCE
 from odradek.core.requests.offsets import LATEST
 from odradek.core.types import batched
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource

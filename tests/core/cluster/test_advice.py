@@ -4,7 +4,7 @@ from typing import Any
 
 from odradek.core.cluster.advice import NOT_READ, TOO_FEW_REPLICAS, WEAKENED
 from odradek.core.config.totals import NEARLY_FULL
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.placement import AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic
 from odradek.core.wire.topics import CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest

@@ -1,6 +1,6 @@
 """Registration of a controller that is not a broker."""
 
-from odradek.core.controller.image import RegisteredController
+from odradek.core.controller.state.image import RegisteredController
 from tests.support.lab_cluster import LabCluster
 
 

@@ -3,9 +3,9 @@
 import pytest
 
 from odradek.core.cluster.internal_topics import ReplicaShortfall, shortfalls
-from odradek.core.controller.image import TOPIC_RESOURCE
-from odradek.core.controller.names import OFFSETS_TOPIC as OFFSETS
-from odradek.core.controller.names import TRANSACTIONS_TOPIC as STATE
+from odradek.core.controller.state.image import TOPIC_RESOURCE
+from odradek.core.controller.state.names import OFFSETS_TOPIC as OFFSETS
+from odradek.core.controller.state.names import TRANSACTIONS_TOPIC as STATE
 from odradek.core.wire.configs import AlterConfigsRequest, AlterConfigsRequestAlterConfigsResource
 from odradek.core.wire.metadata import MetadataRequest, MetadataRequestTopic
 from tests.support.exchanges import coordinating

@@ -10,7 +10,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.timers import Timers
 from odradek.core.cluster.isr_changes import RETRY_MS, IsrChanges
 from odradek.core.cluster.links import RequestFailure
-from odradek.core.controller.image import PartitionImage, RegisteredBroker
+from odradek.core.controller.state.image import PartitionImage, RegisteredBroker
 from odradek.core.errors import ErrorCode
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, NodeId, Now

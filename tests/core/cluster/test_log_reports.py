@@ -5,8 +5,8 @@ from copy import deepcopy
 import pytest
 
 from odradek.core.base.notes import UNCLEAN_ELECTION
-from odradek.core.controller.image import NO_LEADER
-from odradek.core.controller.log_ends import REPORTED_LOGS_MAX
+from odradek.core.controller.state.image import NO_LEADER
+from odradek.core.controller.state.log_ends import REPORTED_LOGS_MAX
 from odradek.core.wire.topics import (
     CreatableReplicaAssignment,
     CreatableTopic,

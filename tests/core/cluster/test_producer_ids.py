@@ -2,7 +2,7 @@
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.controller.producer_blocks import ProducerIdBlock
+from odradek.core.controller.brokers.producer_blocks import ProducerIdBlock
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.producers import InitProducerIdRequest
 from tests.support.exchanges import booted, init_producer

@@ -14,7 +14,7 @@ from odradek.core.cluster.registration import (
     RegistrationState,
     registration,
 )
-from odradek.core.controller.brokers import FATAL_REGISTRATION_ERRORS
+from odradek.core.controller.brokers.brokers import FATAL_REGISTRATION_ERRORS
 from odradek.core.errors import ErrorCode
 from odradek.core.types import MS, Now
 from odradek.core.wire.brokers import (

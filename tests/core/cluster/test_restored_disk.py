@@ -6,8 +6,8 @@ import pytest
 
 from odradek.core.base.notes import UNCLEAN_ELECTION
 from odradek.core.cluster import log_reports
-from odradek.core.controller.image import NO_LEADER
-from odradek.core.controller.leaders import UNCLEAN
+from odradek.core.controller.partitions.leaders import UNCLEAN
+from odradek.core.controller.state.image import NO_LEADER
 from odradek.core.log.commit.watermarks import WRITE_DELAY_MS
 from odradek.core.log.store import log_name
 from odradek.core.raft.voting import WITHOUT_ALL_VOTERS

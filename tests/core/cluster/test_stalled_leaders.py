@@ -5,7 +5,7 @@ from functools import partial
 import pytest
 
 from odradek.core.cluster.stalled_leaders import LEADER_REPORTED, REPORT_MS_MIN
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.limits import Limits
 from odradek.core.replica.config import STALL_MS

@@ -9,8 +9,8 @@ from odradek.core.config.released import level_needed
 from odradek.core.config.setting import ConfigError, ReadBy, Scope
 from odradek.core.config.topic import ACCEPTED
 from odradek.core.config.values import parse_broker
-from odradek.core.controller import level
-from odradek.core.controller.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
+from odradek.core.controller.state import level
+from odradek.core.controller.state.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.client.settings import TopicValues, changes_for_copy, left_out
 from tests.core.cluster.test_advice import warned

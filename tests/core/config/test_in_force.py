@@ -11,7 +11,7 @@ from odradek.core.config.broker import BROKER
 from odradek.core.config.setting import ConfigError, ConfigType, default, read
 from odradek.core.config.topic import TOPIC
 from odradek.core.config.values import parse_broker
-from odradek.core.controller.image import BROKER_RESOURCE
+from odradek.core.controller.state.image import BROKER_RESOURCE
 from odradek.core.kernel.machine_settings import REPLACED_LIMITS, bounded_by
 from odradek.core.limits import Limits
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource

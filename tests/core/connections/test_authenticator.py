@@ -8,7 +8,7 @@ import pytest
 from odradek.core import events as ev
 from odradek.core.config.authentication import MECHANISMS
 from odradek.core.config.values import parse_broker
-from odradek.core.controller.identity import Identity
+from odradek.core.controller.state.identity import Identity
 from odradek.core.limits import Limits
 from odradek.core.node import Node
 from odradek.core.watchdog import peers

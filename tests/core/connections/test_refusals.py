@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core.base import notes
-from odradek.core.controller.image import TOPIC_RESOURCE
+from odradek.core.controller.state.image import TOPIC_RESOURCE
 from odradek.core.wire.commits import OffsetCommitRequest
 from odradek.core.wire.configs import AlterConfigsRequest
 from odradek.core.wire.configs import AlterConfigsRequestAlterableConfig as AlterableConfig

@@ -6,8 +6,8 @@ from typing import Any
 
 from odradek.core.config.values import BrokerConfig, parse_broker
 from odradek.core.controller.controller import Controller
-from odradek.core.controller.image import NO_LEADER, Image, PartitionImage
-from odradek.core.controller.view import Decision
+from odradek.core.controller.state.image import NO_LEADER, Image, PartitionImage
+from odradek.core.controller.state.view import Decision
 from odradek.core.limits import Limits
 from odradek.core.types import NodeId
 from odradek.core.wire.brokers import (

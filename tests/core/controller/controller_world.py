@@ -13,10 +13,10 @@ from random import Random
 from typing import Any
 
 from odradek.core.config.values import parse_broker
-from odradek.core.controller import records as r
 from odradek.core.controller.controller import Controller
-from odradek.core.controller.image import Image, PartitionImage
-from odradek.core.controller.view import Decision
+from odradek.core.controller.state import records as r
+from odradek.core.controller.state.image import Image, PartitionImage
+from odradek.core.controller.state.view import Decision
 from odradek.core.errors import Refused
 from odradek.core.limits import Limits
 from odradek.core.types import NodeId

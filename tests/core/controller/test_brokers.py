@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from odradek.core.controller.records import FeatureLevelRecord, decode, encode
+from odradek.core.controller.state.records import FeatureLevelRecord, decode, encode
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.types import NodeId
 from odradek.core.wire.brokers import BrokerRegistrationRequestFeature

@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from odradek.core.controller import records as r
-from odradek.core.controller.image import Image, ListenerAddress
+from odradek.core.controller.state import records as r
+from odradek.core.controller.state.image import Image, ListenerAddress
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.types import NodeId
 from odradek.core.wire import configs as wire

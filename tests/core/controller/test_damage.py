@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from odradek.core.controller.damage import LOST
-from odradek.core.controller.image import NO_LEADER
+from odradek.core.controller.brokers.damage import LOST
+from odradek.core.controller.state.image import NO_LEADER
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.wire.log_dirs import (
     AssignReplicasToDirsRequest,

@@ -6,11 +6,11 @@ import pytest
 
 from odradek.core.cluster.advice import INVALID_DEFAULTS
 from odradek.core.config.values import parse_broker, parse_stored
-from odradek.core.controller import level
-from odradek.core.controller.defaults import CLUSTER, violations, violations_in_force
-from odradek.core.controller.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
-from odradek.core.controller.records import ConfigRecord, FeatureLevelRecord
-from odradek.core.controller.settings import DELETE, SET
+from odradek.core.controller.state import level
+from odradek.core.controller.state.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
+from odradek.core.controller.state.records import ConfigRecord, FeatureLevelRecord
+from odradek.core.controller.topics.defaults import CLUSTER, violations, violations_in_force
+from odradek.core.controller.topics.settings import DELETE, SET
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.node_state import DescribeNodeStateRequest
 from odradek.core.wire.topics import CreatableTopic

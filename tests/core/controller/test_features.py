@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from odradek.core.controller import features
-from odradek.core.controller.image import Image
+from odradek.core.controller.brokers import features
+from odradek.core.controller.state.image import Image
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.limits import Limits
 from odradek.core.wire.brokers import (

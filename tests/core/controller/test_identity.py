@@ -7,7 +7,7 @@ from uuid import UUID
 from hypothesis import given
 from hypothesis import strategies as st
 
-from odradek.core.controller.identity import id_text, new_cluster_id, new_topic_id
+from odradek.core.controller.state.identity import id_text, new_cluster_id, new_topic_id
 
 
 @given(st.randoms(use_true_random=False))

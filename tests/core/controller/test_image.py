@@ -2,8 +2,8 @@
 
 import pytest
 
-from odradek.core.controller import records as r
-from odradek.core.controller.image import Image, PartitionImage
+from odradek.core.controller.state import records as r
+from odradek.core.controller.state.image import Image, PartitionImage
 from odradek.core.types import TopicPartition
 
 ID = bytes([1] * 16)

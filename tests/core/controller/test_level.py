@@ -2,9 +2,9 @@
 
 import pytest
 
-from odradek.core.controller import level
-from odradek.core.controller.image import Image
-from odradek.core.controller.records import FeatureLevelRecord
+from odradek.core.controller.state import level
+from odradek.core.controller.state.image import Image
+from odradek.core.controller.state.records import FeatureLevelRecord
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.limits import Limits
 from odradek.core.metadata.metadata_log import LEVEL_RAISED

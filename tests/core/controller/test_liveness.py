@@ -1,6 +1,6 @@
 """Which brokers are alive."""
 
-from odradek.core.controller.liveness import Liveness
+from odradek.core.controller.brokers.liveness import Liveness
 from odradek.core.types import MS, NodeId
 
 ONE, TWO = NodeId(1), NodeId(2)

@@ -4,9 +4,9 @@ from types import SimpleNamespace as Fake
 
 import pytest
 
-from odradek.core.controller.image import PartitionImage
-from odradek.core.controller.log_ends import REPORTED_LOGS_MAX, LogEnds
-from odradek.core.controller.partitions import Electable, settled
+from odradek.core.controller.partitions.partitions import Electable, settled
+from odradek.core.controller.state.image import PartitionImage
+from odradek.core.controller.state.log_ends import REPORTED_LOGS_MAX, LogEnds
 from odradek.core.types import TopicPartition
 from odradek.core.wire.brokers import BrokerHeartbeatRequest, ReportedLogEnd
 

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from odradek.core.controller.names import collides, metric_name, why_invalid
+from odradek.core.controller.state.names import collides, metric_name, why_invalid
 
 
 @pytest.mark.parametrize("name", ["a", "A-z_0.9", "...", "x" * 249, "__consumer_offsets", "-"])

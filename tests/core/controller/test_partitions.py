@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from odradek.core.controller.image import PartitionImage, changed
-from odradek.core.controller.partitions import Electable, _difference, settled
+from odradek.core.controller.partitions.partitions import Electable, _difference, settled
+from odradek.core.controller.state.image import PartitionImage, changed
 from odradek.core.types import NodeId
 
 ID = bytes([1] * 16)

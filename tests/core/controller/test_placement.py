@@ -6,9 +6,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from odradek.core.controller.image import Image, PartitionImage, partition_record
-from odradek.core.controller.placement import Placer, assigned, machine_feature
-from odradek.core.controller.records import FENCE, BrokerRegistrationChangeRecord, RegisterBrokerRecord, TopicRecord
+from odradek.core.controller.partitions.placement import Placer, assigned, machine_feature
+from odradek.core.controller.state.image import Image, PartitionImage, partition_record
+from odradek.core.controller.state.records import (
+    FENCE,
+    BrokerRegistrationChangeRecord,
+    RegisterBrokerRecord,
+    TopicRecord,
+)
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.types import NodeId
 

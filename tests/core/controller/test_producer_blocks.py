@@ -5,10 +5,10 @@ from random import Random
 
 import pytest
 
-from odradek.core.controller.image import AssignedProducerIds, Image
-from odradek.core.controller.mirror_records import MirroringRecord
-from odradek.core.controller.producer_blocks import ProducerBlocks, next_id
-from odradek.core.controller.records import ProducerIdsRecord
+from odradek.core.controller.brokers.producer_blocks import ProducerBlocks, next_id
+from odradek.core.controller.state.image import AssignedProducerIds, Image
+from odradek.core.controller.state.mirror_records import MirroringRecord
+from odradek.core.controller.state.records import ProducerIdsRecord
 from odradek.core.limits import Limits
 from odradek.core.offline.new_era import producer_ids_of_new_era
 

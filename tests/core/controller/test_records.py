@@ -4,11 +4,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from odradek.core.controller import mirror_records as mirror
-from odradek.core.controller import records as r
-from odradek.core.controller.era import Era, Origin, era_record
-from odradek.core.controller.gate_records import CopyEvidenceRecord
-from odradek.core.controller.tier_records import EndedTierRecord, IncarnationRecord, TierRecord
+from odradek.core.controller.state import mirror_records as mirror
+from odradek.core.controller.state import records as r
+from odradek.core.controller.state.era import Era, Origin, era_record
+from odradek.core.controller.state.gate_records import CopyEvidenceRecord
+from odradek.core.controller.state.tier_records import EndedTierRecord, IncarnationRecord, TierRecord
 from odradek.core.security.access import acl_record, quota_record
 from odradek.core.security.acl import Acl
 from odradek.core.security.sasl import records as sasl

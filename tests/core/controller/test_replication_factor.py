@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.controller.records import PartitionChangeRecord
+from odradek.core.controller.state.records import PartitionChangeRecord
 from odradek.core.wire.topics import CreatableTopic, CreatePartitionsAssignment, CreatePartitionsTopic
 
 

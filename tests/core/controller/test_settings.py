@@ -12,9 +12,10 @@ from odradek.core.config.kafka import UNIMPLEMENTED
 from odradek.core.config.setting import ConfigType, Setting
 from odradek.core.config.topic import ACCEPTED, DEAD_LETTER_TARGET, TOPIC
 from odradek.core.config.values import check_broker_setting, parse_broker, topic_config
-from odradek.core.controller import describe, level
-from odradek.core.controller.records import FeatureLevelRecord
-from odradek.core.controller.settings import APPEND, DELETE, SET, SUBTRACT
+from odradek.core.controller.state import level
+from odradek.core.controller.state.records import FeatureLevelRecord
+from odradek.core.controller.topics import describe
+from odradek.core.controller.topics.settings import APPEND, DELETE, SET, SUBTRACT
 from odradek.core.errors import ErrorCode
 from odradek.core.wire import configs as wire
 from odradek.core.wire.brokers import ControllerRegistrationRequest

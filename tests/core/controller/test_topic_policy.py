@@ -3,8 +3,8 @@
 import pytest
 
 from odradek.core.config.topic_policy import MIN_FACTOR_RULE, MIN_ISR_RULE, NAME_RULE
-from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE
-from odradek.core.controller.records import ConfigRecord
+from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE
+from odradek.core.controller.state.records import ConfigRecord
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.wire import configs, mirrors, placement, topics

@@ -7,8 +7,8 @@ import pytest
 
 from odradek.core.config.topic import DEAD_LETTER_TARGET, TOPIC
 from odradek.core.config.values import parse_broker
-from odradek.core.controller import level
-from odradek.core.controller.era import Era
+from odradek.core.controller.state import level
+from odradek.core.controller.state.era import Era
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.wire.topics import (

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from odradek.core.controller.partitions import ElectionSettings
+from odradek.core.controller.partitions.partitions import ElectionSettings
 from odradek.sim.checkers.refinement.controllers import Decided
 from odradek.sim.checkers.refinement.decisions import Case, End, Known, Start
 from odradek.sim.checkers.refinement.eligible import Eligible

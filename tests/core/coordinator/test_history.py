@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.coordinator import history
 from odradek.core.features.groups.key import GROUPS
 from odradek.core.limits import Limits

@@ -6,7 +6,7 @@ import pytest
 
 from odradek.core.cluster.introduction import Introduction, NodeVerdict, read_introduction
 from odradek.core.cluster.links import versions_request
-from odradek.core.controller.era import LINEAGE_MAX, Era, Origin, era_record, have_one_history
+from odradek.core.controller.state.era import LINEAGE_MAX, Era, Origin, era_record, have_one_history
 from odradek.core.metadata.first_election import FOUNDING_WAITS
 from odradek.core.wire.structs import encode_struct
 from tests.support.copies import CopyingCluster

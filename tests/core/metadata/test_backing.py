@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core.base.machine import Out
-from odradek.core.controller.records import ConfigRecord, encode
+from odradek.core.controller.state.records import ConfigRecord, encode
 from odradek.core.effects import Read
 from odradek.core.log.config import Durability, LogConfig
 from odradek.core.metadata.backing import Backing

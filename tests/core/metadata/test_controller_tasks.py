@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from odradek.core import effects as ef
-from odradek.core.controller.image import PartitionImage
+from odradek.core.controller.state.image import PartitionImage
 from odradek.core.metadata.metadata_log import METADATA_LOG, MetadataLog
 from tests.support.exchanges import creation
 from tests.support.lab import Client, Lab

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.raft.voters import NO_DIRECTORY, ReplicaKey

@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core.base.notes import BROKER_FENCED, HAND_OVER_FORCED
-from odradek.core.controller.records import PartitionChangeRecord
+from odradek.core.controller.state.records import PartitionChangeRecord
 from odradek.core.limits import Limits
 from odradek.core.metadata.metadata_log import MetadataLog
 from odradek.core.wire.brokers import BrokerHeartbeatRequest

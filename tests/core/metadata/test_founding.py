@@ -5,7 +5,7 @@ import pytest
 from odradek.core.base.notes import NOT_ALONE
 from odradek.core.cluster.introduction import Introduction, NodeVerdict, read_introduction
 from odradek.core.cluster.links import versions_request
-from odradek.core.controller.era import Era, Origin, era_record
+from odradek.core.controller.state.era import Era, Origin, era_record
 from odradek.core.errors import ErrorCode
 from odradek.core.events import Started
 from odradek.core.features.groups.handlers.offset_handlers import CommitByName

@@ -4,7 +4,7 @@ import pytest
 
 from odradek.core.cluster.introduction import Introduction, NodeVerdict
 from odradek.core.cluster.links import LinkKey
-from odradek.core.controller.era import EraRecord
+from odradek.core.controller.state.era import EraRecord
 from odradek.core.errors import ErrorCode
 from odradek.core.raft import messages
 from odradek.core.raft.voters import ReplicaKey

@@ -3,7 +3,7 @@
 from typing import Any
 
 from odradek.core.base.machine import Out
-from odradek.core.controller.identity import Identity
+from odradek.core.controller.state.identity import Identity
 from odradek.core.effects import Note
 from odradek.core.errors import ErrorCode
 from odradek.core.events import Started

@@ -8,7 +8,7 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.controller.records import encode
+from odradek.core.controller.state.records import encode
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.log.files.marker import MARKER

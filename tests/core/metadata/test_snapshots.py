@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core.base.machine import Out
-from odradek.core.controller.records import TopicRecord
+from odradek.core.controller.state.records import TopicRecord
 from odradek.core.effects import FileSlice, Remove, Replace
 from odradek.core.errors import Refused
 from odradek.core.metadata.snapshots import (
@@ -115,6 +115,6 @@ def test_no_room_leaves_the_latest_where_it_is() -> None:
 
 
 def test_a_snapshot_with_a_record_of_an_unknown_type_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("odradek.core.controller.records.encode", lambda record: b"\x01\x7f\x00")
+    monkeypatch.setattr("odradek.core.controller.state.records.encode", lambda record: b"\x01\x7f\x00")
     with pytest.raises(Refused, match="cannot be decoded"):
         decode(encode(NEW, VOTERS, 1, TOPICS))

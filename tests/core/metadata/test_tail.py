@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.controller.records import ConfigRecord, Metadata, encode
+from odradek.core.controller.state.records import ConfigRecord, Metadata, encode
 from odradek.core.metadata.tail import Tail, TailBatch, read
 from odradek.core.raft.control import SnapshotFooterRecord, build_control
 from odradek.core.records.build import Record, build

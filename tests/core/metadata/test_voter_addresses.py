@@ -7,7 +7,7 @@ import pytest
 from odradek.core import events as ev
 from odradek.core.cluster.introduction import Introduction
 from odradek.core.cluster.links import versions_request
-from odradek.core.controller.era import EraRecord
+from odradek.core.controller.state.era import EraRecord
 from odradek.core.errors import ErrorCode
 from odradek.core.metadata.address_probes import WRONG_VOTER_ADDRESS
 from odradek.core.raft.raft import Raft

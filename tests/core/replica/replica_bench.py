@@ -7,7 +7,7 @@ import attrs
 
 from odradek.core.base.facts import IsrProposed
 from odradek.core.base.machine import Out
-from odradek.core.controller.image import PartitionImage
+from odradek.core.controller.state.image import PartitionImage
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.log.config import Durability, LogConfig

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from odradek.core.base.facts import IsrProposed
-from odradek.core.controller.image import PartitionImage
+from odradek.core.controller.state.image import PartitionImage
 from odradek.core.errors import ErrorCode
 from odradek.core.records.batch import Header
 from odradek.core.types import NodeId, Offset, TopicPartition

@@ -23,7 +23,7 @@ from odradek.core.base.traffic import Traffic
 from odradek.core.config.values import parse_broker
 from odradek.core.connections.fetch_sessions import Key
 from odradek.core.connections.session import Call, Session
-from odradek.core.controller.image import PartitionImage
+from odradek.core.controller.state.image import PartitionImage
 from odradek.core.effects import Append, Close, FileSlice, Note, Pause, Resume, Send
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.events import Failed

@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core.base.notes import ACKNOWLEDGED_CUT, HAND_OVER_FORCED
-from odradek.core.controller.image import NO_LEADER
+from odradek.core.controller.state.image import NO_LEADER
 from odradek.core.errors import ErrorCode
 from odradek.core.metadata.elections import STALLED_MS
 from odradek.core.replica.hand_over import PAUSE_MS, PUT_OFF, RETRY_MS

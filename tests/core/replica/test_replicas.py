@@ -3,7 +3,7 @@
 from typing import Any
 
 from odradek.core.base.machine import Out
-from odradek.core.controller.image import PartitionImage
+from odradek.core.controller.state.image import PartitionImage
 from odradek.core.errors import ErrorCode
 from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.follower import Follower

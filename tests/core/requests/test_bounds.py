@@ -3,8 +3,8 @@
 import pytest
 
 from odradek.core.base import notes
-from odradek.core.controller.image import TOPIC_RESOURCE
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.image import TOPIC_RESOURCE
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import MIB, Limits
 from odradek.core.records.batch import ZSTD

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from odradek.core.controller.image import RegisteredBroker
+from odradek.core.controller.state.image import RegisteredBroker
 from odradek.core.errors import ErrorCode
 from odradek.core.types import NodeId
 from odradek.core.wire.brokers import (

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from odradek.core.controller.image import PartitionImage
+from odradek.core.controller.state.image import PartitionImage
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.fetch import FetchRequest
 from tests.support.exchanges import batch, creation, fetched, fetching, produced, production

@@ -5,7 +5,7 @@ from collections import deque
 import pytest
 
 from odradek.core.cluster.links import versions_request
-from odradek.core.controller.image import TOPIC_RESOURCE
+from odradek.core.controller.state.image import TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.events import Spent
 from odradek.core.types import MS

@@ -6,7 +6,7 @@ import pytest
 
 from odradek.core.base.client_notes import NoteKind
 from odradek.core.base.machine import Out
-from odradek.core.controller.image import PartitionImage, RegisteredBroker
+from odradek.core.controller.state.image import PartitionImage, RegisteredBroker
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode
 from odradek.core.replica.leader import Leader

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.controller.image import Image
+from odradek.core.controller.state.image import Image
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.wire import scram as w

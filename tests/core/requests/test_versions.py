@@ -7,7 +7,7 @@ import pytest
 
 from odradek.core.cluster.controllers import LANE
 from odradek.core.cluster.links import LinkKey
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.core.errors import ErrorCode
 from odradek.core.features.installed import CLIENT_APIS
 from odradek.core.requests.versions import served_range

@@ -336,7 +336,7 @@ def test_a_damaged_journal_is_not_kept_if_the_settings_keep_nothing_aside():
 
 
 def test_the_metadata_remembers_only_the_latest_tiers_that_have_ended(monkeypatch):
-    monkeypatch.setattr("odradek.core.controller.image.ENDED_TIERS_MAX", 1)
+    monkeypatch.setattr("odradek.core.controller.state.image.ENDED_TIERS_MAX", 1)
     lab = tiers.tiered_lab()
     for _ in range(2):
         _, client = tiers.filled(10, lab)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.controller.image import BROKER_RESOURCE
+from odradek.core.controller.state.image import BROKER_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.discards import FORGOTTEN
 from odradek.core.wire.topics import CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest

@@ -2,8 +2,8 @@
 
 import pytest
 
-from odradek.core.controller import topics
-from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image
+from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image
+from odradek.core.controller.topics import topics
 from odradek.core.effects import Append
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits

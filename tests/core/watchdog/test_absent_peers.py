@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core import effects as ef
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.core.events import Closed, DiskMeasured
 from odradek.core.limits import Limits
 from odradek.core.watchdog.watchdog import GIVES_WAY

@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from odradek.core.controller.sites import Site, failure_domains
+from odradek.core.controller.partitions.sites import Site, failure_domains
 from odradek.core.watchdog.blame import (
     BUSY_FAILED_CHECKS,
     FAILED_CHECKS,

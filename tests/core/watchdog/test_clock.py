@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.errors import ErrorCode
 from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
 from odradek.core.records.build import Record, build

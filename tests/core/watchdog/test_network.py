@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.core.limits import KIB, Limits
 from odradek.core.metadata.leader_reports import LEADERS_DEPOSED
 from odradek.core.types import MS

@@ -4,7 +4,7 @@ from collections import Counter
 
 import pytest
 
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.events import TrafficMeasured
 from odradek.core.limits import KIB, MIB, Limits

@@ -4,7 +4,7 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core.base.observations import FAULT_OBSERVED, FAULT_OVER
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.types import MS

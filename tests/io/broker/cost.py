@@ -22,7 +22,7 @@ from typing import Any, NamedTuple
 from unittest.mock import patch
 
 from odradek.core.config.values import parse_broker
-from odradek.core.controller.identity import new_identity
+from odradek.core.controller.state.identity import new_identity
 from odradek.core.events import Started
 from odradek.core.limits import Limits
 from odradek.core.node import Node

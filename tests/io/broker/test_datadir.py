@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from odradek.core.controller.identity import new_identity
+from odradek.core.controller.state.identity import new_identity
 from odradek.core.log.files.trash_names import TRASH_FOLDERS
 from odradek.core.log.partition.tier import CACHE
 from odradek.core.log.recovery.directory import SINGLE_FILES

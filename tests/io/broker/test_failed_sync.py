@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from odradek.core.controller.identity import Identity
+from odradek.core.controller.state.identity import Identity
 from odradek.core.log.files.marker import FAILURE_MARKER, MARKER
 from odradek.core.log.recovery.recovery import SYNC_HAD_FAILED
 from odradek.io.base.system import system

@@ -4,7 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from odradek.core.controller.names import LAST_APPLIED_TOPIC
+from odradek.core.controller.state.names import LAST_APPLIED_TOPIC
 from odradek.io.client import TopicPartition
 from odradek.io.client.errors import ClientError
 from tests.io.cli.test_apply_guards import EVERYTHING, PRUNE_ALL, setting

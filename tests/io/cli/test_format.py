@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from odradek.core.controller.identity import id_text
+from odradek.core.controller.state.identity import id_text
 from odradek.core.metadata.snapshots import decode
 from odradek.core.raft.voters import Endpoint
 from odradek.io.broker.storage.datadir import DataDir

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.controller.level import FEATURE
+from odradek.core.controller.state.level import FEATURE
 from tests.support.lab_cluster import LabCluster
 from tests.support.lab_sockets import connect
 

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from odradek.core.controller.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
+from odradek.core.controller.state.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
 from odradek.core.events import DENIED, MISSING, TIMED_OUT
 from odradek.core.features.tiering.layout.formats import decode_manifest, encode_manifest
 from odradek.core.log.producers.producer_txns import read_marker

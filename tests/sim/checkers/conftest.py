@@ -2,10 +2,10 @@
 
 import pytest
 
-from odradek.core.controller.image import Image
-from odradek.core.controller.partitions import ElectionSettings
-from odradek.core.controller.records import PartitionRecord, RegisterBrokerRecord, TopicRecord
-from odradek.core.controller.view import DecisionAction
+from odradek.core.controller.partitions.partitions import ElectionSettings
+from odradek.core.controller.state.image import Image
+from odradek.core.controller.state.records import PartitionRecord, RegisterBrokerRecord, TopicRecord
+from odradek.core.controller.state.view import DecisionAction
 from odradek.core.types import NodeId, TopicPartition
 from odradek.core.wire.placement import BrokerState
 from odradek.sim.checkers.refinement.decisions import Known, Start

@@ -3,8 +3,9 @@
 import attrs
 import pytest
 
-from odradek.core.controller import brokers, partitions
-from odradek.core.controller.partitions import ElectionSettings
+from odradek.core.controller.brokers import brokers
+from odradek.core.controller.partitions import partitions
+from odradek.core.controller.partitions.partitions import ElectionSettings
 from odradek.sim.checkers.refinement.controllers import DECISIONS_MAX, Decided
 from odradek.sim.checkers.refinement.decisions import Decisions
 from odradek.sim.plans.draw import draw_fixed, draw_plan

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 import pytest
 
 from odradek.core import events as ev
-from odradek.core.controller.image import Image
-from odradek.core.controller.records import FeatureLevelRecord, ProducerIdsRecord
+from odradek.core.controller.state.image import Image
+from odradek.core.controller.state.records import FeatureLevelRecord, ProducerIdsRecord
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log.segments.epochs import Epochs
 from odradek.core.metadata.waiting import WrittenDecision

@@ -6,7 +6,7 @@ import attrs
 import pytest
 
 from odradek.core.base.offset_ranges import OffsetInterval
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.core.log.files.gap_files import gap_file
 from odradek.core.log.partition.log import Log
 from odradek.core.metadata.controller_tasks import ControllerTasks

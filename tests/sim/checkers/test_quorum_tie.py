@@ -7,7 +7,7 @@ import attrs
 import pytest
 
 from odradek.core.base.machine import Out
-from odradek.core.controller.partitions import PartitionChanges
+from odradek.core.controller.partitions.partitions import PartitionChanges
 from odradek.core.raft import following, labels, voting
 from odradek.core.raft.ballot import ELECTION_FILE, Ballot
 from odradek.core.raft.confirmation import VoterConfirmation

@@ -4,7 +4,7 @@ from functools import partial
 
 import pytest
 
-from odradek.core.controller import comparison
+from odradek.core.controller.partitions import comparison
 from odradek.core.types import MS
 from odradek.sim.canaries.scene_builder import Scene
 from odradek.sim.run import Run

@@ -3,7 +3,7 @@
 import attrs
 import pytest
 
-from odradek.core.controller import partitions
+from odradek.core.controller.partitions import partitions
 from odradek.core.offline import new_era
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.replica.follower import Follower

@@ -5,7 +5,7 @@ from copy import copy
 import pytest
 
 from odradek.core.cluster.links import Links
-from odradek.core.controller import brokers, in_sync
+from odradek.core.controller.brokers import brokers, in_sync
 from odradek.core.coordinator.host import ShardHost
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.ledger.ledger import GroupLedger

@@ -10,8 +10,8 @@ from typing import Any, Final, NamedTuple
 
 from odradek.core.config.groups import STANDBY_TAGS
 from odradek.core.config.values import BrokerConfig, parse_broker
-from odradek.core.controller import level
-from odradek.core.controller.image import GROUP_RESOURCE, Image
+from odradek.core.controller.state import level
+from odradek.core.controller.state.image import GROUP_RESOURCE, Image
 from odradek.core.features.groups.context.settings import GroupSetting
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.security.authorizer import Authorizer

@@ -9,7 +9,7 @@ from functools import partial
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
-from odradek.core.controller.features import GROUP_VERSION
+from odradek.core.controller.brokers.features import GROUP_VERSION
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.context.cluster_view import Viewer

@@ -15,7 +15,7 @@ from typing import Any, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.handlers import resets

@@ -12,7 +12,7 @@ from typing import Any
 from odradek.core.base.machine import Out
 from odradek.core.config.totals import NEARLY_FULL
 from odradek.core.connections.session import Call
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.coordinator.host import ShardRequester
 from odradek.core.coordinator.out import Budget, ShardOut
 from odradek.core.errors import ErrorCode, Refused

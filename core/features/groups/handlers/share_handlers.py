@@ -10,7 +10,7 @@ from functools import partial
 from odradek.core.base.machine import Out
 from odradek.core.connections.refusals import report_refusal
 from odradek.core.connections.session import Call
-from odradek.core.controller.features import SHARE_VERSION
+from odradek.core.controller.brokers.features import SHARE_VERSION
 from odradek.core.coordinator.host import ShardRequester
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused

@@ -13,7 +13,7 @@ from odradek.core.base.machine import Out
 from odradek.core.cluster.new_topics import CREATE_MS
 from odradek.core.connections.refusals import report_refusal
 from odradek.core.connections.session import Call
-from odradek.core.controller.features import STREAMS_VERSION
+from odradek.core.controller.brokers.features import STREAMS_VERSION
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.context.output import refuse

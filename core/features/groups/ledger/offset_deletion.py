@@ -25,8 +25,8 @@ from collections import OrderedDict
 from collections.abc import Collection, Iterable
 from copy import copy
 
-from odradek.core.controller import level
-from odradek.core.controller.image import Image
+from odradek.core.controller.state import level
+from odradek.core.controller.state.image import Image
 from odradek.core.coordinator.out import Budget
 from odradek.core.features.groups.ledger.ledger import GroupLedger, GroupOffsets, Offers, TopicAndPartition
 from odradek.core.features.groups.ledger.schema import LedgerChange, OffsetCommitValue, OffsetKey, offset_change

@@ -11,10 +11,11 @@ mirrored topic on, producer ids come from a random range (`specs/Mirror.tla`).
 from copy import copy
 from typing import Final
 
-from odradek.core.controller import level, producer_blocks, topics
-from odradek.core.controller import records as r
-from odradek.core.controller.image import Image, TopicImage
-from odradek.core.controller.mirror_records import (
+from odradek.core.controller.brokers import producer_blocks
+from odradek.core.controller.state import level
+from odradek.core.controller.state import records as r
+from odradek.core.controller.state.image import Image, TopicImage
+from odradek.core.controller.state.mirror_records import (
     ID_RANGE_BITS,
     MirroringRecord,
     MirrorPartitionRecord,
@@ -22,8 +23,9 @@ from odradek.core.controller.mirror_records import (
     StoredEpoch,
     epochs_as,
 )
-from odradek.core.controller.names import INTERNAL_TOPICS
-from odradek.core.controller.view import Decision, View
+from odradek.core.controller.state.names import INTERNAL_TOPICS
+from odradek.core.controller.state.view import Decision, View
+from odradek.core.controller.topics import topics
 from odradek.core.errors import ErrorCode, Refused, received_code
 from odradek.core.types import TopicPartition
 from odradek.core.wire import mirrors as w

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.core.base.backoff import ExponentialBackoff
 from odradek.core.base.machine import Out
-from odradek.core.controller.mirror_records import MirrorPartitionRecord, epochs_as
+from odradek.core.controller.state.mirror_records import MirrorPartitionRecord, epochs_as
 from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.broker import source_epochs
 from odradek.core.features.mirroring.broker.checkpoints import MirrorCheckpoints

@@ -9,7 +9,7 @@ that requested it, so it says nothing about batches that an earlier leader left 
 
 from collections.abc import Sequence
 
-from odradek.core.controller.mirror_records import StoredEpoch, epochs_as
+from odradek.core.controller.state.mirror_records import StoredEpoch, epochs_as
 from odradek.core.features.mirroring.broker.controller import SOURCE_EPOCHS_MAX
 from odradek.core.replica.leader import Leader
 from odradek.core.types import NO_EPOCH, Offset

@@ -8,7 +8,7 @@ Invariant: a topic of the target that is not a copy of this source is never chan
 
 from collections.abc import Mapping, Sequence
 
-from odradek.core.controller.names import INTERNAL_TOPICS
+from odradek.core.controller.state.names import INTERNAL_TOPICS
 from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.client import settings
 from odradek.core.features.mirroring.client.clusters import SeenCluster, SeenTopic

@@ -16,7 +16,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.core.base.machine import Out
-from odradek.core.controller.names import TRANSACTIONS_TOPIC
+from odradek.core.controller.state.names import TRANSACTIONS_TOPIC
 from odradek.core.effects import FileSlice, PutObject, Read
 from odradek.core.events import ObjectDone, ObjectFailed
 from odradek.core.features.tiering.bucket.store_requests import Completion, StoreCalls

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Computation, Sweep
-from odradek.core.controller.image import TOPIC_RESOURCE, Image
+from odradek.core.controller.state.image import TOPIC_RESOURCE, Image
 from odradek.core.effects import DeleteObject, ListObjects, PutObject
 from odradek.core.events import ObjectDone, ObjectFailed
 from odradek.core.features.tiering.bucket.store_requests import Completion, StoreCalls

@@ -20,7 +20,7 @@ from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
 from odradek.core.base.machine import Out
-from odradek.core.controller.image import Image
+from odradek.core.controller.state.image import Image
 from odradek.core.effects import DeleteObject, ListObjects
 from odradek.core.events import ObjectFailed
 from odradek.core.features.tiering.bucket.listing import LISTED_MAX, NameRange

@@ -20,9 +20,9 @@ from typing import Any, Final, NamedTuple
 
 from odradek.core.base.work import Sliced
 from odradek.core.config.broker import BROKER
-from odradek.core.controller import records
-from odradek.core.controller.image import BROKER_RESOURCE, Image
-from odradek.core.controller.records import ConfigRecord, Metadata
+from odradek.core.controller.state import records
+from odradek.core.controller.state.image import BROKER_RESOURCE, Image
+from odradek.core.controller.state.records import ConfigRecord, Metadata
 from odradek.core.features.tiering.layout.formats import DamagedObject, checked_body, with_crc
 from odradek.core.security.sasl.records import DelegationTokenRecord
 from odradek.core.types import Buffer, Offset, TopicPartition, WallMs

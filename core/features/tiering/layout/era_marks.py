@@ -2,8 +2,8 @@
 
     INCARNATION/description/eras/POSITION-NUMBER-ID.era
 
-NUMBER and ID are those of the era (`core/controller/era.py`). POSITION counts the marks, because a recovery from an old
-disk can begin an era with a lower number than an earlier recovery did. The last mark names the era that owns the
+NUMBER and ID are those of the era (`core/controller/state/era.py`). POSITION counts the marks, because a recovery from
+an old disk can begin an era with a lower number than an earlier recovery did. The last mark names the era that owns the
 cluster's folder.
 """
 
@@ -11,7 +11,7 @@ import re
 from bisect import insort
 from typing import Final, NamedTuple
 
-from odradek.core.controller.era import NO_ERA_ID, Era
+from odradek.core.controller.state.era import NO_ERA_ID, Era
 from odradek.core.features.tiering.layout import description
 
 MARKS_MAX: Final = 256

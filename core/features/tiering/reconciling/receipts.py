@@ -18,7 +18,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from odradek.core.base.machine import Out
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.core.effects import PutObject
 from odradek.core.events import ObjectDone
 from odradek.core.features.tiering.bucket.store_requests import Completion, StoreCalls

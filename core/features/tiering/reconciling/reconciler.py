@@ -27,8 +27,8 @@ from typing import Final, NamedTuple, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Sweep
-from odradek.core.controller import level
-from odradek.core.controller.gate_records import NO_EVIDENCE
+from odradek.core.controller.state import level
+from odradek.core.controller.state.gate_records import NO_EVIDENCE
 from odradek.core.effects import PutObject
 from odradek.core.errors import ErrorCode
 from odradek.core.events import ObjectDone

@@ -23,7 +23,7 @@ from typing import Final
 import attrs
 
 from odradek.core.base.machine import Out
-from odradek.core.controller.gate_records import NO_EVIDENCE
+from odradek.core.controller.state.gate_records import NO_EVIDENCE
 from odradek.core.effects import PutObject
 from odradek.core.events import ObjectDone
 from odradek.core.features.tiering.bucket.listing import Listing, NameRange, Page

@@ -6,8 +6,8 @@ import pytest
 
 from odradek.core.config.authentication import AUTHENTICATION
 from odradek.core.config.broker import BROKER
-from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE
-from odradek.core.controller.settings import APPEND
+from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE
+from odradek.core.controller.topics.settings import APPEND
 from odradek.core.features.audit.descriptions import DESCRIPTIONS
 from odradek.core.features.installed import ALL_APIS
 from odradek.core.requests.declaration import Audited

@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core import effects as ef
-from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE
+from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE
 from odradek.core.features.audit.descriptions import DESCRIPTIONS
 from odradek.core.features.audit.lines import LINES_PER_SOURCE
 from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS

@@ -3,9 +3,9 @@
 import pytest
 
 from odradek.core.base.offset_ranges import OffsetInterval, union
-from odradek.core.controller import records
-from odradek.core.controller.gate_records import NO_EVIDENCE, spans_of
-from odradek.core.controller.image import Image, PartitionImage
+from odradek.core.controller.state import records
+from odradek.core.controller.state.gate_records import NO_EVIDENCE, spans_of
+from odradek.core.controller.state.image import Image, PartitionImage
 from odradek.core.errors import ErrorCode
 from odradek.core.features.gate.controller import REPORTS_MAX, with_report
 from odradek.core.log.files.gap_files import GAPS_MAX

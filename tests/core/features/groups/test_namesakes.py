@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.key import GROUPS
 from odradek.core.limits import Limits

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from odradek.core.controller.image import Image
+from odradek.core.controller.state.image import Image
 from odradek.core.coordinator.out import Budget
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.key import GROUPS

@@ -4,9 +4,9 @@ from random import Random
 
 import pytest
 
-from odradek.core.controller import level
-from odradek.core.controller.image import Image
-from odradek.core.controller.records import EraseTopicRecord, RemoveTopicRecord, TopicRecord
+from odradek.core.controller.state import level
+from odradek.core.controller.state.image import Image
+from odradek.core.controller.state.records import EraseTopicRecord, RemoveTopicRecord, TopicRecord
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.context.cluster_view import ClusterView
 from odradek.core.features.groups.ledger.memory_budget import GroupMemory

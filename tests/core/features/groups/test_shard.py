@@ -3,7 +3,7 @@ from typing import Any
 
 import pytest
 
-from odradek.core.controller.names import OFFSETS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.coordinator.out import Budget, ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.context.config import GroupConfig

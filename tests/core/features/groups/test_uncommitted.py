@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.controller.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.ledger.schema import OffsetCommitValue, OffsetKey
 from odradek.core.features.groups.ledger.uncommitted import UncommittedChanges

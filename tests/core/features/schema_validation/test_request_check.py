@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.controller.image import TOPIC_RESOURCE
+from odradek.core.controller.state.image import TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.features.schema_validation.request_check import SHORT_WAIT_MS, STALE_MS, WAIT_MS
 from odradek.core.records.build import Record, build

@@ -4,7 +4,7 @@ import pytest
 
 from odradek.core.base.notes import SHARE_LIMIT_REACHED
 from odradek.core.config.shares import PAUSED_MAX
-from odradek.core.controller.image import GROUP_RESOURCE
+from odradek.core.controller.state.image import GROUP_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.features.share_partitions import in_flight
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS

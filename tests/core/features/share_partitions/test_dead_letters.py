@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core.base.work import finished
-from odradek.core.controller.image import BROKER_RESOURCE
+from odradek.core.controller.state.image import BROKER_RESOURCE
 from odradek.core.records.batch import ZSTD, parse
 from odradek.core.records.build import Record, build
 from odradek.core.records.read import keys_and_values

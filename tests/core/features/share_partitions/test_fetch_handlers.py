@@ -4,7 +4,7 @@ import attrs
 import pytest
 
 from odradek.core import effects as ef
-from odradek.core.controller.image import GROUP_RESOURCE
+from odradek.core.controller.state.image import GROUP_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.events import InputEnded
 from odradek.core.features.share_partitions import fetch_handlers

@@ -3,7 +3,7 @@
 import attrs
 import pytest
 
-from odradek.core.controller.image import GROUP_RESOURCE
+from odradek.core.controller.state.image import GROUP_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.limits import Limits

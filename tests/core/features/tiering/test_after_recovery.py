@@ -7,8 +7,8 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core.config.values import parse_broker
-from odradek.core.controller.identity import Identity
-from odradek.core.controller.image import TOPIC_RESOURCE
+from odradek.core.controller.state.identity import Identity
+from odradek.core.controller.state.image import TOPIC_RESOURCE
 from odradek.core.events import UNAVAILABLE
 from odradek.core.features.tiering.bucket.listing import BACKOFF
 from odradek.core.features.tiering.describing import janitor

@@ -5,7 +5,7 @@ from copy import deepcopy
 import pytest
 
 from odradek.core import effects as ef
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.core.errors import ErrorCode
 from odradek.core.events import UNAVAILABLE
 from odradek.core.features.tiering.bucket import listing

@@ -4,8 +4,8 @@ from random import Random
 
 import pytest
 
-from odradek.core.controller.tier_records import tier_in
-from odradek.core.controller.view import View
+from odradek.core.controller.state.tier_records import tier_in
+from odradek.core.controller.state.view import View
 from odradek.core.features.tiering.controller import OFFSET_LIMIT, alter
 from odradek.core.log.partition.tier import NO_GENERATION, Tier
 from odradek.core.wire.tiers import AlterTiersRequest, ReconciledTier, TierProposal

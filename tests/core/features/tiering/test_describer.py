@@ -1,7 +1,7 @@
 """What the bucket says of its cluster."""
 
 from odradek.core import effects as ef
-from odradek.core.controller.records import RemoveTopicRecord
+from odradek.core.controller.state.records import RemoveTopicRecord
 from odradek.core.events import DENIED, UNAVAILABLE
 from tests.support.compacting import keyed
 from tests.support.described import DESCRIBING, ROUND_MS, lost, names, saved

@@ -6,8 +6,8 @@ from random import Random
 import pytest
 
 from odradek.core.base.work import finished
-from odradek.core.controller import records as r
-from odradek.core.controller.image import BROKER_RESOURCE
+from odradek.core.controller.state import records as r
+from odradek.core.controller.state.image import BROKER_RESOURCE
 from odradek.core.features.tiering.layout import description as d
 from odradek.core.features.tiering.layout.formats import DamagedObject, with_crc
 from odradek.core.security.sasl.records import DelegationTokenRecord

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.controller.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from odradek.core.controller.state.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.requests.committing import COMMIT_WAIT_MS
 from tests.support.exchanges import offset_fetching
 from tests.support.lab import Client

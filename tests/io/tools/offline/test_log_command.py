@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from odradek.core.controller import records as metadata
+from odradek.core.controller.state import records as metadata
 from odradek.core.log.partition import producer_snapshots
 from odradek.core.log.producers.producer_table import BatchMetadata, Producer, ProducerTable
 from odradek.core.log.segments import index

@@ -4,7 +4,7 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.controller.identity import id_text
+from odradek.core.controller.state.identity import id_text
 from odradek.core.metadata.metadata_log import METADATA_LOG, TORN_EPOCH
 from odradek.core.records.batch import scan
 from tests.support.exchanges import booted, create, creation

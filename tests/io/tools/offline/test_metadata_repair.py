@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from odradek.core.config.values import parse_broker
-from odradek.core.controller.identity import id_text
-from odradek.core.controller.names import METADATA_TOPIC
+from odradek.core.controller.state.identity import id_text
+from odradek.core.controller.state.names import METADATA_TOPIC
 from odradek.core.errors import Unusable
 from odradek.core.log.journal.journal import frame, journal_file
 from odradek.core.metadata.metadata_log import METADATA_LOG

@@ -6,9 +6,9 @@ import pytest
 
 from odradek.core.config.node import parse_voters
 from odradek.core.config.values import parse_broker
-from odradek.core.controller.era import Era
-from odradek.core.controller.image import NO_LEADER, Image
-from odradek.core.controller.leaders import UNCLEAN
+from odradek.core.controller.partitions.leaders import UNCLEAN
+from odradek.core.controller.state.era import Era
+from odradek.core.controller.state.image import NO_LEADER, Image
 from odradek.core.errors import Unusable
 from odradek.core.metadata import snapshots
 from odradek.core.offline.fork import Fork

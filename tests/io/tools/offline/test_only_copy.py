@@ -3,7 +3,7 @@ copy of a partition."""
 
 import pytest
 
-from odradek.core.controller.names import METADATA_TOPIC
+from odradek.core.controller.state.names import METADATA_TOPIC
 from odradek.core.limits import Limits
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.metadata.snapshots import snapshot_in

@@ -5,7 +5,7 @@ from copy import deepcopy
 import pytest
 
 from odradek.core.config.values import parse_broker
-from odradek.core.controller.identity import id_text
+from odradek.core.controller.state.identity import id_text
 from odradek.core.kernel.catalog import PARTITION_FORGOTTEN
 from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.wire.metadata import MetadataRequest

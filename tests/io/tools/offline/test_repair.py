@@ -11,7 +11,7 @@ from unittest.mock import Mock
 import pytest
 from confluent_kafka import Producer
 
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.core.log.files.marker import MARKER, OPEN
 from odradek.core.log.recovery.tail_files import LEFT_OVER
 from odradek.core.offline.repair import JOURNAL_REPLACED

@@ -3,7 +3,8 @@
 import struct
 
 from odradek.core.config import pattern
-from odradek.core.controller import group_settings, subscriptions, users
+from odradek.core.controller.access import users
+from odradek.core.controller.topics import group_settings, subscriptions
 from odradek.core.features.groups.modern.consumer import members as consumer_members
 from odradek.core.features.groups.modern.share import members as share_members
 from odradek.core.features.groups.modern.streams import topology

@@ -9,7 +9,7 @@ before its state is created until after its state is deleted.
 from collections.abc import Iterable
 from typing import Final
 
-from odradek.core.controller.names import why_invalid
+from odradek.core.controller.state.names import why_invalid
 from odradek.core.features.groups.history import events
 from odradek.core.features.groups.ledger import share_schema as schema
 from odradek.core.features.groups.ledger.consumer_schema import by_topic, target_value

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from odradek.core.base.work import Sliced
-from odradek.core.controller import level
+from odradek.core.controller.state import level
 from odradek.core.coordinator.out import Budget
 from odradek.core.features.groups.context.cluster_view import ClusterView
 from odradek.core.features.groups.context.settings import STREAMS_NUM_STANDBY_REPLICAS

@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from enum import IntEnum
 from typing import Any, Final, NamedTuple
 
-from odradek.core.controller.names import INTERNAL_TOPICS, why_invalid
+from odradek.core.controller.state.names import INTERNAL_TOPICS, why_invalid
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
 from odradek.core.wire.streams import StreamsGroupHeartbeatRequestSubtopology as Subtopology
 from odradek.core.wire.streams import StreamsGroupHeartbeatRequestTopicInfo as TopicInfo

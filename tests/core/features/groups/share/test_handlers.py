@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.controller.image import GROUP_RESOURCE
+from odradek.core.controller.state.image import GROUP_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS

@@ -1,4 +1,4 @@
-from odradek.core.controller.image import BROKER_RESOURCE
+from odradek.core.controller.state.image import BROKER_RESOURCE
 from odradek.core.features.groups.modern.streams.topology import StatusCode
 from tests.support.exchanges import alter
 from tests.support.streams import StreamsScene, internal, part, topology

@@ -2,8 +2,8 @@
 
 import pytest
 
-from odradek.core.controller import records as r
-from odradek.core.controller.image import Image
+from odradek.core.controller.state import records as r
+from odradek.core.controller.state.image import Image
 from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.key import MIRRORING
 from odradek.core.limits import Limits

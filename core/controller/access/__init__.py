@@ -1,0 +1,1 @@
+"""The controller's decisions about ACLs, quotas, delegation tokens and SCRAM users."""

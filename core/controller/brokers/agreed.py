@@ -1,0 +1,69 @@
+"""This module keeps `durability` and `min.insync.replicas` equal on all brokers, or acknowledged records could be lost.
+
+The controller keeps a replica eligible while the ISR is smaller than min.insync.replicas, because the leader's high
+watermark does not move then.  It also assumes that a broker that died has a complete log where durability is 'sync'.
+Both are wrong if the leader has another value in its own configuration file (KIP-966 does the same for
+min.insync.replicas).
+
+Invariant: from the registration of the second broker on, each of these settings has one value for the cluster and no
+value for a single broker.
+"""
+
+from collections.abc import Mapping
+from typing import Final
+
+from odradek.core.config.broker import BROKER
+from odradek.core.config.setting import Scope, as_text, safest
+from odradek.core.controller.state import records as r
+from odradek.core.controller.state.image import BROKER_RESOURCE
+from odradek.core.controller.state.view import View
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.types import NodeId
+
+_AGREED: Final = [BROKER[name] for name in sorted(BROKER) if BROKER[name].scope is Scope.AGREED]
+
+
+def agree(view: View, newcomer: NodeId) -> list[r.Metadata]:
+    """Return the config records that give each agreed setting one value for the cluster, and none for single brokers.
+
+    That value is the cluster's, or else this controller's, unless a client has set a safer one for a broker. There are
+    no records if `newcomer`, the registering broker, is the only broker.
+    """
+    image = view.image
+    others = [node_id for node_id in sorted(image.brokers) if node_id != newcomer]
+    if not others:
+        return []
+    cluster_settings = image.settings(BROKER_RESOURCE, "")
+    records: list[r.Metadata] = []
+    of_brokers = {str(node_id): image.settings(BROKER_RESOURCE, str(node_id)) for node_id in (*others, newcomer)}
+    for setting in _AGREED:
+        name = setting.name
+        replaced = {broker: texts[name] for broker, texts in of_brokers.items() if name in texts}
+        default = cluster_settings.get(name) or as_text(getattr(view.config, setting.field)) or ""
+        value = safest(setting, [default, *replaced.values()])
+        if value != cluster_settings.get(name):
+            records.append(r.ConfigRecord(resource_type=BROKER_RESOURCE, resource_name="", name=name, value=value))
+        records += [
+            r.ConfigRecord(resource_type=BROKER_RESOURCE, resource_name=broker, name=name, value=None)
+            for broker in replaced
+        ]
+    return records
+
+
+def check_scopes(view: View, broker: str, overrides: Mapping[str, str]) -> None:
+    """Raise INVALID_CONFIG if `overrides` would let brokers differ in a setting whose `Scope` forbids that. `broker` is
+    a node id, or '' for the defaults of the cluster."""
+    old = view.image.settings(BROKER_RESOURCE, broker)
+    for name, text in overrides.items():
+        if broker and name in BROKER and BROKER[name].scope is Scope.CLUSTER and text != old.get(name):
+            raise Refused(ErrorCode.INVALID_CONFIG, f"{name} cannot be set for one broker: set it for all.")
+    if len(view.image.brokers) < 2:
+        return
+    for setting in _AGREED:
+        name = setting.name
+        if broker and name in overrides:
+            raise Refused(
+                ErrorCode.INVALID_CONFIG, f"{name} cannot be set for one broker: set it for all, or for a topic."
+            )
+        if not broker and name in old and name not in overrides:
+            raise Refused(ErrorCode.INVALID_CONFIG, f"{name} cannot be removed: give it the value that you want.")

@@ -1,0 +1,1 @@
+"""The controller's decisions about partitions: placement, ISRs, elections and hand-overs."""

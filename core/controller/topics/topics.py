@@ -1,0 +1,514 @@
+"""This module has the controller's rules for CreateTopics, DeleteTopics and CreatePartitions.
+
+The caller authorizes the requests.
+
+Invariant: nothing here changes the image; each function returns the records that do, and the result for each topic.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from random import Random
+
+from odradek.core.config.node import BROKER_ROLE
+from odradek.core.config.schemas import check_topic_schemas, enabled_validation, has_registry
+from odradek.core.config.setting import ConfigError, shown
+from odradek.core.config.tiering import ENABLE, check_untiered
+from odradek.core.config.topic import ACCEPTED
+from odradek.core.config.values import BrokerConfig, check_topic_settings
+from odradek.core.controller.partitions.placement import Placer, assigned
+from odradek.core.controller.state import level
+from odradek.core.controller.state import records as r
+from odradek.core.controller.state.era import Era
+from odradek.core.controller.state.identity import new_topic_id
+from odradek.core.controller.state.image import (
+    TOPIC_RESOURCE,
+    DeletedTopic,
+    Image,
+    PartitionImage,
+    TopicImage,
+    is_true,
+    partition_record,
+)
+from odradek.core.controller.state.names import (
+    INTERNAL_TOPICS,
+    METADATA_TOPIC,
+    OFFSETS_TOPIC,
+    SHARE_STATE_TOPIC,
+    TRANSACTIONS_TOPIC,
+    collides,
+    metric_name,
+    why_invalid,
+)
+from odradek.core.controller.state.view import Decision, View
+from odradek.core.controller.topics import topic_policy
+from odradek.core.controller.topics.describe import effective_topic
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.types import NO_TOPIC_ID, TopicId, WallMs
+from odradek.core.wire.topics import (
+    CreatableTopic,
+    CreatableTopicConfigs,
+    CreatableTopicResult,
+    CreatePartitionsTopic,
+    CreatePartitionsTopicResult,
+    DeletableTopicResult,
+    DeleteTopicState,
+)
+
+FACTOR_MAX = 32_767
+TRASH_PARTITIONS_MAX = 20_000
+"""The most partitions of deleted topics that the trash keeps, unless the last deletion alone had more."""
+
+
+class _Batch:
+    """The state of one CreateTopics or CreatePartitions request while its topics are decided one by one."""
+
+    __slots__ = ("checked", "names", "partitions", "placer", "records")
+
+    def __init__(self, view: View) -> None:
+        self.placer = Placer(view.image, view.rng, view.impaired_brokers)
+        self.records: list[r.Metadata] = []
+        self.names: dict[str, str] = {}
+        """The new topics whose names contain '.' or '_', by their name in metrics, to detect collisions."""
+        self.partitions = 0
+        """The number of partitions that the request has created so far."""
+        self.checked: dict[tuple[tuple[str, str], ...], tuple[CreatableTopicConfigs, ...]] = {}
+        """A cache that maps each set of config overrides already validated in this request to the settings that the
+        response lists for it. Most topics of a request have the same overrides."""
+
+
+def create(
+    view: View, topics: Sequence[CreatableTopic], validate_only: bool, forwarding_id: bytes = b""
+) -> Decision[tuple[CreatableTopicResult, ...]]:
+    """Decide CreateTopics v2-7.  Each topic succeeds or is rejected on its own; a name that occurs twice is
+    rejected.
+
+    A node forwards a request again if the controller's response was lost. Each attempt has the same `forwarding_id`,
+    which decides the last bytes of the new topics' ids. So any controller recognises a topic that an earlier attempt
+    has created, and reports success instead of TOPIC_ALREADY_EXISTS.
+    """
+    counts: dict[str, int] = {}
+    for topic in topics:
+        counts[topic.name] = counts.get(topic.name, 0) + 1
+    wanted = {topic.name: topic for topic in topics}
+
+    batch = _Batch(view)
+    results = []
+    for name, topic in wanted.items():
+        try:
+            if counts[name] > 1:
+                raise Refused(ErrorCode.INVALID_REQUEST, "Duplicate topic name.")
+            id_suffix = Random(forwarding_id + name.encode()).randbytes(7) if forwarding_id else b""
+            existing = view.image.topics.get(name)
+            if id_suffix and existing is not None and existing.topic_id.endswith(id_suffix):
+                configs = _shown(view, dict(view.image.settings(TOPIC_RESOURCE, name)))
+                results.append(_created(name, existing.topic_id, existing.partitions, configs))
+            else:
+                results.append(_create_one(view, topic, batch, validate_only, id_suffix))
+        except Refused as refused:
+            results.append(
+                CreatableTopicResult(name=name, error_code=refused.code, error_message=refused.message, configs=())
+            )
+    return Decision(() if validate_only else tuple(batch.records), tuple(results))
+
+
+def _create_one(
+    view: View, topic: CreatableTopic, batch: _Batch, validate_only: bool, id_suffix: bytes
+) -> CreatableTopicResult:
+    _check_name(view.image, topic.name, batch)
+    overrides, configs = _overrides(view, topic, batch)
+    partitions = _partitions_of_new(view, topic, batch.placer)
+    _check_partition_limits(view, len(partitions), batch, topic.name in INTERNAL_TOPICS)
+    topic_policy.check_new_topic(view, topic.name, partitions[0].replication_factor, overrides)
+
+    batch.partitions += len(partitions)
+    if collides(topic.name):
+        batch.names[metric_name(topic.name)] = topic.name
+    topic_id = new_topic_id(view.rng, view.image.topics_by_id, id_suffix)
+    batch.records.append(r.TopicRecord(name=topic.name, topic_id=topic_id))
+    batch.records.extend(partition_record(topic_id, number, partition) for number, partition in enumerate(partitions))
+    for name, value in overrides.items():
+        batch.records.append(
+            r.ConfigRecord(resource_type=TOPIC_RESOURCE, resource_name=topic.name, name=name, value=value)
+        )
+    return _created(topic.name, NO_TOPIC_ID if validate_only else topic_id, partitions, configs)
+
+
+def _created(
+    name: str, topic_id: TopicId, partitions: Sequence[PartitionImage], configs: tuple[CreatableTopicConfigs, ...]
+) -> CreatableTopicResult:
+    return CreatableTopicResult(
+        name=name,
+        topic_id=topic_id,
+        error_code=ErrorCode.NONE,
+        error_message=None,
+        num_partitions=len(partitions),
+        replication_factor=partitions[0].replication_factor,
+        configs=configs,
+    )
+
+
+def _check_name(image: Image, name: str, batch: _Batch) -> None:
+    if name == METADATA_TOPIC:
+        raise Refused(ErrorCode.INVALID_REQUEST, f"Creation of internal topic {name} is prohibited.")
+    if name in image.topics:
+        raise Refused(ErrorCode.TOPIC_ALREADY_EXISTS, f"Topic '{name}' already exists.")
+    why = why_invalid(name)
+    if why is not None:
+        raise Refused(ErrorCode.INVALID_TOPIC_EXCEPTION, why)
+    if collides(name):
+        key = metric_name(name)
+        other = image.colliding.get(key) or batch.names.get(key)
+        if other is not None:
+            raise Refused(ErrorCode.INVALID_TOPIC_EXCEPTION, f"Topic '{name}' collides with existing topic: {other}")
+
+
+def _overrides(
+    view: View, topic: CreatableTopic, batch: _Batch
+) -> tuple[dict[str, str], tuple[CreatableTopicConfigs, ...]]:
+    """Return the config overrides of a new topic, and all of its settings as the CreateTopics response lists them.
+
+    The overrides include the settings that an internal topic always gets.
+    """
+    missing = [config.name for config in topic.configs if config.value is None]
+    if missing:
+        raise Refused(
+            ErrorCode.INVALID_CONFIG, f"Null value not supported for topic configs: {shown(','.join(missing), 1000)}"
+        )
+    overrides = internal_settings(topic.name, view.config)
+    for entry in topic.configs:
+        assert entry.value is not None
+        overrides[entry.name] = entry.value
+    key = tuple(overrides.items())
+    shown_before = None if topic.name in INTERNAL_TOPICS else batch.checked.get(key)
+    if shown_before is not None:
+        return overrides, shown_before
+    check_overrides(view, topic.name, overrides)
+    configs = _shown(view, overrides)
+    if topic.name not in INTERNAL_TOPICS:
+        batch.checked[key] = configs
+    return overrides, configs
+
+
+def check_overrides(view: View, name: str, overrides: dict[str, str]) -> None:
+    """Raise INVALID_CONFIG, with the name of the setting, if a topic may not have these settings."""
+    if len(overrides) > view.limits.configs_per_resource:
+        raise Refused(
+            ErrorCode.INVALID_CONFIG, f"{len(overrides)} settings are more than {view.limits.configs_per_resource}"
+        )
+    kept = internal_settings(name, view.config)
+    for setting in ("cleanup.policy", "durability"):
+        if setting in kept and overrides.get(setting) != kept[setting]:
+            raise Refused(
+                ErrorCode.INVALID_CONFIG,
+                f"Invalid value {shown(overrides.get(setting, ''))} for configuration {setting}: of topic {name} "
+                f"it stays "
+                f"'{kept[setting]}', or committed offsets could be lost",
+            )
+    stored = view.image.settings(TOPIC_RESOURCE, name) if name in view.image.topics else None
+    try:
+        config = check_topic_settings(overrides, view.config, name in INTERNAL_TOPICS, stored)
+        if not config.remote_storage_enable and is_true(view.image.settings(TOPIC_RESOURCE, name).get(ENABLE)):
+            check_untiered(config)
+        level.require_for_settings(view.image, ACCEPTED, overrides, kept)
+        if config.schema_validation:
+            _check_schema_validation(view, name, overrides)
+    except ConfigError as error:
+        raise Refused(ErrorCode.INVALID_CONFIG, error.message) from None
+
+
+def _check_schema_validation(view: View, name: str, overrides: dict[str, str]) -> None:
+    """Check the settings with which a topic validates schema ids. A controller that is no broker cannot know whether
+    the brokers have a registry, and a topic that validates already can always be changed."""
+    needs_registry = BROKER_ROLE in view.config.process_roles and not enabled_validation(
+        view.image.settings(TOPIC_RESOURCE, name)
+    )
+    lacks_registry = needs_registry and not has_registry(view.config.properties)
+    check_topic_schemas(name, overrides, name in INTERNAL_TOPICS, lacks_registry)
+
+
+def internal_settings(name: str, config: BrokerConfig, factor: int = 0) -> dict[str, str]:
+    """Return the settings that an internal topic is created with: it is compacted, and always has `sync` durability.
+
+    `factor` is the topic's replication factor, or 0 for the one in `config`.
+    """
+    if name == TRANSACTIONS_TOPIC:
+        factor = factor or default_shape(name, config)[1]
+        return internal_settings(OFFSETS_TOPIC, config) | {
+            "compression.type": "uncompressed",
+            "min.insync.replicas": str(min(config.transaction_state_log_min_isr, factor)),
+            "segment.bytes": str(config.transaction_state_log_segment_bytes),
+            "unclean.leader.election.enable": "false",
+        }
+    if name == SHARE_STATE_TOPIC:
+        factor = factor or default_shape(name, config)[1]
+        return internal_settings(OFFSETS_TOPIC, config) | {
+            "min.insync.replicas": str(min(config.share_coordinator_state_topic_min_isr, factor)),
+            "segment.bytes": str(config.share_coordinator_state_topic_segment_bytes),
+            "unclean.leader.election.enable": "false",
+        }
+    if name != OFFSETS_TOPIC:
+        return {}
+    return {
+        "cleanup.policy": "compact",
+        "compression.type": "producer",
+        "durability": "sync",
+        "segment.bytes": str(config.offsets_topic_segment_bytes),
+    }
+
+
+def default_shape(name: str, config: BrokerConfig) -> tuple[int, int]:
+    """Return the default (partition count, replication factor) for the topic with this name."""
+    if name == OFFSETS_TOPIC:
+        return config.offsets_topic_num_partitions, config.offsets_topic_replication_factor
+    if name == TRANSACTIONS_TOPIC:
+        factor = config.transaction_state_log_replication_factor or config.offsets_topic_replication_factor
+        return config.transaction_state_log_num_partitions, factor
+    if name == SHARE_STATE_TOPIC:
+        factor = config.share_coordinator_state_topic_replication_factor or config.offsets_topic_replication_factor
+        return config.share_coordinator_state_topic_num_partitions, factor
+    return config.num_partitions, config.default_replication_factor
+
+
+def _partitions_of_new(view: View, topic: CreatableTopic, placer: Placer) -> list[PartitionImage]:
+    if topic.assignments:
+        return _assigned_partitions(view, topic)
+    count, factor = topic.num_partitions, topic.replication_factor
+    if factor < -1 or factor == 0:
+        raise Refused(
+            ErrorCode.INVALID_REPLICATION_FACTOR,
+            "Replication factor must be larger than 0, or -1 to use the default value.",
+        )
+    if count < -1 or count == 0:
+        raise Refused(ErrorCode.INVALID_PARTITIONS, "Number of partitions was set to an invalid non-positive value.")
+    if count == -1:
+        count = default_shape(topic.name, view.config)[0]
+    if factor == -1:
+        factor = default_shape(topic.name, view.config)[1]
+    assert factor <= FACTOR_MAX
+    if count > view.limits.partitions_per_request:
+        raise _too_many(view.limits.partitions_per_request)
+    return placer.place(count, factor)
+
+
+def _assigned_partitions(view: View, topic: CreatableTopic) -> list[PartitionImage]:
+    if topic.replication_factor != -1:
+        raise Refused(
+            ErrorCode.INVALID_REQUEST,
+            "A manual partition assignment was specified, but replication factor was not set to -1.",
+        )
+    if topic.num_partitions != -1:
+        raise Refused(
+            ErrorCode.INVALID_REQUEST,
+            "A manual partition assignment was specified, but numPartitions was not set to -1.",
+        )
+    chosen: dict[int, Sequence[int]] = {}
+    for assignment in topic.assignments:
+        if assignment.partition_index in chosen:
+            raise Refused(
+                ErrorCode.INVALID_REPLICA_ASSIGNMENT,
+                f"Found multiple manual partition assignments for partition {assignment.partition_index}",
+            )
+        chosen[assignment.partition_index] = assignment.broker_ids
+    if sorted(chosen) != list(range(len(chosen))):
+        raise Refused(
+            ErrorCode.INVALID_REPLICA_ASSIGNMENT, "partitions should be a consecutive 0-based integer sequence"
+        )
+    return assigned(view.image, [chosen[number] for number in range(len(chosen))], None, 0, view.impaired_brokers)
+
+
+def _check_partition_limits(view: View, count: int, batch: _Batch, internal: bool = False) -> None:
+    """Raise POLICY_VIOLATION if `count` more partitions exceed the limit of a request or of the cluster.
+
+    Internal topics are exempt from the cluster's limit, so that other topics cannot block groups and transactions.
+    """
+    if batch.partitions + count > view.limits.partitions_per_request:
+        raise _too_many(view.limits.partitions_per_request)
+    if not internal:
+        _check_cluster_limit(view, count, batch.partitions)
+
+
+def _check_cluster_limit(view: View, count: int, created_before: int = 0) -> None:
+    if view.image.partition_count + created_before + count > view.limits.partitions_max:
+        raise Refused(
+            ErrorCode.POLICY_VIOLATION,
+            f"The cluster has {view.image.partition_count} partitions and may have {view.limits.partitions_max}; "
+            f"{count} more are too many. Delete topics with their records, "
+            "use fewer partitions, or raise limits.partitions.",
+        )
+
+
+def _too_many(bound: int) -> Refused:
+    return Refused(
+        ErrorCode.POLICY_VIOLATION, f"Excessively large number of partitions per request: at most {bound} are allowed."
+    )
+
+
+def _shown(view: View, overrides: dict[str, str]) -> tuple[CreatableTopicConfigs, ...]:
+    return tuple(
+        CreatableTopicConfigs(
+            name=entry.name,
+            value=entry.value,
+            read_only=entry.read_only,
+            config_source=entry.source,
+            is_sensitive=entry.is_sensitive,
+        )
+        for entry in effective_topic(view.image, view.config, overrides)
+    )
+
+
+def delete(view: View, wanted: Iterable[DeleteTopicState], at: WallMs) -> Decision[tuple[DeletableTopicResult, ...]]:
+    """Decide DeleteTopics v1-6; requests before version 6 identify topics only by name.  Internal topics cannot be
+    deleted (docs/using/topics.md).  `at` is the present time."""
+    counts: dict[tuple[str | None, TopicId], int] = {}
+    unique: dict[tuple[str | None, TopicId], DeleteTopicState] = {}
+    for state in wanted:
+        key = (state.name, bytes(state.topic_id))
+        counts[key] = counts.get(key, 0) + 1
+        unique[key] = state
+
+    gone: dict[TopicId, None] = {}
+    results = []
+    for key, state in unique.items():
+        try:
+            if counts[key] > 1:
+                raise Refused(ErrorCode.INVALID_REQUEST, f"Duplicate topic {'id' if state.name is None else 'name'}.")
+            topic = _deletable(view, state)
+            if topic.topic_id in gone:
+                raise Refused(ErrorCode.INVALID_REQUEST, "The topic is in the request by its name and by its id.")
+            gone[topic.topic_id] = None
+            results.append(_outcome(topic.name, topic.topic_id, ErrorCode.NONE, None))
+        except Refused as refused:
+            results.append(_outcome(state.name, key[1], refused.code, refused.message))
+    has_trash = view.config.log_trash_ms > 0 and level.reached(view.image, level.TRASH)
+    removals = [r.RemoveTopicRecord(topic_id=topic_id, trashed_at=at if has_trash else -1) for topic_id in gone]
+    return Decision((*_displaced_from_trash(view.image, gone), *removals), tuple(results))
+
+
+def _displaced_from_trash(image: Image, deleted: Iterable[TopicId]) -> Iterator[r.EraseTopicRecord]:
+    """Yield the records that erase the oldest topics in the trash, as far as the newly deleted ones need the space."""
+    added = sum(len(image.topics_by_id[topic_id].partitions) for topic_id in deleted)
+    excess = added + image.deleted_partition_count - TRASH_PARTITIONS_MAX
+    if not added or excess <= 0:
+        return
+    for topic in sorted(image.trash.values(), key=lambda topic: topic.deleted_at):
+        yield r.EraseTopicRecord(topic_id=topic.topic_id)
+        excess -= len(topic.partitions)
+        if excess <= 0:
+            return
+
+
+def check_restored(view: View, name: str, topic: DeletedTopic) -> None:
+    """Raise `Refused` unless this deleted topic may come back with the name `name`."""
+    _check_name(view.image, name, _Batch(view))
+    _check_cluster_limit(view, len(topic.partitions))
+    topic_policy.check_restored_topic(view, topic.name, name)
+
+
+def _deletable(view: View, wanted: DeleteTopicState) -> TopicImage:
+    topic_id = bytes(wanted.topic_id)
+    if not view.config.delete_topic_enable:
+        raise Refused(ErrorCode.TOPIC_DELETION_DISABLED, "Topic deletion is disabled: delete.topic.enable is false.")
+    if wanted.name is not None and topic_id != NO_TOPIC_ID:
+        raise Refused(ErrorCode.INVALID_REQUEST, "You may not specify both topic name and topic id.")
+    if wanted.name is None and topic_id == NO_TOPIC_ID:
+        raise Refused(ErrorCode.INVALID_REQUEST, "Neither topic name nor id were specified.")
+    if wanted.name is None:
+        topic = view.image.topics_by_id.get(topic_id)
+        if topic is None:
+            raise Refused(ErrorCode.UNKNOWN_TOPIC_ID)
+    else:
+        topic = view.image.topics.get(wanted.name)
+        if topic is None:
+            raise Refused(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+    if topic.name in INTERNAL_TOPICS:
+        raise Refused(
+            ErrorCode.INVALID_REQUEST, f"Topic {topic.name} is internal; deleting it would lose what groups committed."
+        )
+    topic_policy.check_deletion(view, topic.name)
+    return topic
+
+
+def _outcome(name: str | None, topic_id: TopicId, code: ErrorCode, message: str | None) -> DeletableTopicResult:
+    return DeletableTopicResult(name=name, topic_id=topic_id, error_code=code, error_message=message)
+
+
+def add_partitions(
+    view: View, topics: Sequence[CreatePartitionsTopic], validate_only: bool
+) -> Decision[tuple[CreatePartitionsTopicResult, ...]]:
+    """Decide CreatePartitions v0-3: `count` is the new total number of partitions."""
+    counts: dict[str, int] = {}
+    for topic in topics:
+        counts[topic.name] = counts.get(topic.name, 0) + 1
+    wanted = {topic.name: topic for topic in topics}
+
+    batch = _Batch(view)
+    results = []
+    for name, topic in wanted.items():
+        try:
+            if counts[name] > 1:
+                raise Refused(ErrorCode.INVALID_REQUEST, "Duplicate topic name.")
+            _add_to_one(view, topic, batch)
+            results.append(CreatePartitionsTopicResult(name=name, error_code=ErrorCode.NONE, error_message=None))
+        except Refused as refused:
+            results.append(
+                CreatePartitionsTopicResult(name=name, error_code=refused.code, error_message=refused.message)
+            )
+    return Decision(() if validate_only else tuple(batch.records), tuple(results))
+
+
+def _add_to_one(view: View, wanted: CreatePartitionsTopic, batch: _Batch) -> None:
+    topic = view.image.topics.get(wanted.name)
+    if topic is None:
+        raise Refused(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+    if topic.name in INTERNAL_TOPICS:
+        raise Refused(
+            ErrorCode.INVALID_REQUEST,
+            f"Topic {topic.name} is internal; with another number of partitions, groups would not find their offsets.",
+        )
+    have = len(topic.partitions)
+    if wanted.count == have:
+        raise Refused(ErrorCode.INVALID_PARTITIONS, f"Topic already has {have} partition(s).")
+    if wanted.count < have:
+        raise Refused(
+            ErrorCode.INVALID_PARTITIONS,
+            f"The topic {topic.name} currently has {have} partition(s); {wanted.count} would not be an increase.",
+        )
+    added = wanted.count - have
+    if wanted.assignments is not None and len(wanted.assignments) != added:
+        raise Refused(
+            ErrorCode.INVALID_REPLICA_ASSIGNMENT,
+            f"Attempted to add {added} additional partition(s), but only {len(wanted.assignments)} assignment(s) "
+            f"were specified.",
+        )
+    _check_partition_limits(view, added, batch)
+    first = topic.partitions[0]
+    # If a reassignment is raising the replication factor, the new partitions get the higher one.
+    factor = max(first.replication_factor, len(first.replicas) - len(first.removing))
+    if wanted.assignments is None:
+        partitions = batch.placer.place(added, factor, topic.partitions)
+    else:
+        partitions = assigned(
+            view.image,
+            [assignment.broker_ids for assignment in wanted.assignments],
+            factor,
+            have,
+            view.impaired_brokers,
+        )
+    topic_policy.check_new_partitions(view, topic.name, factor)
+
+    batch.partitions += added
+    batch.records.extend(
+        partition_record(topic.topic_id, number, _beyond_lost_epochs(partition, topic, view.image.era))
+        for number, partition in enumerate(partitions, have)
+    )
+
+
+def _beyond_lost_epochs(added: PartitionImage, topic: TopicImage, era: Era) -> PartitionImage:
+    """Return a new partition of `topic`, with its epochs raised if the topic has survived a recovery of the quorum.
+
+    The lost quorum may have added the same partition, and a broker may still have that log. If both began in epoch 0,
+    no fetch would detect that their records differ. A new era marks its first leader epoch as unclean.
+    """
+    epoch = topic.partitions[0].unclean_epoch
+    if not era.number or epoch < 0:
+        return added
+    return added._replace(leader_epoch=epoch, partition_epoch=epoch, unclean_epoch=epoch)
