@@ -21,7 +21,7 @@ MOVED_INTO = {
     "broker.logs": "log_stream notes warning_rate",
     "broker.storage": "cleaning cleaning_worker datadir disk disk_operations failed_sync files held_files "
     "own_names presence reading syncing",
-    "broker.network": "dialling frame_budget inbox listening load_failures net outbox progress request_time tls",
+    "broker.network": "dialling frame_budget inbox listening load_failures net outbox progress request_time",
     "tools": "backup balance lag offline",
     "web": "console registry",
     "cli": "shims",
@@ -49,6 +49,7 @@ package, without being renamed."""
 
 RENAMED = {
     "base.exchange": "base.http.exchange",
+    "broker.tls": "broker.network.tls",
     "cli.desk": "cli.start.dev",
     "cli.joined": "cli.records.consume_in_group",
     "cli.jsonlines": "tools.formats.jsonlines",

@@ -62,8 +62,8 @@ class ReportedEpoch:
 
 @struct
 class ReportedLogEnd:
-    """The report of a log (see `controller.log_ends.ReplicaLog`). `end_offset` is -1 if the log is damaged. Kafka has
-    no such field, and a controller that does not know it, or its tagged fields, skips them."""
+    """The report of a log (see `controller.state.log_ends.ReplicaLog`). `end_offset` is -1 if the log is damaged. Kafka
+    has no such field, and a controller that does not know it, or its tagged fields, skips them."""
 
     topic_id: bytes = uuid()
     partition_index: int = int32()

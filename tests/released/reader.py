@@ -11,8 +11,13 @@ try:  # Up to release 0.8.0.
     from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image
 except ImportError:
     from odradek.core.config.values import parse_broker, topic_config, with_dynamic
-    from odradek.core.controller.state import records
-    from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image
+
+    try:  # Release 0.9.0.
+        from odradek.core.controller import records
+        from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image
+    except ImportError:
+        from odradek.core.controller.state import records
+        from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image
 
 NODE = "0"
 
