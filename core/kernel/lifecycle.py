@@ -140,7 +140,7 @@ class Life:
         assert store.directory is not None
         self.stage = Stage.LOADING
         store.directory.tail_bytes_left = self._broker.config.log_set_aside_bytes
-        self.clean = store.directory.clean is not None or not fact.names
+        self.clean = store.directory.shutdown_states is not None or not fact.names
         store.read_files((LOSSES_FILE, TOPICS_FILE), now, out)
         self._opening_logs[METADATA_LOG] = None
         store.open(METADATA_LOG, metadata_log_config(), now, out)
@@ -203,7 +203,7 @@ class Life:
         self.stage = Stage.JOINING
         broker = self._broker
         assert broker.store.directory is not None
-        self.logs_intact = broker.store.directory.whole
+        self.logs_intact = broker.store.directory.has_all_acknowledged
         if BROKER_ROLE in broker.config.process_roles:
             request = registration(broker, self._identity.directory_id, self.logs_intact, self._rng)
             self._broker_registration = BrokerRegistration(broker, request, self)
@@ -249,7 +249,7 @@ class Life:
         self._catalog.open_all(now, out)
         if not broker.ready:
             if not self.logs_intact:
-                broker.store.vouch(out)
+                broker.store.record_boot_id(out)
             broker.ready = True
             broker.clocked.append(broker.replicas)
             Retention(broker).begin(now)

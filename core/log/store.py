@@ -37,7 +37,7 @@ from odradek.core.log.journal.rounds import (
 from odradek.core.log.partition.log import Log
 from odradek.core.log.recovery.directory import Directory
 from odradek.core.log.recovery.recovery import open_directory, open_log
-from odradek.core.log.recovery.replay import Pictures
+from odradek.core.log.recovery.replay import ReplayedJournals
 from odradek.core.types import FileName, Instant, Now, TopicPartition
 
 
@@ -101,11 +101,11 @@ class Store:
         "_ending",
         "_jobs",
         "_missing",
+        "_must_record_boot_id",
         "_script",
         "_script_out",
         "_step",
         "_values",
-        "_vouches",
         "boot_id",
         "committer",
         "directory",
@@ -124,9 +124,9 @@ class Store:
         self.directory: Directory | None = None
         """What recovery found; None before and after the boot."""
         self.boot_id = ""
-        self._vouches = False
-        """Whether `vouch` has been called, and its write of the boot id to the marker file still waits until the first
-        frame of this run's journal is durable."""
+        self._must_record_boot_id = False
+        """Whether `record_boot_id` has been called, and its write of the boot id to the marker file still waits until
+        the first frame of this run's journal is durable."""
         self._jobs: deque[tuple[Callable[[Now, Out], Script], Callable[[Any, Now, Out], None]]] = deque()
         self._script: Script | None = None
         self._ending: Callable[[Any, Now, Out], None] | None = None
@@ -201,11 +201,11 @@ class Store:
         # What recovery knew of the log is dropped at once, so that the next log uses the same memory.
         directory = self.directory
         assert directory is not None
-        directory.pictures.logs.pop(log.name, None)
+        directory.replayed.logs.pop(log.name, None)
         if (watermark := directory.watermarks.pop(log.name, None)) is not None:
             self.committer.watermarks.restore(log, watermark)
-        if directory.clean is not None:
-            directory.clean.pop(log.name, None)
+        if directory.shutdown_states is not None:
+            directory.shutdown_states.pop(log.name, None)
         for file in files_of(log):
             directory.files.drop(file)
         if log.active is not None and not log.quarantined:
@@ -226,19 +226,19 @@ class Store:
             elif log.config.flushes and log.unsynced:
                 committer.flush_later(log, now)
         old = list(directory.journals) if self._may_forget(directory) else []
-        committer.recorder.dropped = dict.fromkeys(directory.pictures.dropped, directory.journal_id if old else NEVER)
+        committer.recorder.dropped = dict.fromkeys(directory.replayed.dropped, directory.journal_id if old else NEVER)
         committer.begin_journal(old, out)
         if directory.files.get(RESERVE) < self.limits.disk_reserve_bytes:
             committer.fullness.write_reserve(out)
         else:
             committer.fullness.has_reserve = True
-        directory.pictures, directory.clean = Pictures(), None
+        directory.replayed, directory.shutdown_states = ReplayedJournals(), None
         out.emit(DirectoryReady())
 
     def _may_forget(self, directory: Directory) -> bool:
         """Whether the old journals can be removed.  They stay while a log that they describe is not open, because they
         may be the only proof of its bytes."""
-        return directory.clean is not None or all(name in self.logs for name in directory.pictures.logs)
+        return directory.shutdown_states is not None or all(name in self.logs for name in directory.replayed.logs)
 
     def _enqueue(
         self,
@@ -348,7 +348,7 @@ class Store:
         if committer.producers.added > committer.producers.spare:
             committer.producers.enforce(out)
 
-    def vouch(self, out: Out) -> None:
+    def record_boot_id(self, out: Out) -> None:
         """Record the current boot id in the marker file. Call this once the cluster knows that the logs may lack
         records that an earlier run lost. While the system stays up, no further record is lost even if this process is
         killed, and the marker proves that to the next run.
@@ -356,18 +356,18 @@ class Store:
         The write is delayed until the first frame of this run's journal is durable, because with this marker, recovery
         suspects damage if the newest journal has a torn frame.
         """
-        self._vouches = self.committer.recorder.synced == 0
-        if self.boot_id and not self.committer.refusal and not self._vouches:
+        self._must_record_boot_id = self.committer.recorder.synced == 0
+        if self.boot_id and not self.committer.refusal and not self._must_record_boot_id:
             out.do(Replace(MARKER, open_marker(self.boot_id), Vouched()))
 
-    def close(self, now: Now, out: Out, whole: bool = True) -> None:
+    def close(self, now: Now, out: Out, has_all_acknowledged: bool = True) -> None:
         """Reject further appends, make everything durable, write the marker, and emit `DirectoryClosed`. Keep calling
         `settle` until then.
 
-        `whole` is False if the logs may lack records and this was not reported to the cluster. The next run then
-        recovers as after a crash.
+        `has_all_acknowledged` is False if the logs may lack records and this was not reported to the cluster. The next
+        run then recovers as after a crash.
         """
-        self.committer.close(now, out, whole)
+        self.committer.close(now, out, has_all_acknowledged)
 
     def done(self, token: Any, value: Any, now: Now, out: Out) -> None:
         """Handle the completion of a disk operation in this data directory. `token` identifies the operation, and
@@ -385,8 +385,8 @@ class Store:
             committer.frame_written(token, now, out)
         elif type(token) is FrameSynced:
             committer.frame_synced(token, now, out)
-            if self._vouches:
-                self.vouch(out)
+            if self._must_record_boot_id:
+                self.record_boot_id(out)
         elif type(token) is Rolled:
             committer.rolled(token, now, out)
         elif type(token) is FlushedBehind:

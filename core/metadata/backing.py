@@ -105,7 +105,7 @@ class Backing:
         try:
             since = now.mono - self._broker.limits.fetch_trust_ms * MS
             # A follower that is far behind causes one check for each fetch; the first may expire before the last.
-            result = checked.read(self.log, offset, size, self.log.written, True, since, whole=False)
+            result = checked.read(self.log, offset, size, self.log.written, True, since, require_all=False)
         except Refused as refused:
             out.note("metadata log cannot be read", level="error", at=offset, why=str(refused))
             return None

@@ -329,7 +329,7 @@ class Repair:
             yield NO_WAY_BACK
         if self._journal_lost:
             yield JOURNAL_LOST
-        elif self._survey.store.directory is not None and self._survey.store.directory.damaged:
+        elif self._survey.store.directory is not None and self._survey.store.directory.damaged_journal:
             yield JOURNAL_REPLACED  # The node will not find that damage any more, and so cannot report it.
         if not any(row["kind"] == "lost" for row in patch.rows) or owner.topic is None:
             return
@@ -439,14 +439,14 @@ def _checkpoint(files: WritableDisk, node: StoppedNode, held: Iterable[str]) -> 
     now = node.now
     store, out = recovered(files, node), Out()
     assert store.directory is not None
-    whole = store.directory.whole
+    has_all_acknowledged = store.directory.has_all_acknowledged
     for name in held:
         store.logs[name].quarantine(INTERRUPTED, out)
         store.logs[name].quarantined = INTERRUPTED
     store.serve(now, out)
     drain(store, files, now, out)
     assert store.committer.checkpoint is None, "the old journals are removed"
-    store.close(now, out, whole)
+    store.close(now, out, has_all_acknowledged)
     drain(store, files, now, out)
 
 
@@ -455,7 +455,7 @@ def _describe(files: WritableDisk, node: StoppedNode, patches: dict[str, LogPatc
     disk = Overlay(files)
     directory, entries = Directory(inventory(disk)), []
     for name, patch in patches.items():
-        directory.pictures.log(name).start = patch.start
+        directory.replayed.log(name).start = patch.start
         log = _scanned(directory, name, disk, node)
         if log.quarantined or log.end != max(patch.start, patch.end):
             raise Unusable(f"{name} is damaged again at offset {log.end}: move the directory to another disk")

@@ -6,7 +6,7 @@ from typing import Any, Final
 import attrs
 
 from odradek.core.log.partition.log import Log
-from odradek.core.log.recovery.replay import LogPicture
+from odradek.core.log.recovery.replay import ReplayedLog
 from odradek.core.maintenance.compaction import choice
 from odradek.core.maintenance.compaction.copying import CleaningPass
 from odradek.core.records.batch import Header
@@ -57,12 +57,12 @@ def _no_horizon() -> list[Patch]:
 
 def _swap_not_replayed() -> list[Patch]:
     """Plant a bug: recovery ignores that compaction has replaced segments, so it expects files that were removed."""
-    original = LogPicture.begin
+    original = ReplayedLog.begin
 
-    def begin(self: LogPicture, found: Any) -> None:
+    def begin(self: ReplayedLog, found: Any) -> None:
         original(self, found._replace(revisions=()))
 
-    return [Patch(LogPicture, "swap", lambda self, new: None), Patch(LogPicture, "begin", begin)]
+    return [Patch(ReplayedLog, "swap", lambda self, new: None), Patch(ReplayedLog, "begin", begin)]
 
 
 def _deletions_missed() -> list[Patch]:

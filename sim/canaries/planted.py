@@ -129,7 +129,7 @@ def _unsynced_state_trusted() -> list[Patch]:
     synced."""
 
     def _newest_usable_state(self: Any) -> Any:
-        return self.picture.states[-1] if self.picture.states else None
+        return self.replayed.states[-1] if self.replayed.states else None
 
     return [Patch(Scanner, "_newest_usable_state", _newest_usable_state)]
 

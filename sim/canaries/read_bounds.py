@@ -45,7 +45,7 @@ READ_BOUND_CANARIES: Final = (
     _canary("RB3", "a search by time begins at the start of the segment", 1,
             Edit(LOG + "partition.lookup", "index.before_time(self.target)", "index.entry(0)")),
     _canary("RB4", "a start after a kill scans the whole log", 1,
-            Edit(LOG + "recovery.scanner", "start = self.picture.start\n",
-                 "start, known = self.picture.start, None\n")),
+            Edit(LOG + "recovery.scanner", "start = self.replayed.start\n",
+                 "start, known = self.replayed.start, None\n")),
 )
 # fmt: on

@@ -456,7 +456,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.log.recovery.write_back", " and file in files:", " and False:", "QuarantineKeepsJournaledRecords"
     ),
     "journal-behind-a-read-error": _without(
-        "core.log.recovery.write_back", "if self._directory.whole:", "if True:", "AckedSurvives"
+        "core.log.recovery.write_back", "if self._directory.has_all_acknowledged:", "if True:", "AckedSurvives"
     ),
     "last-copy-behind-lost-metadata": _without(
         "core.offline.repair", "is_metadata and not self._metadata.complete", "is_metadata and False", "AckedSurvives"
@@ -483,7 +483,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "beheaded-journal": _without(
         "core.log.recovery.recovery",
-        "parsed.headless",
+        "parsed.lacks_first_frame",
         "parsed.end == 0",
         "CommitFencedByGen",
         "EvictedForAReason",
@@ -498,7 +498,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "IndexError",
     ),
     "checked-too-slowly": _without(
-        "core.metadata.backing", ", whole=False", "", "NodeServes", "EveryoneFinishes"
+        "core.metadata.backing", ", require_all=False", "", "NodeServes", "EveryoneFinishes"
     )._replace(later_fixes=(LAGGING_FETCHES_DO_NOT_WAIT,)),
     "copied-a-future-epoch": _without(
         "core.log.partition.following", "if leader_epoch > epoch_max:", "if False:", "TruncationLeavesNoTrace"
@@ -521,7 +521,11 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "created-while-stopping": _without("core.node", " or self.broker.outdated:", ":", "AckedTopicSurvives"),
     "cut-after-a-damaged-journal": _without(
-        "core.log.recovery.scanner", "if self.directory.damaged:", "if False:", "CommitFencedByGen", "EvictedForAReason"
+        "core.log.recovery.scanner",
+        "if self.directory.damaged_journal:",
+        "if False:",
+        "CommitFencedByGen",
+        "EvictedForAReason",
     ),
     "delayed-heartbeat": _without(
         "core.features.groups.handlers.consumer_handlers",
@@ -664,8 +668,8 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "old-copy-behind-a-torn-frame": _without(
         "core.log.recovery.revisions",
-        "not _inside(base, bases, picture)",
-        "base not in picture.files",
+        "not _inside(base, bases, replayed)",
+        "base not in replayed.files",
         "FlushedPrefixSurvives",
         "RecoveredIsPrefix",
     ),
@@ -755,7 +759,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "remount-taken-for-damage": _without(
         "core.log.recovery.recovery",
         "if parsed.damaged or",
-        "if parsed.garbled and directory.whole or parsed.damaged or",
+        "if parsed.garbled and directory.has_all_acknowledged or parsed.damaged or",
         "DamageIsReal",
     ),
     "restarted-just-after-a-jump": _without(
@@ -816,7 +820,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "fetch-waits-at-a-dead-process": Relapse(KEEPS_OLD_FETCHES, ("EndOffsetIsServed", "EveryoneFinishes")),
     "damaged-journal-before-a-torn-one": _without(
-        "core.log.recovery.recovery", "later.headless for", "False for", "NoDoubleOwnership"
+        "core.log.recovery.recovery", "later.lacks_first_frame for", "False for", "NoDoubleOwnership"
     ),
     "partition-that-the-quorum-forgot": _without(
         "core.kernel.catalog", "while len(topic.leaders) > count:", "while False:", "IndexError"

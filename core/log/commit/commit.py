@@ -586,15 +586,15 @@ class Committer:
 
     # Clean shutdown ------------------------------------------------------------------------------------------------
 
-    def close(self, now: Now, out: Out, whole: bool) -> None:
+    def close(self, now: Now, out: Out, has_all_acknowledged: bool) -> None:
         """Reject further appends, make everything durable, and emit `DirectoryClosed`. The clean-shutdown marker is
-        written only if the logs are `whole`, that is, lack no records. Does nothing after a failure of the
-        directory."""
+        written only with `has_all_acknowledged`, that is, if the logs lack no records. Does nothing after a failure of
+        the directory."""
         if self.refusal.startswith("dead") or self.closing:
             return
         self.refusal = "the node is stopping"
         self.closing = "writing"
-        self.writes_marker = whole
+        self.writes_marker = has_all_acknowledged
         self.unfinished = list(self.logs.values())
         self._close_further(now, out)
 

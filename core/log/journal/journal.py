@@ -100,14 +100,14 @@ class Parsed(NamedTuple):
     """The file position after the last whole frame."""
     torn: bool
     """Whether the last frame is not whole."""
-    has_gap: bool
+    has_missing_frames: bool
     """Whether whole frames follow a frame that is not whole."""
     damaged: bool = False
     """Whether a frame is broken or out of order although another one records it as durable. No crash causes this."""
     garbled: bool = False
     """Whether the journal has bytes other than complete frames and the beginning of one more frame. Killing the process
     leaves no such bytes, so they come from a power cut or from damage."""
-    headless: bool = False
+    lacks_first_frame: bool = False
     """The journal does not begin with a whole frame."""
 
 
@@ -181,7 +181,7 @@ def parse(data: Buffer, salt: int, take: Callable[[list[JournalEntry]], None] | 
     end = 0
     last_sequence = -1
     damaged = False
-    number_before_gap: int | None = None
+    number_before_missing: int | None = None
     for stored in frames:
         number, durable = _numbers(stored.sequence)
         if stored.sequence in ascending:
@@ -191,9 +191,9 @@ def parse(data: Buffer, salt: int, take: Callable[[list[JournalEntry]], None] | 
             # durable. Then the disk has written that frame to a wrong position.
             damaged = damaged or 0 < number <= _numbers(last_sequence)[1]
             continue
-        if stored.position != end and number_before_gap is None:
-            number_before_gap = _numbers(last_sequence)[0]
-        damaged = damaged or (number_before_gap is not None and durable > number_before_gap)
+        if stored.position != end and number_before_missing is None:
+            number_before_missing = _numbers(last_sequence)[0]
+        damaged = damaged or (number_before_missing is not None and durable > number_before_missing)
         ascending[stored.sequence] = stored
         last_sequence = stored.sequence
         end = stored.end
@@ -203,10 +203,10 @@ def parse(data: Buffer, salt: int, take: Callable[[list[JournalEntry]], None] | 
     for stored in accepted:
         (take or entries.extend)(list(stored.entries(view)))
     torn = end < len(view)
-    has_gap = number_before_gap is not None
-    garbled = has_gap or (torn and not _is_beginning(view[end:], salt))
-    headless = not frames or frames[0].position > 0
-    return Parsed(entries, end, torn, has_gap, damaged, garbled, headless)
+    has_missing_frames = number_before_missing is not None
+    garbled = has_missing_frames or (torn and not _is_beginning(view[end:], salt))
+    lacks_first_frame = not frames or frames[0].position > 0
+    return Parsed(entries, end, torn, has_missing_frames, damaged, garbled, lacks_first_frame)
 
 
 def _in_order_of_writing(frames: list[StoredFrame]) -> list[StoredFrame]:
@@ -232,8 +232,8 @@ def _is_beginning(rest: memoryview, salt: int) -> bool:
         return True
     magic, owner, sequence, length, crc = _FRAME.unpack_from(rest)
     payload = rest[_FRAME.size :]
-    whole = crc32c(payload, crc32c(_SEALED.pack(owner, sequence, len(payload)))) == crc
-    return (magic, owner) == (_MAGIC, salt) and len(payload) < length and not whole
+    has_right_crc = crc32c(payload, crc32c(_SEALED.pack(owner, sequence, len(payload)))) == crc
+    return (magic, owner) == (_MAGIC, salt) and len(payload) < length and not has_right_crc
 
 
 def intact_frames(data: Buffer, salt: int) -> Iterator[StoredFrame]:

@@ -54,7 +54,7 @@ class ReserveTaken(NamedTuple):
 
 class Vouched(NamedTuple):
     """Identifies, when it completes, the write of the operating system's boot id to the clean-shutdown marker file (see
-    `Store.vouch`)."""
+    `Store.record_boot_id`)."""
 
 
 class MarkerWritten(NamedTuple):

@@ -118,12 +118,12 @@ class Checked:
 
 
 def read(
-    log: Log, offset: Offset, max_bytes: int, upto: Offset, at_least_one: bool, since: Instant, whole: bool = True
+    log: Log, offset: Offset, max_bytes: int, upto: Offset, at_least_one: bool, since: Instant, require_all: bool = True
 ) -> Slice | Probe | Unchecked:
     """Read batches like `reader.read`, but return only bytes that were written, or had their CRCs checked, at `since`
     or later.
 
-    If some bytes must be checked first, returns an `Unchecked` for the next such range. If `whole` is False, the
+    If some bytes must be checked first, returns an `Unchecked` for the next such range. If `require_all` is False, the
     batches that are already checked are returned instead. Records below the local log start offset are read from tiered
     storage (`RemoteRecords.read`).
     """
@@ -141,7 +141,7 @@ def read(
     if known is not None:
         if stop <= known.stop or known.next >= written:
             return result
-        if not whole:
+        if not require_all:
             size = known.stop - part.at
             return Slice((FileSlice(part.file, part.at, size),), size, offset, known.next)
         piece = reader.read(log, known.next, min(read_bytes_max, stop - known.stop), upto, True)

@@ -26,8 +26,8 @@ def checked_headers(buffer: memoryview, end: Offset, epoch: int, epoch_max: int)
         fields = header_fields(buffer, at)
         first, length, leader_epoch, magic, crc, _, delta = fields[:7]
         stop = at + LENGTH_OVERHEAD + length
-        whole = length >= LENGTH_MIN and stop <= len(buffer) and delta >= 0
-        if magic != MAGIC or not whole or crc32c(buffer[at + ATTRIBUTES_AT : stop]) != crc:
+        is_complete = length >= LENGTH_MIN and stop <= len(buffer) and delta >= 0
+        if magic != MAGIC or not is_complete or crc32c(buffer[at + ATTRIBUTES_AT : stop]) != crc:
             raise Refused(ErrorCode.CORRUPT_MESSAGE, f"the batch at offset {first} is damaged")
         if leader_epoch < epoch:
             raise Refused(ErrorCode.CORRUPT_MESSAGE, f"epoch {leader_epoch} after epoch {epoch}")

@@ -23,7 +23,7 @@ from odradek.core.effects import Remove
 from odradek.core.log.files.inventory import Inventory, base_of
 from odradek.core.log.files.tokens import Dropped
 from odradek.core.log.partition import reader
-from odradek.core.log.producers.producer_table import is_whole
+from odradek.core.log.producers.producer_table import is_intact
 from odradek.core.log.segments.epochs import Epochs
 from odradek.core.log.segments.index import Summary
 from odradek.core.types import FileName, Offset, WallMs
@@ -77,7 +77,7 @@ def decode(data: bytes) -> Snapshot | None:
     if len(body) < _HEAD.size or not body.startswith(_MAGIC) or _CRC.pack(crc32c(body)) != data[-_CRC.size :]:
         return None
     snapshot = Snapshot._make((*_HEAD.unpack_from(body)[1:], body[_HEAD.size :]))
-    return snapshot if not snapshot.producers or is_whole(snapshot.producers) else None
+    return snapshot if not snapshot.producers or is_intact(snapshot.producers) else None
 
 
 def snapshot_file(log_name: str, offset: Offset) -> FileName:

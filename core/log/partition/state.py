@@ -9,7 +9,7 @@ protect it with their own CRC.
 import struct
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from odradek.core.log.producers.producer_table import is_whole
+from odradek.core.log.producers.producer_table import is_intact
 from odradek.core.log.segments.index import Summary
 from odradek.core.log.segments.segment import Mark
 from odradek.core.types import NO_EPOCH, Buffer, Offset, WallMs
@@ -124,7 +124,7 @@ def decode(data: Buffer) -> LogState:
         pairs.append(_EPOCH.unpack_from(data, at))
         at += _EPOCH.size
     snapshot = bytes(memoryview(data)[at : at + producers])
-    assert not snapshot or is_whole(snapshot)
+    assert not snapshot or is_intact(snapshot)
     state = LogState(start, end, tuple(decoded_segments), tuple(pairs), snapshot)
     rest = data[at + producers :]
     if not rest:

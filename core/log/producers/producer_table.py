@@ -194,7 +194,7 @@ class ProducerTable(Mapping[int, Producer]):
         return body + _CRC.pack(crc32c(body))
 
 
-def is_whole(snapshot: bytes) -> bool:
+def is_intact(snapshot: bytes) -> bool:
     """Return whether the bytes are a complete producer snapshot with a valid CRC."""
     size = len(snapshot) - _CRC.size
     return (
@@ -207,7 +207,7 @@ def is_whole(snapshot: bytes) -> bool:
 def decode(snapshot: bytes) -> tuple[Offset, ProducerTable] | None:
     """Decode a snapshot into its offset and its producer table. Returns None if the data is torn, damaged, or not a
     snapshot; the snapshot is then treated as missing (KAFKA-9892)."""
-    if not is_whole(snapshot):
+    if not is_intact(snapshot):
         return None
     _, offset, count = _HEAD.unpack_from(snapshot)
     at = _HEAD.size

@@ -19,7 +19,7 @@ from odradek.core.log.files.marker import MARKER, OPEN
 from odradek.core.log.files.trash_names import TRASH_FOLDERS
 from odradek.core.log.journal import journal
 from odradek.core.log.partition.state import LogState
-from odradek.core.log.recovery.replay import Pictures
+from odradek.core.log.recovery.replay import ReplayedJournals
 from odradek.core.types import FileName, Offset
 
 SINGLE_FILES: Final = (MARKER, RESERVE, LOSSES_FILE, WATERMARKS_FILE)
@@ -43,29 +43,29 @@ class Directory:
     """This class holds the files that recovery found on the disk, and what the last run recorded about them."""
 
     __slots__ = (
-        "clean",
         "contents",
-        "damaged",
+        "damaged_journal",
         "dropped_tails",
         "files",
         "had_failed",
-        "has_gaps",
+        "has_all_acknowledged",
+        "has_missing_frames",
         "journal_id",
         "journals",
         "keeps_journals",
-        "lost",
-        "pictures",
-        "suspect",
+        "quarantine_reasons",
+        "replayed",
+        "shutdown_states",
+        "suspect_journal",
         "tail_bytes_left",
         "watermarks",
-        "whole",
     )
 
     def __init__(self, files: Inventory) -> None:
         self.files = files
-        self.clean: dict[str, LogState] | None = None
+        self.shutdown_states: dict[str, LogState] | None = None
         """The state of every log at the clean shutdown; None if there was none."""
-        self.whole = True
+        self.has_all_acknowledged = True
         """Whether, as far as the directory shows, the logs hold every record that they acknowledged, under any
         durability. An unchanged boot id only suggests that, so any sign of a lost write ends it (`record_loss`)."""
         self.watermarks: dict[str, Watermark] = {}
@@ -74,19 +74,19 @@ class Directory:
         """The small files that `Store.read_files` has read; None for a file that cannot be read."""
         self.had_failed = False
         """Whether the last run ended because a write or a sync failed."""
-        self.pictures = Pictures()
+        self.replayed = ReplayedJournals()
         self.journals: list[FileName] = []
         self.journal_id = 0
-        self.has_gaps = False
+        self.has_missing_frames = False
         """Whether frames of a journal are missing."""
-        self.damaged: FileName = ""
+        self.damaged_journal: FileName = ""
         """The name of a journal in which a durable frame is missing or broken, or "" if there is none."""
-        self.suspect: FileName = ""
+        self.suspect_journal: FileName = ""
         """The name of a journal that has wrong bytes although the boot id is unchanged, or "". Either it is damaged, or
         its volume was mounted again and has lost the writes that were not synced. Recovery allows for both."""
         self.keeps_journals = False
         """Whether the journals go to the trash, because they may have records that recovery has not written back."""
-        self.lost: dict[str, str] = {}
+        self.quarantine_reasons: dict[str, str] = {}
         """By log, why it must be quarantined after the attempt to write its journaled bytes back."""
         self.dropped_tails: dict[str, DroppedTail] = {}
         """By log, what this recovery has removed from its end."""
@@ -97,8 +97,8 @@ class Directory:
         """Record that the logs may lack acknowledged records, as after a power cut, so that the broker is not elected
         in place of a replica that has them. Call this before a sign of the loss is removed from the disk. This is a
         boot script (see `boot`)."""
-        if self.whole:
-            self.whole = False
+        if self.has_all_acknowledged:
+            self.has_all_acknowledged = False
             # This removes the boot id from the marker. Unlike a replacement of the file, it needs no free space.
             effects: list[Effect] = [Truncate(MARKER, len(OPEN), None), Sync(MARKER, None)]
             yield from perform_or_fail(effects, "the clean-shutdown marker cannot be changed")
@@ -106,20 +106,20 @@ class Directory:
     @property
     def may_lack_records(self) -> bool:
         """Whether a damaged journal may have had the only copy of acknowledged records, as after a power cut."""
-        return bool(self.damaged) and not self.whole
+        return bool(self.damaged_journal) and not self.has_all_acknowledged
 
     @property
     def knows_log_starts(self) -> bool:
         """Whether the commit journals or the clean-shutdown marker record where each log starts."""
-        return self.clean is not None or (bool(self.journals) and not self.has_gaps)
+        return self.shutdown_states is not None or (bool(self.journals) and not self.has_missing_frames)
 
     @property
     def names(self) -> tuple[str, ...]:
         """The names of all logs that have files here, or that the journal or the marker names, sorted."""
         names = dict.fromkeys(self.files.logs)
-        names.update(dict.fromkeys(self.pictures.logs))
-        if self.clean is not None:
-            names.update(dict.fromkeys(self.clean))
+        names.update(dict.fromkeys(self.replayed.logs))
+        if self.shutdown_states is not None:
+            names.update(dict.fromkeys(self.shutdown_states))
         return tuple(sorted(names))
 
     def foreign(self) -> tuple[FileName, ...]:

@@ -31,7 +31,7 @@ from odradek.core.log.partition.log import Log
 from odradek.core.log.partition.state import LogState
 from odradek.core.log.partition.state import decode as decode_state
 from odradek.core.log.recovery.directory import Directory
-from odradek.core.log.recovery.replay import LogPicture
+from odradek.core.log.recovery.replay import ReplayedLog
 from odradek.core.log.recovery.revisions import leftovers
 from odradek.core.log.recovery.scanner import LogOpening, Scanner, restored_log
 from odradek.core.log.recovery.tail_files import TailFiles
@@ -69,12 +69,12 @@ def open_directory(boot_id: str, limits: Limits, out: Out) -> Opening:
         was_clean = not isinstance(data, Fault) and shows_clean_shutdown(data, directory.journal_id)
         if was_clean and states is None:
             out.note(MARKER_IS_DAMAGED, level="warning", file=MARKER)
-        directory.whole = was_clean or (bool(boot_id) and data == open_marker(boot_id))
+        directory.has_all_acknowledged = was_clean or (bool(boot_id) and data == open_marker(boot_id))
     elif directory.names:
-        directory.whole = False
+        directory.has_all_acknowledged = False
     # Before anything is loaded: a crash while loading must not look like a clean shutdown to the next run
     # (KAFKA-10471).
-    [done] = yield [Replace(MARKER, open_marker(boot_id if directory.whole else ""), None)]
+    [done] = yield [Replace(MARKER, open_marker(boot_id if directory.has_all_acknowledged else ""), None)]
     if isinstance(done, Fault):
         raise Unrecoverable(f"the clean-shutdown marker cannot be replaced: {done.why}")
 
@@ -85,7 +85,7 @@ def open_directory(boot_id: str, limits: Limits, out: Out) -> Opening:
     yield from _read_watermarks(directory, out)
     tails = TailFiles(directory.files, directory.journal_id, out)
     if states is not None:
-        directory.clean = {name: decode_state(data) for name, data in states.items()}
+        directory.shutdown_states = {name: decode_state(data) for name, data in states.items()}
         tails.warn_of_leftovers()
         return directory
     if directory.journals or directory.names:
@@ -95,13 +95,13 @@ def open_directory(boot_id: str, limits: Limits, out: Out) -> Opening:
         journals[file] = yield from _replay_journal(directory, file, limits)
     _check_journals(directory, journals, out)
     yield from _make_durable(directory.journals)
-    if directory.suspect:
+    if directory.suspect_journal:
         yield from directory.record_loss()
     write_back = WriteBack(directory, tails, limits, out)
-    for name, picture in directory.pictures.logs.items():
-        if directory.damaged:
-            picture.states.clear()  # A lost frame may have recorded a truncation, which outdates them.
-        yield from write_back.restore_log(name, picture)
+    for name, replayed in directory.replayed.logs.items():
+        if directory.damaged_journal:
+            replayed.states.clear()  # A lost frame may have recorded a truncation, which outdates them.
+        yield from write_back.restore_log(name, replayed)
     tails.warn_of_leftovers()
     yield from _finish_removals(directory)
     return directory
@@ -141,7 +141,7 @@ def _lacks_predecessor(directory: Directory, file: FileName) -> bool:
 def _replay_journal(
     directory: Directory, file: FileName, limits: Limits
 ) -> Generator[list[Effect], Values, journal.Parsed]:
-    """Read one journal, and apply the entries of its intact frames to `directory.pictures`."""
+    """Read one journal, and apply the entries of its intact frames to `directory.replayed`."""
     match = journal.JOURNAL_NAME.fullmatch(file)
     assert match is not None
     data = bytearray()
@@ -152,27 +152,27 @@ def _replay_journal(
         if not part:
             break
         data += part
-    directory.pictures.next_journal(after_gap=_lacks_predecessor(directory, file))
-    return journal.parse(data, int(match[2], 16), directory.pictures.fold)
+    directory.replayed.next_journal(lacks_predecessor=_lacks_predecessor(directory, file))
+    return journal.parse(data, int(match[2], 16), directory.replayed.fold)
 
 
 def _check_journals(directory: Directory, journals: dict[FileName, journal.Parsed], out: Out) -> None:
     """Decide for each journal whether its broken frames are damage, or writes that a crash has torn. Record the result
     in `directory`, and log it. `journals` has all journals of the directory, the oldest first."""
     for file, parsed in journals.items():
-        directory.has_gaps |= parsed.has_gap
-        first_frame_damaged = parsed.headless and _needs_a_durable_first_frame(directory, journals, file)
+        directory.has_missing_frames |= parsed.has_missing_frames
+        first_frame_damaged = parsed.lacks_first_frame and _needs_a_durable_first_frame(directory, journals, file)
         if parsed.damaged or first_frame_damaged:
-            directory.has_gaps = True
-            directory.damaged = file
+            directory.has_missing_frames = True
+            directory.damaged_journal = file
             directory.keeps_journals = True
             out.note(JOURNAL_DAMAGED, level="error", file=file)
-        elif parsed.garbled and directory.whole and file == directory.journals[-1]:
+        elif parsed.garbled and directory.has_all_acknowledged and file == directory.journals[-1]:
             # A killed process leaves only an incomplete frame. An older journal may be torn by an earlier power cut.
-            directory.suspect = file
+            directory.suspect_journal = file
             directory.keeps_journals = True
             out.note(JOURNAL_SUSPECT, level="warning", file=file)
-        elif parsed.has_gap:
+        elif parsed.has_missing_frames:
             out.note("torn frame of the commit journal skipped", level="warning", file=file)
         elif parsed.torn:
             out.note(TORN_FRAME, file=file, at=parsed.end)
@@ -190,18 +190,18 @@ def _needs_a_durable_first_frame(
     """
     if not _lacks_predecessor(directory, file):
         return False
-    return all(later.headless for name, later in journals.items() if name > file)
+    return all(later.lacks_first_frame for name, later in journals.items() if name > file)
 
 
 def _finish_removals(directory: Directory) -> Generator[list[Effect], Values, None]:
     """Remove the files that the journal records as removed, but that are still there after a crash."""
     to_remove: list[FileName] = []
-    for name in directory.pictures.dropped:
+    for name in directory.replayed.dropped:
         to_remove += directory.files.of(name)
-    for name, picture in directory.pictures.logs.items():
+    for name, replayed in directory.replayed.logs.items():
         # Only files removed by retention.  After a removal by a truncation the name may have been used again.
         # The files that compaction has written are removed by `open_log`.
-        for base in [base for base in picture.gone if base < picture.start]:
+        for base in [base for base in replayed.gone if base < replayed.start]:
             to_remove += [log_file(name, base), index_file(name, base)]
     effects: list[Effect] = []
     for file in to_remove:
@@ -215,10 +215,10 @@ def _finish_removals(directory: Directory) -> Generator[list[Effect], Values, No
 
 
 def open_log(
-    directory: Directory, name: str, config: LogConfig, log_directory: Committer, now: Now, out: Out
+    directory: Directory, name: str, config: LogConfig, committer: Committer, now: Now, out: Out
 ) -> LogOpening:
     """Open one log.  It is quarantined if durable bytes are missing or damaged."""
-    log = yield from _open_revisions(directory, name, config, log_directory, now, out)
+    log = yield from _open_revisions(directory, name, config, committer, now, out)
     log.snapshots = stored = producer_snapshots.listed(directory.files, name)
     if stored and not log.quarantined:
         first = log.bases[0] if log.bases else log.end
@@ -231,18 +231,18 @@ def open_log(
 
 
 def _open_revisions(
-    directory: Directory, name: str, config: LogConfig, log_directory: Committer, now: Now, out: Out
+    directory: Directory, name: str, config: LogConfig, committer: Committer, now: Now, out: Out
 ) -> LogOpening:
     """Open a log, and remove the files that an interrupted compaction has left."""
     files = directory.files
     if not any(map(revision_of, files.of(name))):
-        return (yield from _open_files(directory, name, config, log_directory, now, out))
-    picture = directory.pictures.logs[name] = _picture(directory, name)
-    spare = {file: files[file] for file in leftovers(files, name, picture, directory.knows_log_starts)}
-    picture.unscanned = [base_of(file) for file in spare]
+        return (yield from _open_files(directory, name, config, committer, now, out))
+    replayed = directory.replayed.logs[name] = _replayed_log(directory, name)
+    spare = {file: files[file] for file in leftovers(files, name, replayed, directory.knows_log_starts)}
+    replayed.unscanned = [base_of(file) for file in spare]
     for file in spare:
         files.drop(file)
-    log = yield from _open_files(directory, name, config, log_directory, now, out)
+    log = yield from _open_files(directory, name, config, committer, now, out)
     if log.quarantined:  # Nothing is removed: the journal may be what is damaged.
         for file, size in spare.items():
             files.put(file, size)
@@ -253,23 +253,23 @@ def _open_revisions(
     return log
 
 
-def _picture(directory: Directory, name: str) -> LogPicture:
+def _replayed_log(directory: Directory, name: str) -> ReplayedLog:
     """Return what the commit journals, or else the clean-shutdown marker, record about a log's files and state."""
-    picture = directory.pictures.logs.get(name)
-    if picture is None:
-        picture = LogPicture()
-        if directory.clean is not None and name in directory.clean:
-            picture.begin(directory.clean[name])
-    return picture
+    replayed = directory.replayed.logs.get(name)
+    if replayed is None:
+        replayed = ReplayedLog()
+        if directory.shutdown_states is not None and name in directory.shutdown_states:
+            replayed.begin(directory.shutdown_states[name])
+    return replayed
 
 
 def _open_files(
-    directory: Directory, name: str, config: LogConfig, log_directory: Committer, now: Now, out: Out
+    directory: Directory, name: str, config: LogConfig, committer: Committer, now: Now, out: Out
 ) -> LogOpening:
     bases = directory.files.bases(name)
-    stopped = directory.clean.get(name) if directory.clean is not None else None
+    stopped = directory.shutdown_states.get(name) if directory.shutdown_states is not None else None
     if stopped is not None and _matches_shutdown_state(directory, name, bases, stopped):
-        log = restored_log(name, config, log_directory, now, stopped, stopped.start)
+        log = restored_log(name, config, committer, now, stopped, stopped.start)
         log.producers.floor = log.end
         log.copy = stopped.copy
         for segment in log.segments:
@@ -277,16 +277,16 @@ def _open_files(
         if log.active is not None:
             yield from index_files.load_at_boot(log, log.active, directory.files, out)
         return log
-    picture = _picture(directory, name)
-    if picture.quarantined:
-        log = Log(name, config, log_directory, now)
-        log.quarantine(picture.quarantined, out)
+    replayed = _replayed_log(directory, name)
+    if replayed.quarantined:
+        log = Log(name, config, committer, now)
+        log.quarantine(replayed.quarantined, out)
     else:
-        log = yield from Scanner(directory, name, config, log_directory, now, picture, out).run(bases)
+        log = yield from Scanner(directory, name, config, committer, now, replayed, out).run(bases)
     if log.quarantined:  # The scan ended at the damage.
         _list_files(directory, log, now)
-        log.extent = max(log.start, picture.start), max(log.written, picture.extent[1])
-        yield from sync_journaled(directory.files, name, picture)
+        log.extent = max(log.start, replayed.start), max(log.written, replayed.extent[1])
+        yield from sync_journaled(directory.files, name, replayed)
     return log
 
 

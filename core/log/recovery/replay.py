@@ -1,6 +1,6 @@
-"""This module folds the entries of the commit journals into a description of each log and each of its files.
+"""This module replays the entries of the commit journals, which gives the state of each log and each of its files.
 
-Such a description is called a picture. It holds only what the journals record; `recovery` compares it with the files on
+The result holds only what the journals record; `recovery` compares it with the files on
 the disk.
 
 Invariant: folding a journal twice gives the same result as folding it once. A truncation or removal undoes the entries
@@ -35,8 +35,8 @@ class FileRange(NamedTuple):
         return self.data[start - self.at : end - self.at]
 
 
-class Picture:
-    """A picture is what the journals record about one segment file."""
+class ReplayedSegment:
+    """This class holds what the journals record about one segment file."""
 
     __slots__ = ("proven", "runs", "synced")
 
@@ -87,7 +87,7 @@ class Picture:
         return unsynced
 
 
-class LogPicture:
+class ReplayedLog:
     """This class holds what the journals record about one log: its files, its states and its start offset."""
 
     __slots__ = (
@@ -106,7 +106,7 @@ class LogPicture:
     def __init__(self) -> None:
         self.end: Offset = 0
         """Where the log ended when it was quarantined."""
-        self.files: dict[Offset, Picture] = {}
+        self.files: dict[Offset, ReplayedSegment] = {}
         """What the journals record about each segment file, by base offset."""
         self.gone: dict[Offset, None] = {}
         """The base offsets of the segments that were removed."""
@@ -124,12 +124,12 @@ class LogPicture:
         self.unscanned: list[Offset] = []
         """The base offsets of the files that recovery takes for leftovers of a compaction."""
 
-    def file(self, base: Offset) -> Picture:
+    def file(self, base: Offset) -> ReplayedSegment:
         self.gone.pop(base, None)
-        picture = self.files.get(base)
-        if picture is None:
-            picture = self.files[base] = Picture()
-        return picture
+        segment = self.files.get(base)
+        if segment is None:
+            segment = self.files[base] = ReplayedSegment()
+        return segment
 
     def begin(self, found: LogState) -> None:
         """Apply a recorded state, in which the log had exactly these segments."""
@@ -225,34 +225,34 @@ def _reaches(known: LogState, base: Offset, position: int) -> bool:
     return any((summary.base, summary.size) > (base, position) for summary, _ in known.segments[-1:])
 
 
-class Pictures:
-    """What the commit journals record about all logs of a data directory, as one `LogPicture` for each log."""
+class ReplayedJournals:
+    """What the commit journals record about all logs of a data directory, as one `ReplayedLog` for each log."""
 
     __slots__ = ("dropped", "logs", "outdated")
 
     def __init__(self) -> None:
-        self.logs: dict[str, LogPicture] = {}
+        self.logs: dict[str, ReplayedLog] = {}
         self.dropped: dict[str, None] = {}
         """The names of the logs whose last entry records their deletion."""
         self.outdated: set[str] = set()
         """The names of the logs whose collected information comes from before a removed journal. It is discarded at the
         next entry about that log (see `next_journal`)."""
 
-    def next_journal(self, after_gap: bool) -> None:
+    def next_journal(self, lacks_predecessor: bool) -> None:
         """Prepare to apply the entries of the next journal.
 
-        `after_gap` means that its predecessor was removed, together with the truncations recorded there, so that older
-        journals may be wrong. They then count only for the logs that this journal has no entry about; it describes anew
-        all logs that were open.
+        `lacks_predecessor` means that its predecessor was removed, together with the truncations recorded there, so
+        that older journals may be wrong. They then count only for the logs that this journal has no entry about; it
+        describes anew all logs that were open.
         """
-        self.outdated = set(self.logs) if after_gap else set()
+        self.outdated = set(self.logs) if lacks_predecessor else set()
 
-    def log(self, name: str) -> LogPicture:
+    def log(self, name: str) -> ReplayedLog:
         self.dropped.pop(name, None)
-        picture = self.logs.get(name)
-        if picture is None:
-            picture = self.logs[name] = LogPicture()
-        return picture
+        log = self.logs.get(name)
+        if log is None:
+            log = self.logs[name] = ReplayedLog()
+        return log
 
     def fold(self, entries: list[JournalEntry]) -> None:
         """Apply the entries of one journal.  Begin with the oldest journal."""

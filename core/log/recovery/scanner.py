@@ -28,7 +28,7 @@ from odradek.core.log.partition.state import LogState
 from odradek.core.log.producers.producer_table import decode as decode_producers
 from odradek.core.log.recovery.directory import Directory, DroppedTail
 from odradek.core.log.recovery.dropped_tails import save_tail
-from odradek.core.log.recovery.replay import LogPicture
+from odradek.core.log.recovery.replay import ReplayedLog
 from odradek.core.log.recovery.shortened_state import state_at_a_snapshot
 from odradek.core.log.recovery.torn_batch import why_not_torn
 from odradek.core.log.segments.segment import Mark, Segment, index_file, log_file
@@ -39,11 +39,9 @@ from odradek.core.types import FileName, Now, Offset
 LogOpening = Generator[list[Effect], Values, Log]
 
 
-def restored_log(
-    name: str, config: LogConfig, log_directory: Committer, now: Now, known: LogState, start: Offset
-) -> Log:
+def restored_log(name: str, config: LogConfig, committer: Committer, now: Now, known: LogState, start: Offset) -> Log:
     """Build a `Log` from the stored state `known`, and mark all its bytes as durable."""
-    log = Log(name, config, log_directory, now, start)
+    log = Log(name, config, committer, now, start)
     log.cleaned, revisions = known.cleaned, dict(known.revisions)
     for summary, mark in known.segments:
         segment = Segment(name, summary.base, summary.created, revisions.get(summary.base, 0))
@@ -72,17 +70,17 @@ class Scanner:
     the CRC of each batch."""
 
     __slots__ = (
+        "committer",
         "config",
         "directory",
         "durable_end",
         "garbled",
         "log",
-        "log_directory",
         "name",
         "now",
         "out",
-        "picture",
         "proven_end",
+        "replayed",
     )
 
     def __init__(
@@ -90,18 +88,18 @@ class Scanner:
         directory: Directory,
         name: str,
         config: LogConfig,
-        log_directory: Committer,
+        committer: Committer,
         now: Now,
-        picture: LogPicture,
+        replayed: ReplayedLog,
         out: Out,
     ) -> None:
         self.directory = directory
         self.name = name
         self.config = config
-        self.log_directory = log_directory
+        self.committer = committer
         self.now = now
-        self.picture = picture
-        self.proven_end = picture.proven_end
+        self.replayed = replayed
+        self.proven_end = replayed.proven_end
         self.out = out
         self.durable_end: Offset = 0
         self.garbled = False
@@ -110,13 +108,13 @@ class Scanner:
     def run(self, bases: list[Offset]) -> LogOpening:
         """Recover the log. `bases` has the base offsets of its segment files, in ascending order."""
         known = self._newest_usable_state()
-        if known is None and not self.directory.damaged:
-            known = yield from state_at_a_snapshot(self.directory.files, self.name, self.picture)
-        start = self.picture.start
+        if known is None and not self.directory.damaged_journal:
+            known = yield from state_at_a_snapshot(self.directory.files, self.name, self.replayed)
+        start = self.replayed.start
         # If a frame is torn and no byte of this log is proven durable, a power cut may have lost an earlier segment.
         # The first file then does not show the log start, and is a torn tail. A log that the journal does not describe
         # keeps its files, because the broken frame may have been that description.
-        is_torn = self.directory.has_gaps and not self.directory.damaged
+        is_torn = self.directory.has_missing_frames and not self.directory.damaged_journal
         is_described = known is not None or self.directory.journal_id == 1  # The first journal has all of its history.
         is_tail = is_torn and is_described and self.proven_end is None
         if bases and not self.directory.knows_log_starts and not is_tail:
@@ -125,14 +123,14 @@ class Scanner:
             on_disk = set(bases)
             here = tuple(pair for pair in known.segments if pair[0].base in on_disk)
             self.log = log = restored_log(
-                self.name, self.config, self.log_directory, self.now, known._replace(segments=here), start
+                self.name, self.config, self.committer, self.now, known._replace(segments=here), start
             )
             # Not the log start, which may be larger: a batch that DeleteRecords cut in two begins before it.
             log.end = log.written = known.end
             for segment in log.segments:
                 self._mark_unsynced(segment)
         else:
-            self.log = log = Log(self.name, self.config, self.log_directory, self.now, start)
+            self.log = log = Log(self.name, self.config, self.committer, self.now, start)
             # The first segment may begin before the log start: the segment that holds the start is kept whole.
             # The scan begins at `log.end`, and `_remove_deleted` removes the files below that offset.
             log.end = log.written = min([start, *self._without_deleted(bases, start)[:1]])
@@ -141,7 +139,7 @@ class Scanner:
             log.producers.clear(log.end)  # Batches that no state describes are in the store only.
             log.producers.partial = True
         log.producers.clear_undo(log.end)
-        why = self.directory.lost.get(self.name) or self._shortened() or self._unproven()
+        why = self.directory.quarantine_reasons.get(self.name) or self._shortened() or self._unproven()
         if why:
             self._quarantine(why)
             return log
@@ -165,21 +163,22 @@ class Scanner:
         """Return `bases` without the segments that were deleted before the oldest remaining journal began.
 
         No journal names such a segment, but its file stays for `file.delete.delay.ms`. The files of the next segments
-        may be gone already. Scanning it would leave a gap in the log, or make a deleted segment the active one.
+        may be gone already. Scanning it would leave offsets missing in the log, or make a deleted segment the active
+        one.
 
         If the first segment that the journals name begins at or before the log start `start`, all earlier files hold
         nothing but deleted records. A damaged journal may lack a truncation that has removed that segment, after which
         an earlier file has grown again. So its evidence counts only if the segment's file still exists.
         """
-        first_named = min(self.picture.files, default=None)
+        first_named = min(self.replayed.files, default=None)
         if first_named is None or first_named > start:
             return bases
-        if self.directory.damaged and first_named not in bases:
+        if self.directory.damaged_journal and first_named not in bases:
             return bases
         return [base for base in bases if base >= first_named]
 
     def _revision(self, base: Offset) -> int:
-        return self.picture.revisions.get(base, 0)
+        return self.replayed.revisions.get(base, 0)
 
     def _file(self, base: Offset) -> FileName:
         return log_file(self.name, base, self._revision(base))
@@ -189,7 +188,7 @@ class Scanner:
         may count further bytes that are durable only as a copy in the journal, and the file must still be synced for
         those."""
         size = segment.size
-        known = self.picture.files[segment.base]
+        known = self.replayed.files[segment.base]
         if known.synced.position < size:
             segment.durable = known.synced if known.synced.end >= 0 else Mark(0, segment.base, 0, 0)
         segment.set_index_file(segment.index_file in self.directory.files)
@@ -197,17 +196,17 @@ class Scanner:
     def _newest_usable_state(self) -> LogState | None:
         """Return the newest state of the log that the journal has stored, among those whose bytes it also records as
         durable. Any other state may describe more than the disk still holds."""
-        return next(filter(self.picture.proves, reversed(self.picture.states)), None)
+        return next(filter(self.replayed.proves, reversed(self.replayed.states)), None)
 
     def _quarantine(self, why: str) -> None:
         """Quarantine the log. Its start is lowered to include the files that were not scanned, because a repair deletes
         everything below the start."""
-        first = min([self.log.start, *self.picture.unscanned])
-        self.log.start = min(self.log.start, max(first, self.picture.start))
+        first = min([self.log.start, *self.replayed.unscanned])
+        self.log.start = min(self.log.start, max(first, self.replayed.start))
         self.log.quarantine(why, self.out)
 
     def _shortened(self) -> str:
-        for base, file in self.picture.files.items():
+        for base, file in self.replayed.files.items():
             size = self.directory.files.get(self._file(base))
             if size < file.proven:
                 return f"the segment at {base} has {size} bytes, {file.proven} were durable"
@@ -218,7 +217,7 @@ class Scanner:
         lost frame may have been the only copy of acknowledged records of any log."""
         if not self.directory.may_lack_records:
             return ""
-        return f"{self.directory.damaged} is damaged, so records may be missing: see `odradek log repair`"
+        return f"{self.directory.damaged_journal} is damaged, so records may be missing: see `odradek log repair`"
 
     def _remove_deleted(self, bases: list[Offset]) -> Generator[list[Effect], Values, list[Offset]]:
         """Remove the files of segments that retention or DeleteRecords had deleted before the restart, but whose
@@ -226,7 +225,7 @@ class Scanner:
         offsets of the remaining segments. If a removal fails, the next recovery tries it again."""
         log = self.log
         # At this point `log.end` is where the scan begins, which may be before the log start.
-        keep_from = min(log.start, log.end, *log.bases[:1], *self.picture.files)
+        keep_from = min(log.start, log.end, *log.bases[:1], *self.replayed.files)
         deleted = [self._file(base) for base in bases if base < keep_from]
         for file in deleted:
             self.directory.files.drop(file)
@@ -242,8 +241,10 @@ class Scanner:
         files = self.directory.files
         kept = {index_file(self.name, base, self._revision(base)) for base in bases if base <= last}
         stale = [file for file in files.of(self.name) if file.endswith(".index") and file not in kept]
-        if scanned_whole := [base for base in bases if base > last]:
-            offsets = [offset for offset in producer_snapshots.listed(files, self.name) if offset > scanned_whole[0]]
+        if scanned_from_start := [base for base in bases if base > last]:
+            offsets = [
+                offset for offset in producer_snapshots.listed(files, self.name) if offset > scanned_from_start[0]
+            ]
             stale += [producer_snapshots.snapshot_file(self.name, offset) for offset in offsets]
         for file in stale:
             files.drop(file)
@@ -253,7 +254,7 @@ class Scanner:
     def _verify_last(self, segment: Segment) -> Generator[list[Effect], Values, None]:
         """Check that the segment's last batch is the one that the journal recorded when the file was synced (in a
         CERTIFICATE entry)."""
-        known = self.picture.files.get(segment.base)
+        known = self.replayed.files.get(segment.base)
         mark = known.synced if known is not None else segment.written
         if mark.position != segment.size or mark.last_at >= mark.position:
             return
@@ -268,7 +269,7 @@ class Scanner:
         file = self._file(base)
         size = self.directory.files[file]
         why = ""
-        cut_away = base < log.end and (base in self.picture.gone or not self._is_proven(base, 0))
+        cut_away = base < log.end and (base in self.replayed.gone or not self._is_proven(base, 0))
         if segment is None and (size == 0 or cut_away):
             # An empty file can be all that a power cut leaves of a first append.  If it stayed, then after a truncation
             # and new appends it would lie in the middle of another segment, and be taken for corruption.
@@ -292,10 +293,10 @@ class Scanner:
         if self._is_proven(base, segment.size):
             self._quarantine(f"{file}, byte {segment.size}, below the durable boundary: {why}")
             return True
-        if self.directory.damaged:
+        if self.directory.damaged_journal:
             self._quarantine(f"{file}, byte {segment.size}, and the commit journal is damaged too: {why}")
             return True
-        if self.garbled and self.directory.whole:
+        if self.garbled and self.directory.has_all_acknowledged:
             # A killed process leaves incomplete batches, but no wrong bytes.
             self.out.note("damaged tail dropped: acknowledged records may be missing", level="warning", log=self.name)
             yield from self.directory.record_loss()
@@ -305,7 +306,7 @@ class Scanner:
     def _batches(self, segment: Segment, size: int) -> Generator[list[Effect], Values, str]:
         """Read the segment's file, and add every complete batch to the log. Returns the reason for stopping before the
         end of the file, or ""."""
-        chunk = self.log_directory.limits.recovery_read_bytes
+        chunk = self.committer.limits.recovery_read_bytes
         want = chunk
         while segment.size < size:
             [data] = yield [Read(segment.file, segment.size, min(want, size - segment.size), None)]
@@ -313,7 +314,12 @@ class Scanner:
                 self._quarantine(f"{segment.file} cannot be read: {data.why}")
                 return ""
             taken, need, why = self._take(segment, memoryview(data))
-            if taken == 0 and len(data) >= HEADER_BYTES and need > size - segment.size and self.directory.whole:
+            if (
+                taken == 0
+                and len(data) >= HEADER_BYTES
+                and need > size - segment.size
+                and self.directory.has_all_acknowledged
+            ):
                 why = self._why_misplaced(parse(data)) or (yield from why_not_torn(segment, bytes(data), size, chunk))
             if why:
                 self.garbled = True
@@ -346,8 +352,8 @@ class Scanner:
         return at, HEADER_BYTES, ""
 
     def _why_misplaced(self, header: Header) -> str:
-        """Return why the batch cannot follow the previous batch, or "" if it can. A log has no gaps in its offsets, so
-        a gap means that an append is missing, or that the base offset, which the CRC does not cover, is damaged."""
+        """Return why the batch cannot follow the previous batch, or "" if it can. The offsets of a log are contiguous,
+        so a jump means that an append is missing, or that the base offset, which the CRC does not cover, is damaged."""
         end = self.log.end
         if not end <= header.base_offset <= max(end, self.log.start):
             return f"a batch at offset {header.base_offset}, {end} was expected"
@@ -374,7 +380,7 @@ class Scanner:
             log.recent_batches,
         )
         segment.written = Mark(segment.size, end, at, header.crc)
-        known = self.picture.files.get(segment.base)
+        known = self.replayed.files.get(segment.base)
         if known is not None and segment.size <= known.synced.position:
             segment.durable = segment.written
         if self._is_proven(segment.base, segment.size - 1):
@@ -425,7 +431,9 @@ class Scanner:
         log.end = log.written = max(log.end, log.start)
         log.durable = min(max(self.durable_end, log.start), log.end)
         log.covered_base = log.bases[0] if log.bases else log.end
-        if self.picture.last_state is not None and not (self.directory.has_gaps or self.directory.suspect):
-            log.copy = self.picture.last_state.copy  # Also if the scan began at an older state, which may claim more.
+        if self.replayed.last_state is not None and not (
+            self.directory.has_missing_frames or self.directory.suspect_journal
+        ):
+            log.copy = self.replayed.last_state.copy  # Also if the scan began at an older state, which may claim more.
         log.epochs.cut_start(log.start)
         log.producers.clear_undo(log.end)

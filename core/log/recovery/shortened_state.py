@@ -15,24 +15,24 @@ from odradek.core.log.files.inventory import Inventory
 from odradek.core.log.partition import producer_snapshots
 from odradek.core.log.partition.producer_snapshots import Snapshot
 from odradek.core.log.partition.state import LogState
-from odradek.core.log.recovery.replay import LogPicture
+from odradek.core.log.recovery.replay import ReplayedLog
 from odradek.core.log.segments.epochs import Epochs
 
 
 def state_at_a_snapshot(
-    files: Inventory, name: str, picture: LogPicture
+    files: Inventory, name: str, replayed: ReplayedLog
 ) -> Generator[list[Effect], Values, LogState | None]:
     """Return the state of a log at its newest usable snapshot, or None. This is a boot script (see `boot`)."""
-    if picture.last_state is None:
+    if replayed.last_state is None:
         return None
     for offset in reversed(producer_snapshots.listed(files, name)):
         file = producer_snapshots.snapshot_file(name, offset)
         [data] = yield [Read(file, 0, producer_snapshots.FILE_BYTES_MAX, None)]
         snapshot = None if isinstance(data, Fault) else producer_snapshots.decode(data)
-        if snapshot is None or snapshot.position > picture.cuts.get(snapshot.base, snapshot.position):
+        if snapshot is None or snapshot.position > replayed.cuts.get(snapshot.base, snapshot.position):
             continue
-        state = _shortened(picture.last_state, snapshot)
-        if state is not None and picture.proves(state):
+        state = _shortened(replayed.last_state, snapshot)
+        if state is not None and replayed.proves(state):
             return state
     return None
 

@@ -20,7 +20,7 @@ from odradek.core.log.files.boot import Fault, Values, perform_or_fail
 from odradek.core.log.files.inventory import Inventory
 from odradek.core.log.recovery.directory import Directory
 from odradek.core.log.recovery.outdated_copies import current_part
-from odradek.core.log.recovery.replay import FileRange, LogPicture
+from odradek.core.log.recovery.replay import FileRange, ReplayedLog
 from odradek.core.log.recovery.tail_files import TailFile, TailFiles
 from odradek.core.log.segments.segment import log_file
 from odradek.core.types import Buffer, FileName
@@ -28,7 +28,7 @@ from odradek.core.types import Buffer, FileName
 BLOCK_BYTES: Final = 4096
 """The unit in which a disk fails to read."""
 
-GAP_BYTES_MAX: Final = 16 * MIB
+ZERO_FILL_BYTES_MAX: Final = 16 * MIB
 """The most zeros that stand in for missing bytes of a file, so that a copy can be written behind them."""
 
 Restoring = Generator[list[Effect], Values, str]
@@ -46,24 +46,24 @@ class WriteBack:
         self._batch_bytes_max = limits.frame_bytes_max
         self._out = out
 
-    def restore_log(self, name: str, picture: LogPicture) -> Generator[list[Effect], Values, None]:
-        """Write the bytes that the segment files of a log lack. `picture` is what the journal records about the log.
-        If the log must be quarantined, the reason is entered in `Directory.lost`."""
-        for base, journaled in picture.files.items():
-            file = log_file(name, base, picture.revisions.get(base, 0))
+    def restore_log(self, name: str, replayed: ReplayedLog) -> Generator[list[Effect], Values, None]:
+        """Write the bytes that the segment files of a log lack. `replayed` is what the journal records about the log.
+        If the log must be quarantined, the reason is entered in `Directory.quarantine_reasons`."""
+        for base, journaled in replayed.files.items():
+            file = log_file(name, base, replayed.revisions.get(base, 0))
             for copy in journaled.unsynced_runs():
                 current = yield from self._current_part(file, copy)
                 if current.end < copy.end:
-                    picture.states.clear()  # They may describe the truncated batches too.
+                    replayed.states.clear()  # They may describe the truncated batches too.
                 if current.data and (problem := (yield from self._restore(file, current))):
-                    self._directory.lost.setdefault(name, problem)
+                    self._directory.quarantine_reasons.setdefault(name, problem)
                     self._directory.keeps_journals = True
             journaled.runs.clear()  # Before anything that stays is allocated between them.
 
     def _current_part(self, file: FileName, copy: FileRange) -> Generator[list[Effect], Values, FileRange]:
         """Return the part of a copy that no intact batch of the file shows to be outdated (see `outdated_copies`)."""
-        is_damaged = bool(self._directory.damaged)
-        if not is_damaged and not self._directory.suspect:
+        is_damaged = bool(self._directory.damaged_journal)
+        if not is_damaged and not self._directory.suspect_journal:
             return copy
         size = self._files.get(file)
         overlap = max(0, min(size, copy.end) - copy.at)
@@ -81,7 +81,7 @@ class WriteBack:
         size = self._files.get(file)
         if size < copy.at:
             yield from self._directory.record_loss()
-            if copy.at - size <= GAP_BYTES_MAX:  # A repair skips the zeros, and keeps the batches after them.
+            if copy.at - size <= ZERO_FILL_BYTES_MAX:  # A repair skips the zeros, and keeps the batches after them.
                 yield from self._write(file, FileRange(size, bytearray(copy.at - size) + copy.data), b"")
             return f"{file} ends at byte {size}, durable bytes before {copy.at} are missing"
         if tail_file := self._tails.find(file, copy.end):
@@ -103,7 +103,7 @@ class WriteBack:
         tail = yield from _read(file, copy.end, size - copy.end)
         if isinstance(tail, Fault):
             problem = f"{file} cannot be read: {tail.why}"
-            if self._directory.whole:
+            if self._directory.has_all_acknowledged:
                 return problem  # Nothing shows a hole in the file, and it may be readable again later.
             tail = yield from _readable_blocks(file, copy.end, size, self._out)
         tail_file = None
@@ -143,15 +143,15 @@ class WriteBack:
         self._files.put(file, copy.end + len(tail))
 
 
-def sync_journaled(files: Inventory, name: str, picture: LogPicture) -> Generator[list[Effect], Values, None]:
+def sync_journaled(files: Inventory, name: str, replayed: ReplayedLog) -> Generator[list[Effect], Values, None]:
     """Sync the files of a quarantined log that have bytes which are durable only in the journal. A checkpoint does that
     for the other logs before it removes the journal, but it skips a log that recovery has quarantined.
 
-    `picture` is what the journal records about the log: for each file, how many bytes were `synced` in the file itself,
-    and how many are `proven` to be durable in either place.
+    `replayed` is what the journal records about the log: for each file, how many bytes were `synced` in the file
+    itself, and how many are `proven` to be durable in either place.
     """
-    for base, journaled in picture.files.items():
-        file = log_file(name, base, picture.revisions.get(base, 0))
+    for base, journaled in replayed.files.items():
+        file = log_file(name, base, replayed.revisions.get(base, 0))
         if journaled.synced.position < journaled.proven and file in files:
             yield from perform_or_fail([Sync(file, None)], f"{file} cannot be synced")
 

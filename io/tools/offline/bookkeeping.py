@@ -104,7 +104,7 @@ def _journal(path: Path) -> Iterator[Row]:
             yield row | {"base_offset": entry.base, "position": entry.position, "bytes": len(entry.data)}
     if parsed.torn:
         yield {"kind": "incomplete", "position": parsed.end, "bytes": len(data) - parsed.end}
-    if parsed.has_gap:
+    if parsed.has_missing_frames:
         raise _damaged("a frame of the commit journal")
 
 

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from odradek.core.errors import Refused
 from odradek.core.log.files.inventory import base_of
 from odradek.core.log.journal import journal
-from odradek.core.log.recovery.replay import Pictures
+from odradek.core.log.recovery.replay import ReplayedJournals
 from odradek.core.log.store import partition_of
 from odradek.core.records.batch import parse, scan
 from odradek.core.types import FileName
@@ -160,9 +160,9 @@ def damaged_last_frames(disk: Disk) -> list[int]:
 def proven_bytes(disk: Disk, segment: FileName) -> int:
     """Return how many bytes of a segment the commit journals on this disk show to have been durable. A node cannot
     distinguish damage after that position from a write that a crash has interrupted."""
-    pictures = Pictures()
+    replayed = ReplayedJournals()
     for name, _ in disk.listing():
         if match := journal.JOURNAL_NAME.fullmatch(name):
-            pictures.next_journal(False)
-            journal.parse(bytes(disk.files[name].cache or b""), int(match[2], 16), pictures.fold)
-    return pictures.log(log_of(segment)).file(base_of(segment)).proven
+            replayed.next_journal(lacks_predecessor=False)
+            journal.parse(bytes(disk.files[name].cache or b""), int(match[2], 16), replayed.fold)
+    return replayed.log(log_of(segment)).file(base_of(segment)).proven

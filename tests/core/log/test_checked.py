@@ -11,12 +11,12 @@ from tests.core.log.log_world import TINY, World, batch, filled
 TRUST_MS = TINY.fetch_trust_ms
 
 
-def ask(world: World, offset: int, max_bytes: int = 1 << 20, whole: bool = True) -> Slice | Unchecked:
+def ask(world: World, offset: int, max_bytes: int = 1 << 20, require_all: bool = True) -> Slice | Unchecked:
     """What a fetch that comes now is told first; index files and boundaries are read for it."""
     log = world.log("t")
     since = world.now.mono - TRUST_MS * MS
     for _ in range(100):
-        found = read(log, offset, max_bytes, log.written, True, since, whole)
+        found = read(log, offset, max_bytes, log.written, True, since, require_all)
         if isinstance(found, Slice | Unchecked):
             return found
         world.learn("t", found)
@@ -51,7 +51,7 @@ def test_so_is_what_a_follower_just_wrote() -> None:
 def test_a_reader_that_cannot_wait_gets_what_is_checked_already() -> None:
     world = old()
     assert check(world, ask(world, 0, max_bytes=1)) == ""
-    found = ask(world, 0, whole=False)
+    found = ask(world, 0, require_all=False)
     assert isinstance(found, Slice)
     assert found.next == 2
 
@@ -78,9 +78,9 @@ def test_every_flipped_bit_is_found() -> None:
     log = world.log("t")
     asked = Unchecked(log.segments[0].file, 0, log.size, log.generation, 0, log.end, log.size, 0)
     assert check(world, asked) == ""
-    whole = world.disk.read(asked.file, 0, asked.size)
-    for bit in range(len(whole) * 8):
-        spoilt = bytearray(whole)
+    data = world.disk.read(asked.file, 0, asked.size)
+    for bit in range(len(data) * 8):
+        spoilt = bytearray(data)
         spoilt[bit // 8] ^= 1 << bit % 8
         log.learn(asked, bytes(spoilt), world.now, Out())
         assert log.quarantined.startswith(f"{asked.file} is damaged, "), f"bit {bit}"

@@ -25,26 +25,26 @@ def texts(parsed: journal.Parsed) -> list[tuple[int, str, int, int, bytes]]:
 def test_what_was_framed_is_parsed() -> None:
     parsed = journal.parse(packed(1) + packed(2, [ENTRIES[0]]), SALT)
     assert texts(parsed) == [tuple(entry) for entry in (*ENTRIES, ENTRIES[0])]
-    assert (parsed.torn, parsed.has_gap) == (False, False)
+    assert (parsed.torn, parsed.has_missing_frames) == (False, False)
     assert parsed.end == len(packed(1)) + len(packed(2, [ENTRIES[0]]))
 
 
 def test_an_empty_journal_is_whole() -> None:
-    assert journal.parse(b"", SALT) == journal.Parsed([], 0, False, False, headless=True)
+    assert journal.parse(b"", SALT) == journal.Parsed([], 0, False, False, lacks_first_frame=True)
 
 
 def test_every_torn_tail_leaves_the_frames_before_it() -> None:
     first, second = packed(1), packed(2)
     for size in range(1, len(second)):
         parsed = journal.parse(first + second[:size], SALT)
-        assert (len(parsed.entries), parsed.end, parsed.torn, parsed.has_gap) == (2, len(first), True, False)
+        assert (len(parsed.entries), parsed.end, parsed.torn, parsed.has_missing_frames) == (2, len(first), True, False)
 
 
 def test_a_broken_frame_before_a_whole_one_is_rot() -> None:
     first, second = bytearray(packed(1)), packed(2)
     first[-1] ^= 1
     parsed = journal.parse(bytes(first) + second, SALT)
-    assert (len(parsed.entries), parsed.torn, parsed.has_gap) == (2, False, True)
+    assert (len(parsed.entries), parsed.torn, parsed.has_missing_frames) == (2, False, True)
 
 
 def test_a_frame_of_another_journal_is_no_frame() -> None:

@@ -4,7 +4,14 @@ from random import Random
 
 import pytest
 
-from odradek.core.log.producers.producer_table import MAY_SKIP, BatchMetadata, Producer, ProducerTable, decode, is_whole
+from odradek.core.log.producers.producer_table import (
+    MAY_SKIP,
+    BatchMetadata,
+    Producer,
+    ProducerTable,
+    decode,
+    is_intact,
+)
 from odradek.core.log.producers.producers import after, check
 from odradek.core.records.batch import CONTROL_BIT, SEQUENCES, TRANSACTIONAL_BIT, Header
 
@@ -98,7 +105,7 @@ def test_the_format_is_that_of_the_first_release() -> None:
 
 def test_a_torn_snapshot_is_none() -> None:
     data = table(2).encode(3)
-    assert is_whole(data)
+    assert is_intact(data)
     assert [decode(data[:size]) for size in range(len(data))] == [None] * len(data)
 
 

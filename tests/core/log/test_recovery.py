@@ -309,7 +309,7 @@ def test_a_journal_that_has_replaced_others_is_damaged_if_only_its_first_frame_i
     directory = world.power().store.directory
 
     assert directory is not None
-    assert directory.damaged == file
+    assert directory.damaged_journal == file
     assert kept or "journal" in world.power().log("a").quarantined
 
 

@@ -58,8 +58,8 @@ def test_a_remount_loses_no_acknowledged_record_and_ends_the_claim_of_complete_l
 
     assert (again.log("t").quarantined, again.read("t", 0)) == ("", (acknowledged, 8))
     assert again.store.directory.keeps_journals == bool(journal_end)
-    assert not again.store.directory.whole
-    assert not again.kill().store.directory.whole
+    assert not again.store.directory.has_all_acknowledged
+    assert not again.kill().store.directory.has_all_acknowledged
     assert not [note for note in again.disk.notes if "may be missing" in note.text]
 
 
@@ -83,7 +83,7 @@ def test_a_journal_is_kept_if_a_copy_lies_too_far_behind_the_end_of_its_file(mon
     world.append("t", batch(2), epoch=1)
     world.run()
     store(world, SEGMENT, b"")
-    monkeypatch.setattr(write_back, "GAP_BYTES_MAX", SIZE - 1)
+    monkeypatch.setattr(write_back, "ZERO_FILL_BYTES_MAX", SIZE - 1)
 
     again = world.reborn()
 

@@ -54,26 +54,26 @@ def test_a_damaged_marker_of_a_clean_shutdown_is_logged_and_the_logs_stay_whole(
     recovered = world.reborn(boots=1)
 
     assert MARKER_IS_DAMAGED in texts(recovered)
-    assert recovered.store.directory.whole
+    assert recovered.store.directory.has_all_acknowledged
 
 
 def test_logs_are_whole_after_a_kill_and_not_after_a_power_cut() -> None:
     world = filled(2).kill()
     assert world.store.directory is not None
-    assert world.store.directory.whole
+    assert world.store.directory.has_all_acknowledged
 
     # The second run lost nothing, but the cluster was not told yet what the first one lost.
     lossy = world.power().kill()
     assert lossy.store.directory is not None
-    assert not lossy.store.directory.whole
+    assert not lossy.store.directory.has_all_acknowledged
 
     out = Out()
-    lossy.store.vouch(out)
+    lossy.store.record_boot_id(out)
     lossy.take(out)
     lossy.run()
     again = lossy.kill()
     assert again.store.directory is not None
-    assert again.store.directory.whole
+    assert again.store.directory.has_all_acknowledged
 
 
 @pytest.mark.parametrize(
@@ -86,8 +86,8 @@ def test_logs_are_whole_after_a_kill_only_if_a_kill_explains_their_torn_tails(ta
     recovered = world.kill()
 
     assert "torn tail dropped" in texts(recovered)
-    assert recovered.store.directory.whole == whole
-    assert recovered.kill().store.directory.whole == whole
+    assert recovered.store.directory.has_all_acknowledged == whole
+    assert recovered.kill().store.directory.has_all_acknowledged == whole
 
 
 @pytest.mark.parametrize("size", [10, 5000], ids=["one read", "several reads"])
@@ -100,7 +100,7 @@ def test_a_damaged_length_is_not_taken_for_a_write_that_a_kill_has_interrupted(s
 
     recovered = world.kill()
 
-    assert not recovered.store.directory.whole
+    assert not recovered.store.directory.has_all_acknowledged
     assert "damaged tail dropped: acknowledged records may be missing" in texts(recovered)
 
 
@@ -127,7 +127,7 @@ def test_a_torn_journal_is_not_taken_for_damaged_when_the_next_one_finds_no_room
     world.disk.files[world.store.committer.recorder.file].cache += bytes(100)
     world.disk.capacity = world.disk.used
     world = world.reborn(boots=1)
-    world.store.vouch(out)
+    world.store.record_boot_id(out)
     world.take(out)
     world.run()
     world.disk.capacity = 1 << 40
@@ -138,12 +138,12 @@ def test_a_torn_journal_is_not_taken_for_damaged_when_the_next_one_finds_no_room
     directory = world.kill().store.directory
 
     assert directory is not None
-    assert (directory.damaged, directory.whole) == ("", room)
+    assert (directory.damaged_journal, directory.has_all_acknowledged) == ("", room)
 
 
 def test_the_store_works_on_when_a_full_disk_refuses_the_new_marker() -> None:
     world, out = filled(1), Out()
-    world.store.vouch(out)
+    world.store.record_boot_id(out)
     [effect] = out.effects
     assert isinstance(effect, Replace)
     world.store.failed(effect.then, "ENOSPC", world.now, out)
@@ -211,9 +211,9 @@ def test_after_a_failed_sync_one_start_blames_the_disk_and_the_logs_do_not_count
     world.disk.files[FAILURE_MARKER] = world.disk.files.pop(MARKER)
 
     world = world.kill()
-    assert (world.store.directory.had_failed, world.store.directory.whole) == (True, False)
+    assert (world.store.directory.had_failed, world.store.directory.has_all_acknowledged) == (True, False)
     world = world.kill()
-    assert (world.store.directory.had_failed, world.store.directory.whole) == (False, False)
+    assert (world.store.directory.had_failed, world.store.directory.has_all_acknowledged) == (False, False)
     assert world.read("t", 0) == acknowledged
 
 

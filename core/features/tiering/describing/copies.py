@@ -242,7 +242,7 @@ class LogCopy:
         broker, log = self._copies.broker, self.leader.log
         budget = broker.limits.tier_part_bytes - sum(part.size for part in self._slices)
         while self._next < self._end and budget > 0 and len(self._slices) < SLICES_MAX:
-            found = checked.read(log, self._next, budget, self._end, not self._slices, self._since, whole=False)
+            found = checked.read(log, self._next, budget, self._end, not self._slices, self._since, require_all=False)
             if not isinstance(found, Slice):
                 self._last_read = found
                 out.do(Read(found.file, found.at, found.size, broker.expect_read(self)))

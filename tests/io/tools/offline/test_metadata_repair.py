@@ -123,7 +123,7 @@ def test_a_damaged_last_batch_is_removed_and_not_filled_after_damage_to_the_jour
     base_offset = damage_batch(root, -1)
     for journal in (root / "journal").iterdir():
         flip(journal, journal.stat().st_size // 2)
-    assert survey_of(root).store.directory.damaged
+    assert survey_of(root).store.directory.damaged_journal
 
     assert end_after_repair(root) == base_offset
 
@@ -145,7 +145,7 @@ def test_a_damaged_journal_is_repaired_even_if_no_log_has_a_file(root: Path) -> 
     lose_metadata_files_and_damage_the_journal(root)
 
     assert end_after_repair(root) == 0
-    assert not survey_of(root).store.directory.damaged
+    assert not survey_of(root).store.directory.damaged_journal
 
 
 def test_a_node_without_metadata_is_sent_to_the_leader_in_its_vote_file(root: Path) -> None:
