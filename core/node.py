@@ -117,7 +117,7 @@ class Node:
         self._events = self._event_handlers()
         self._facts: dict[type, Callable[[Any, Now, Out], None]] = {
             log_facts.LogMoved: self._log_moved,
-            log_facts.StartKept: self._start_kept,
+            log_facts.StartDurable: self._start_durable,
             log_facts.SpaceChanged: self._space_changed,
             HighWatermarkMoved: self._high_watermark_moved,
             Returned: self._returned,
@@ -384,7 +384,7 @@ class Node:
             broker.commit_priority.offsets_written_at = now.mono
         broker.replicas.moved(name, now, out)
 
-    def _start_kept(self, fact: log_facts.StartKept, now: Now, out: Out) -> None:
+    def _start_durable(self, fact: log_facts.StartDurable, now: Now, out: Out) -> None:
         self.broker.replicas.deleted(fact.name, now, out)
 
     def _space_changed(self, fact: log_facts.SpaceChanged, now: Now, out: Out) -> None:

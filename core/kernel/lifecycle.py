@@ -267,7 +267,7 @@ class Life:
         """Let the background work on the logs follow the metadata."""
         self.scrub.configure(now)
         has_level = level.reached(self._broker.metadata.image, level.RESUME_POINTS)
-        self._broker.store.committer.points.follow_level(has_level, now)
+        self._broker.store.committer.resume_points.follow_level(has_level, now)
         if self.cleaner is None and self._broker.compaction_enabled and self._catalog.compacts:
             from odradek.core.maintenance.compaction.cleaner import Cleaner  # noqa: PLC0415 (other nodes must not pay for it)
 

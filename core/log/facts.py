@@ -13,9 +13,9 @@ class LogMoved(NamedTuple):
     name: str
 
 
-class StartKept(NamedTuple):
-    """A new start offset of the log `name` has become durable (`Log.kept_start`): after a power cut, the log begins at
-    that offset or later."""
+class StartDurable(NamedTuple):
+    """A new start offset of the log `name` has become durable (`Log.durable_start`): after a power cut, the log begins
+    at that offset or later."""
 
     name: str
 

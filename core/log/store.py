@@ -406,7 +406,7 @@ class Store:
         elif type(token) is IndexingRead:
             committer.reindexing.read_ended(value, "", now, out)
         elif type(token) is Stored and token.name:
-            committer.points.written(token, is_stored=True)
+            committer.resume_points.written(token, is_stored=True)
         else:
             assert type(token) in (Stored, Dropped, Vouched), token
 
@@ -427,7 +427,7 @@ class Store:
         elif why == "ENOSPC" and type(token) is Stored:
             out.note("index file not stored, the disk is full", file=token.file)
             if token.name:
-                committer.points.written(token, is_stored=False)
+                committer.resume_points.written(token, is_stored=False)
         elif type(token) is IndexingRead:
             committer.reindexing.read_ended(b"", why, now, out)
         elif why == "ENOSPC" and type(token) is WatermarksStored:

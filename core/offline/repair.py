@@ -460,7 +460,7 @@ def _describe(files: WritableDisk, node: StoppedNode, patches: dict[str, LogPatc
         if log.quarantined or log.end != max(patch.start, patch.end):
             raise Unusable(f"{name} is damaged again at offset {log.end}: move the directory to another disk")
         for segment in log.segments:
-            segment.settle(segment.written)
+            segment.set_durable(segment.written)
         _allow_skipped_sequences(log, patch)
         entries.append(journal.JournalEntry(journal.DROP, name, 0, 0, b""))
         entries.append(journal.JournalEntry(journal.STATE, name, 0, 0, state.encode(state.of(log))))

@@ -218,7 +218,7 @@ class Follower:
             return self._build_position(self._leader_start, self._leader_start, NO_EPOCH, 0)
         # A follower that requests no bytes leaves the ISR, and still gets the other fields of the response.
         size = 0 if self.context.disk_full else self.context.config.fetch_bytes
-        return self._build_position(log.end, log.kept_earliest, log.epochs.latest, size)
+        return self._build_position(log.end, log.durable_earliest, log.epochs.latest, size)
 
     def _build_position(self, offset: Offset, start: Offset, last_epoch: int, max_bytes: int) -> FetchPosition:
         """Build a fetch position. While readers wait here for committed records, it names the known high watermark, so

@@ -390,7 +390,7 @@ class Leader:
     def low_watermark(self) -> Offset:
         """The low watermark (KIP-107): no live broker serves records below it, also not after a power failure or an
         election."""
-        low = self.log.kept_earliest
+        low = self.log.durable_earliest
         return low if self.followers is None else self.followers.low_watermark(low, self.under_min_isr)
 
     def others_begin_at(self, start: Offset) -> bool:
@@ -529,7 +529,7 @@ class Leader:
             if self.failure is ErrorCode.KAFKA_STORAGE_ERROR and others and not followers.proposed_isr:
                 self._propose_isr(others, followers, now, out)
             return
-        target_isr = followers.target_isr(self.high_watermark, self.log.kept_earliest, now.mono)
+        target_isr = followers.target_isr(self.high_watermark, self.log.durable_earliest, now.mono)
         if self.defers_acks and self.context.hand_overs.is_released(self):
             # The controller may elect any member of the ISR now, and the release has not counted one that joins.
             target_isr = tuple(

@@ -231,8 +231,8 @@ class Replicas:
             self.following.moved(replica, now, out)
 
     def deleted(self, log: str, now: Now, out: Out) -> None:
-        """Handle the news that a higher start offset of the log named `log` has become durable (`StartKept`). A leader
-        may then complete DeleteRecords requests; a follower reports its new log start to its leader."""
+        """Handle the news that a higher start offset of the log named `log` has become durable (`StartDurable`). A
+        leader may then complete DeleteRecords requests; a follower reports its new log start to its leader."""
         replica = self.by_log.get(log)
         if isinstance(replica, Leader):
             replica.deleted(out)

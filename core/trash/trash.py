@@ -317,7 +317,7 @@ class Trash:
         is_erasing = self.erasure.check(now, out)
         if count_before - len(self.entries) >= ERASED_AT_ONCE:
             self.check_within(1, now)
-        elif is_erasing or (_evictable(self.counts) and broker.store.committer.fullness.scarce):
+        elif is_erasing or (_evictable(self.counts) and broker.store.committer.fullness.was_recently_full):
             self.check_within(CHECK_MS_MIN, now)
         elif _evictable(self.counts) or broker.metadata.image.trash or self.erasure.is_pending:
             self.schedule(now)

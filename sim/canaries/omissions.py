@@ -128,7 +128,7 @@ OMISSION_CANARIES: Final = (
         "high watermarks are never stored",
         "CommitIsRemembered",
         _restarted,
-        _edit("log.partition.log", "self.directory.watermarks.moved[self.name] = self", "pass"),
+        _edit("log.partition.log", "self.committer.watermarks.moved[self.name] = self", "pass"),
     ),
     _omission(
         "recall",

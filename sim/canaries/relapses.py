@@ -646,7 +646,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "indexes-evict-each-other": _without(
         "core.log.partition.reader",
         "at = reached if ",
-        "log.directory.indexes.landmarks_max = 0; at = reached if False and ",
+        "log.committer.indexes.landmarks_max = 0; at = reached if False and ",
         "LsoReachesHw",
         "LoopsProgress",
     ),

@@ -104,7 +104,7 @@ class Changes:
                 log.active, followed.last.base, followed.last.next, followed.before.next,
                 follower.high_watermark, follower.epoch,
                 follower.fenced,
-                (log.generation, log.cutting, log.rebuild, followed.last.stale,
+                (log.generation, log.cutting, log.rebuild, followed.last.has_unsynced_cut,
                  follower.leader_high_watermark, follower.cut_to)
                 if followed.closely else None,
             )  # fmt: skip
@@ -135,8 +135,8 @@ def details_of(leader: Leader, last: Segment) -> list[object]:
     """Return the attributes of a leader that matter only to a specification, or while it has uncommitted records."""
     log, followers = leader.log, leader.followers
     details: list[object] = [
-        log.generation, log.cutting, log.rebuild, last.stale, leader.partition_epoch, leader.isr, leader.replicas,
-        leader.min_isr, leader.failure, None if followers is None else followers.proposed_isr,
+        log.generation, log.cutting, log.rebuild, last.has_unsynced_cut, leader.partition_epoch, leader.isr,
+        leader.replicas, leader.min_isr, leader.failure, None if followers is None else followers.proposed_isr,
     ]  # fmt: skip
     if followers is not None:
         for progress in followers.by_node.values():

@@ -108,15 +108,19 @@ class ReadBounds:
         for effect in effects:
             if type(effect) is ef.Remove and JOURNAL_NAME.fullmatch(effect.file):
                 replica.settling = replica.at_new_journal
-        committer = log.directory
+        committer = log.committer
         if committer.recorder.file != self._journals[host.name]:
             self._journals[host.name] = committer.recorder.file
             replica.at_new_journal = log.committed if log.committed >= log.producers.floor else 0
         if not log.steady:
             replica.settling = replica.at_new_journal = 0
             replica.has_index = False
-        is_idle = committer.points.deadline is None and not committer.points.writing and committer.reindexing.is_idle
-        if is_idle and replica.settling > replica.settled and committer.points.has_level and not log.closed:
+        is_idle = (
+            committer.resume_points.deadline is None
+            and not committer.resume_points.writing
+            and committer.reindexing.is_idle
+        )
+        if is_idle and replica.settling > replica.settled and committer.resume_points.has_level and not log.closed:
             replica.settled = replica.settling
             replica.has_index = True
 

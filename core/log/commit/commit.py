@@ -29,7 +29,7 @@ from odradek.core.log.commit.reindexing import Reindexing
 from odradek.core.log.commit.resume_points import ResumePoints
 from odradek.core.log.commit.watermarks import Watermarks
 from odradek.core.log.config import NEVER, SYNC
-from odradek.core.log.facts import DirectoryClosed, DirectoryFailed, LogMoved, StartKept
+from odradek.core.log.facts import DirectoryClosed, DirectoryFailed, LogMoved, StartDurable
 from odradek.core.log.files.marker import MARKER, clean_marker
 from odradek.core.log.files.tokens import Appended, Dropped, Removed, Rolled
 from odradek.core.log.journal import journal
@@ -71,6 +71,7 @@ class Committer:
     __slots__ = (
         "batches",
         "before_reset",
+        "bytes_to_journal",
         "checkpoint",
         "closing",
         "closing_frame",
@@ -81,12 +82,10 @@ class Committer:
         "fullness",
         "generations",
         "has_large_append",
-        "held_bytes",
         "indexes",
         "journal_overdue",
         "limits",
         "logs",
-        "points",
         "postponed",
         "producers",
         "recorder",
@@ -94,6 +93,7 @@ class Committer:
         "refusal",
         "reindexing",
         "removing",
+        "resume_points",
         "rng",
         "round",
         "rounds",
@@ -121,7 +121,7 @@ class Committer:
         """Whether a new journal is due, and had to wait because a frame of the old one was in flight."""
         self.erasure = JournalErasure(limits)
         self.indexes = IndexCache(limits.index_bytes_total, limits.resume_point_bytes // 4)
-        self.points = ResumePoints(self)
+        self.resume_points = ResumePoints(self)
         self.reindexing = Reindexing(self)
         self.flushes = FlushTimes()
         self.producers = ProducerBudget(limits.producers_max, self.logs)
@@ -129,7 +129,7 @@ class Committer:
         """Logs under SYNC with written bytes that no sync covers, in the order of their first such byte."""
         self.has_large_append = False
         """Whether the dirty logs include a large append. If so, the next round may be postponed."""
-        self.held_bytes = 0
+        self.bytes_to_journal = 0
         """The bytes that leaders have appended for the next round. Beyond `queued_request_bytes`, a segment keeps no
         batches for the journal, because they keep the frames of their requests. The round then syncs its file."""
         self.postponed: Instant | None = None
@@ -168,12 +168,12 @@ class Committer:
         if log.config.flush_ms < NEVER:
             self.flushes.schedule(log.name, now.mono + log.config.flush_ms * MS)
 
-    def steady(self, log: Log, now: Now, out: Out) -> None:
+    def log_became_steady(self, log: Log, now: Now, out: Out) -> None:
         """Record the state of a log in the journal again, now that its producer state is complete after a truncation or
         a reset. A checkpoint or a shutdown that has waited for the log continues."""
         self.recorder.describe_again(log, now)
         if self.checkpoint is not None:
-            self.checkpoint.steady(log.name, out)
+            self.checkpoint.resume_with(log.name, out)
         if self.closing:
             self._close_further(now, out)
 
@@ -191,7 +191,7 @@ class Committer:
         self.recorder.drop(name, files, now)
         self.erasure.log_removed(name, now)
         if self.checkpoint is not None:
-            self.checkpoint.steady(name, out)
+            self.checkpoint.resume_with(name, out)
 
     def add_log(self, log: Log, now: Now) -> None:
         """Add a new log. If a deleted log had the same name (a replica was moved away and back), the new log accepts no
@@ -247,10 +247,10 @@ class Committer:
                     log.now_durable(log.end_of_files(), out)
                 if self.stalled.pop(name, None) is not None and log is not None:
                     self.dirty[name] = log
-            for name, start in self.recorder.kept_starts().items():
+            for name, start in self.recorder.take_durable_starts().items():
                 log = self.logs[name]
-                log.kept_start = min(start, log.start)
-                out.emit(StartKept(name))
+                log.durable_start = min(start, log.start)
+                out.emit(StartDurable(name))
             self._run_deferred(now, out)
             if self.checkpoint is not None:
                 self.checkpoint.frame_synced(out)
@@ -336,25 +336,25 @@ class Committer:
         parts = self._round_parts()
         self.dirty.clear()
         self.has_large_append, self.postponed = False, None
-        self.held_bytes = 0
+        self.bytes_to_journal = 0
         self.rounds += 1
         self.round = current = Round(self.rounds, parts, now.mono)
         ranges: list[Buffer] = []
         for log, _, covered, _ in parts:
             for segment, mark, direct in covered:
-                position, held = mark[0], segment.held
+                position, to_journal = mark[0], segment.batches_to_journal
                 self.since_checkpoint += position - segment.covered
-                count = len(held)
-                while count and held[count - 1][1] > position:
+                count = len(to_journal)
+                while count and to_journal[count - 1][1] > position:
                     count -= 1
                 if direct:
                     out.do(made(Sync, (segment.file, made(FileSynced, (current.number,)), False)))
                     current.waiting += 1
                 else:
                     self.erasure.journaled.setdefault(log.name, segment.base)
-                    ranges += journal.encode_ranges(log.name, segment.base, held[:count])
+                    ranges += journal.encode_ranges(log.name, segment.base, to_journal[:count])
                 self.batches += count
-                del held[:count]
+                del to_journal[:count]
         if ranges or (recorder.pending_cuts and any(log.name in recorder.pending_cuts for log, _, _, _ in parts)):
             self._put_frame(ranges, current.number, out)
             current.waiting += 2
@@ -374,7 +374,7 @@ class Committer:
             direct = few_files
             for segment in segments:
                 size = segment.written.position - segment.covered
-                lacks_bytes = not segment.held or segment.held[0][0] != segment.covered
+                lacks_bytes = not segment.batches_to_journal or segment.batches_to_journal[0][0] != segment.covered
                 # A journaled range proves all bytes before it durable.  So the segments after one that is synced
                 # directly are synced too.
                 direct = direct or lacks_bytes or size > limits.journal_range_bytes_max
@@ -437,7 +437,7 @@ class Committer:
         if self.checkpoint is not None and self.checkpoint.finish_if_ready(self.removing, out):
             self.checkpoint = None
             self.recorder.forget()
-            self.points.schedule_all(now)
+            self.resume_points.schedule_all(now)
 
     def _put_frame(self, ranges: list[Buffer], round_number: int, out: Out) -> int:
         sequence = self.recorder.put([], round_number, out, ranges)
@@ -450,7 +450,7 @@ class Committer:
         delays are skipped, because the operator may have deleted these records to free space."""
         if self._is_frozen:
             return
-        for removal in self.recorder.deferred.take(now.mono, early=self.fullness.scarce):
+        for removal in self.recorder.deferred.take(now.mono, early=self.fullness.was_recently_full):
             removed = sum(isinstance(effect, Remove) and type(effect.then) is Removed for effect in removal.effects)
             out.effects += removal.effects
             self.removing += removed
@@ -488,7 +488,7 @@ class Committer:
             due = other
         if (other := self.erasure.deadline) is not None and (due is None or other < due):
             due = other
-        if (other := self.points.deadline) is not None and (due is None or other < due):
+        if (other := self.resume_points.deadline) is not None and (due is None or other < due):
             due = other
         if (other := self.reindexing.deadline) is not None and (due is None or other < due):
             due = other
@@ -509,7 +509,7 @@ class Committer:
             self.flush(self.logs[name], out)
         self._run_deferred(now, out)
         self.fullness.wake(now, out)
-        self.points.wake(now, out)
+        self.resume_points.wake(now, out)
         self.reindexing.wake(now, out)
         if self.watermarks.deadline is not None and self.watermarks.deadline <= now.mono:
             self.watermarks.write(out)
@@ -610,10 +610,10 @@ class Committer:
             if self.watermarks.is_writing or self._is_delayed(_is_unsynced):
                 return
             self.closing = "recording"
-            self.points.write_last(out)
+            self.resume_points.write_last(out)
             # The next run must know at least the log starts that this one knows, even if the marker is lost.
             self.closing_frame = self._put_frame([], 0, out)
-        if self.closing == "recording" and not self.points.writing:
+        if self.closing == "recording" and not self.resume_points.writing:
             set_aside = any(log.quarantined for log in self.logs.values())
             if self.recorder.settled < self.closing_frame or (set_aside and not self.recorder.all_durable):
                 return

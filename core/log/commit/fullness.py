@@ -38,7 +38,7 @@ class Fullness:
     """This class tracks whether the disk is full, and manages the reserve file of `limits.disk_reserve_bytes`. While
     the disk is full, it tries to write the reserve every `full_retry_ms`."""
 
-    __slots__ = ("_last_attempt_at", "_limits", "full", "has_reserve", "retry_due", "scarce")
+    __slots__ = ("_last_attempt_at", "_limits", "full", "has_reserve", "retry_due", "was_recently_full")
 
     def __init__(self, limits: Limits) -> None:
         self._limits = limits
@@ -48,7 +48,7 @@ class Fullness:
         self.retry_due: Instant | None = None
         """When to try writing the reserve again; or, if the disk is no longer full, when to report that."""
         self._last_attempt_at: Instant = 0
-        self.scarce = False
+        self.was_recently_full = False
         """True from the first ENOSPC until free space is reported to the operator."""
 
     @property
@@ -76,8 +76,8 @@ class Fullness:
     def _begin(self, out: Out) -> None:
         self.full = True
         out.emit(SpaceChanged(True))
-        if not self.scarce:
-            self.scarce = True
+        if not self.was_recently_full:
+            self.was_recently_full = True
             out.note(FULL, level="error")
 
     def wake(self, now: Now, out: Out) -> None:
@@ -88,7 +88,7 @@ class Fullness:
             self._last_attempt_at = now.mono
             self.write_reserve(out)
         else:
-            self.scarce = False
+            self.was_recently_full = False
             out.note(SPACE_AVAILABLE, level="warning")
 
     def write_reserve(self, out: Out) -> None:

@@ -146,7 +146,7 @@ class SegmentJob:
         """Choose the next read. Call this directly after the log has learned the result of the last one."""
         self.probe = next(self._probes, None)
         if self.segment is not self.log.active:
-            self.log.directory.indexes.forget(self.log.name, [self.segment])  # An eviction would lose the new entries.
+            self.log.committer.indexes.forget(self.log.name, [self.segment])  # An eviction would lose the new entries.
 
     def _plan(self) -> Generator[Probe, None, None]:
         log, segment = self.log, self.segment
@@ -165,11 +165,11 @@ class SegmentJob:
             offset, at, time = entry
             yield Probe(segment.file, at, size, segment.base, self.generation, AFTER_ALL_OFFSETS, offset, time, False)
             _, window = log.windows[-1]
-            if window.close >= stop:
+            if window.end_position >= stop:
                 return
             self._has_new_entries = True
-            entry = segment.index.at_position(window.close)
-            size = min(READ_BYTES, log.directory.limits.recovery_read_bytes, stop - entry.position)
+            entry = segment.index.at_position(window.end_position)
+            size = min(READ_BYTES, log.committer.limits.recovery_read_bytes, stop - entry.position)
 
     def finish(self, out: Out) -> None:
         """Store the index if its file lacks entries. If a closed segment is not durable yet, its index is stored later,
@@ -181,11 +181,11 @@ class SegmentJob:
         if segment is log.active or segment.indexed_bytes < segment.size == segment.durable.position:
             log.store_index(segment, out)
         elif segment.indexed_bytes == segment.size:
-            log.directory.indexes.add(log.name, segment)
+            log.committer.indexes.add(log.name, segment)
 
 
 def _gap_bytes_max(log: Log) -> int:
-    return log.directory.limits.resume_point_bytes + log.config.index_interval_bytes
+    return log.committer.limits.resume_point_bytes + log.config.index_interval_bytes
 
 
 def _next_gap(log: Log, segment: Segment, position: int) -> tuple[IndexEntry, int] | None:

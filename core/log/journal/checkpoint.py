@@ -122,12 +122,14 @@ class Checkpoint:
         log = self._recorder.logs.get(token.name)
         if log is not None and log.generation != token.generation and not log.closed:
             for segment in log.gapless_segments():
-                if segment.base == token.base and not segment.stale:  # A truncation syncs the file that it shortens.
+                if (
+                    segment.base == token.base and not segment.has_unsynced_cut
+                ):  # A truncation syncs the file that it shortens.
                     self._sync(log, segment, out)
         self._waiting -= 1
         self._certify_if_ready(out)
 
-    def steady(self, name: str, out: Out) -> None:
+    def resume_with(self, name: str, out: Out) -> None:
         """Resume with a log that the checkpoint has skipped because it was rebuilding its producer state. The log is
         now queued to be described in the new journal, or has been deleted."""
         if name not in self._rebuilding:

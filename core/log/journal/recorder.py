@@ -341,7 +341,7 @@ class Recorder:
             del self.pending_cuts[name]
         return names
 
-    def kept_starts(self) -> dict[str, Offset]:
+    def take_durable_starts(self) -> dict[str, Offset]:
         """Return, by log name, the log start offsets that have become durable since the last call."""
         durable_starts: dict[str, Offset] = {}
         for sequence in [sequence for sequence in self.starts if sequence <= self.synced] if self.starts else ():

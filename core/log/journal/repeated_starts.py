@@ -49,7 +49,9 @@ class RepeatedStarts:
         for name in list(takewhile(lambda name: self.due[name] <= frame_start, self.due)):
             if not self._hides_records(name):
                 del self.due[name]
-            elif self._logs[name].kept_start == self._logs[name].start:  # `kept_start` is the durable start offset.
+            elif (
+                self._logs[name].durable_start == self._logs[name].start
+            ):  # `durable_start` is the durable start offset.
                 del self.due[name]
                 entries.append(JournalEntry(journal.START, name, base=0, position=self._logs[name].start, data=b""))
         return entries

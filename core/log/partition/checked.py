@@ -136,7 +136,7 @@ def read(
     (part,) = result.slices
     stop = part.at + part.size
     piece: Slice | Probe = result
-    read_bytes_max = log.directory.limits.recovery_read_bytes
+    read_bytes_max = log.committer.limits.recovery_read_bytes
     known = log.checked.range_of(log.generation, part, since)
     if known is not None:
         if stop <= known.stop or known.next >= written:

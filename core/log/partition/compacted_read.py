@@ -73,7 +73,7 @@ class CompactedRead:
         if selected is not None and not (selected.without_records and keep_searching and selected.next < upto):
             return selected if selected.size <= max_bytes or at_least_one else nothing
         self._budget = max_bytes
-        read_bytes_max = log.directory.limits.recovery_read_bytes
+        read_bytes_max = log.committer.limits.recovery_read_bytes
         if selected is None:
             piece = reader.read(log, self.offset, min(read_bytes_max, max_bytes), upto, at_least_one)
         else:

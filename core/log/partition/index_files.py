@@ -30,17 +30,17 @@ if TYPE_CHECKING:
 
 def store(log: Log, segment: Segment, out: Out) -> None:
     """Write the index file of a segment, unless the segment is so small that reading it is cheaper."""
-    directory = log.directory
+    committer = log.committer
     summary = segment.summary
     entries = segment.index
     if segment is log.active:
         summary = summary._replace(size=segment.durable.position, next=segment.durable.end)
-        entries = entries.thinned(summary.size, directory.indexes.gap_bytes_max)
-    if summary.size < directory.limits.indexed_segment_bytes_min or segment.must_load_index:
+        entries = entries.thinned(summary.size, committer.indexes.gap_bytes_max)
+    if summary.size < committer.limits.indexed_segment_bytes_min or segment.must_load_index:
         return
     segment.index_stored = segment.index_loaded = True
     segment.indexed_bytes = summary.size
-    directory.points.write(log, segment.index_file, index.encode(summary, entries, _seal(log, summary)), out)
+    committer.resume_points.write(log, segment.index_file, index.encode(summary, entries, _seal(log, summary)), out)
 
 
 def decode_for(log: Log, segment: Segment, data: bytes) -> StoredIndex | None:
@@ -79,7 +79,7 @@ def load_at_boot(log: Log, segment: Segment, files: Inventory, out: Out) -> Gene
     # The next append would outdate a file without a seal, so such a file is written again.
     segment.indexed_bytes = stored.summary.size if stored.seal == _seal(log, stored.summary) else 0
     if segment is not log.active and segment.indexed_bytes == segment.size:
-        log.directory.indexes.add(log.name, segment)
+        log.committer.indexes.add(log.name, segment)
 
 
 def _ends_at_a_batch(segment: Segment, stored: StoredIndex) -> Generator[list[Effect], Values, bool]:

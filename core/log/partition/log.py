@@ -2,8 +2,8 @@
 
 A record passes three offsets. Below `end` it is accepted in memory, with its producer and epoch; below `written` it is
 in the page cache; below `durable` it is synced, in a segment or in the journal (`commit.py` decides when).
-A *certificate* is an entry of the journal that states up to which position a segment's own file is synced. A segment is
-*stale* from the truncation of its file until its next sync, because a power cut may restore the removed bytes.
+A *certificate* is an entry of the journal that states up to which position a segment's own file is synced. From the
+truncation of a segment's file until its next sync, a power cut may restore the removed bytes (`has_unsynced_cut`).
 
 Once recovery has opened a log, only its own methods change its segments. The state in memory changes at once. The order
 of the changes on the disk matters, because recovery treats missing durable bytes as corruption.
@@ -39,7 +39,7 @@ from odradek.core.log.partition.lookup import TimeLookup
 from odradek.core.log.partition.reader import Probe, Slice
 from odradek.core.log.partition.rebuild import Rebuild
 from odradek.core.log.partition.state import NO_COPY, UNCLEANED, Cleaned, CompactedCopy, LogState
-from odradek.core.log.partition.tier import CACHE, RemoteRecords, Tier, hold_back
+from odradek.core.log.partition.tier import CACHE, RemoteRecords, Tier, refuse_if_state_is_uploaded
 from odradek.core.log.producers import producers as producer_rules
 from odradek.core.log.producers.producer_table import Producer
 from odradek.core.log.producers.producer_txns import Aborted
@@ -47,7 +47,7 @@ from odradek.core.log.producers.producers import Duplicate, Producers
 from odradek.core.log.segments.epochs import AFTER_ALL_OFFSETS, EPOCH_MAX, Epochs
 from odradek.core.log.segments.index import Summary
 from odradek.core.log.segments.segment import Mark, Segment
-from odradek.core.log.segments.window import Window
+from odradek.core.log.segments.window import BatchWindow
 from odradek.core.records.batch import CONTROL_BIT, Header, parse, stamp, write_placement
 from odradek.core.records.thin import is_thinned
 from odradek.core.types import MS, NO_EPOCH, NO_TIMESTAMP, Instant, Now, Offset, WallMs, made
@@ -72,22 +72,21 @@ class Log:
         "cleaned",
         "cleaning",
         "committed",
+        "committer",
         "config",
         "copy",
-        "covered_base",
         "cutting",
-        "directory",
         "disputed_gap_from",
         "durable",
+        "durable_start",
         "end",
         "epochs",
         "extent",
         "flush_requested",
         "generation",
         "is_replicated",
+        "is_writing_closed_segment",
         "jitter_ms",
-        "kept_start",
-        "lagging",
         "last_copy_from",
         "mirrored",
         "missed_markers_below",
@@ -106,6 +105,7 @@ class Log:
         "staged",
         "staged_crc",
         "start",
+        "synced_base",
         "tier",
         "traffic",
         "uncovered_base",
@@ -116,17 +116,17 @@ class Log:
         "written",
     )
 
-    def __init__(self, name: str, config: LogConfig, directory: Committer, now: Now, start: Offset = 0) -> None:
+    def __init__(self, name: str, config: LogConfig, committer: Committer, now: Now, start: Offset = 0) -> None:
         self.name = name
         self.moved_fact = LogMoved(name)  # It is made once, because each write and each sync emits it.
         self.config = config
-        self.directory = directory
-        self.generation = next(directory.generations)
+        self.committer = committer
+        self.generation = next(committer.generations)
         """Each truncation takes a new number from a counter of all logs. A completion with an older one is ignored."""
         self.start: Offset = start
         """No earlier record is on this disk. Unless the log is tiered, this is the log start offset."""
-        self.kept_start: Offset = start
-        """The smallest log start that a power cut could restore; `StartKept` is emitted when it moves."""
+        self.durable_start: Offset = start
+        """The smallest log start that a power cut could restore; `StartDurable` is emitted when it moves."""
         self.end: Offset = start  # The log end offset, which the next record gets.
         self.written: Offset = start
         """Records before this offset survive a kill of the process."""
@@ -150,8 +150,8 @@ class Log:
         self.copy = NO_COPY  # What a follower needs to resume its copy of a compacted log.
         self.cleaning = False  # A pass of compaction is in flight; retention waits for it.
         self.epochs = Epochs()
-        self.producers = Producers(directory.limits.producer_undos, budget=directory.producers)
-        self.covered_base: Offset = start
+        self.producers = Producers(committer.limits.producer_undos, budget=committer.producers)
+        self.synced_base: Offset = start
         """A base offset such that all earlier segments are durable in their own files."""
         self.uncovered_base: Offset = 0  # Earlier segments are durable, perhaps only in the journal.
         self.certified_base: Offset = start
@@ -173,13 +173,13 @@ class Log:
         """The last leader epoch in which a full disk has undone appends."""
         self.undone_removals: tuple[Removed, ...] = ()
         """The incomplete removals of segments that held only undone appends."""
-        self.lagging = False
+        self.is_writing_closed_segment = False
         """Whether an append to a segment that has since been closed is still in flight."""
         self.jitter_ms = 0
         self.next_retention: Instant = now.mono + config.retention_check_ms * MS
-        self.recent_batches = directory.limits.recent_batches
+        self.recent_batches = committer.limits.recent_batches
         self.traffic = Traffic()  # The counters to which appends are added.
-        self.windows: list[tuple[Offset, Window]] = []
+        self.windows: list[tuple[Offset, BatchWindow]] = []
         """(Segment base, batch boundaries) of the ranges that readers probed last, the newest last."""
         self._create_feature_fields()
 
@@ -211,7 +211,7 @@ class Log:
         """Set `committed`, and have it stored for the next run. A log without other replicas need not store it."""
         assert high_watermark <= self.end, (self.name, high_watermark, self.end)
         self.committed = high_watermark
-        self.directory.watermarks.moved[self.name] = self
+        self.committer.watermarks.moved[self.name] = self
 
     @property
     def earliest(self) -> Offset:
@@ -221,10 +221,10 @@ class Log:
         return self.start if tier is None or self.start > tier.end else tier.start
 
     @property
-    def kept_earliest(self) -> Offset:
+    def durable_earliest(self) -> Offset:
         """The durable log start offset as clients see it: this replica serves no earlier record, even after a power
         cut."""
-        return self.kept_start if self.tier is None else min(self.kept_start, self.earliest)
+        return self.durable_start if self.tier is None else min(self.durable_start, self.earliest)
 
     def aborted(self, file: str, first: Offset, upto: Offset) -> list[Aborted]:
         """Return the aborted transactions that overlap the offsets from `first` up to `upto`, for a slice that was read
@@ -250,13 +250,13 @@ class Log:
         for the journal or the producer state is read again; after that, only those that need a new segment, and those
         of `undone_epoch`.
         """
-        return not self.cutting and self.rebuild is None and (self.active is None or not self.active.stale)
+        return not self.cutting and self.rebuild is None and (self.active is None or not self.active.has_unsynced_cut)
 
     @property
     def closed(self) -> bool:
         """Whether the directory accepts no changes: it is being closed, or it has failed.  The clean-shutdown marker
         may already describe the log, so the log must not change any more."""
-        return bool(self.directory.refusal)
+        return bool(self.committer.refusal)
 
     @property
     def deadline(self) -> Instant:
@@ -282,14 +282,14 @@ class Log:
         """Validate and stage one batch like `append`, but do not write it yet, so that several batches can share one
         `Append` effect. Returns the base offset, or a `Duplicate` for a retry. Call `write_staged` after the last
         batch, before any other use of the log."""
-        directory = self.directory
+        committer = self.committer
         config = self.config
         if (
             self.quarantined
-            or directory.refusal
+            or committer.refusal
             or self.cutting
             or self.rebuild is not None
-            or (directory.fullness.full and not config.system)
+            or (committer.fullness.full and not config.system)
             or (epoch == self.undone_epoch and (self.undone_removals or not self.steady))
         ):
             raise self.refusal()
@@ -324,13 +324,13 @@ class Log:
         self.end = end
         self.size += size
         if now.mono >= self.checked.due:
-            self.checked.wrote(first, now.mono, directory.limits.fetch_trust_ms)
+            self.checked.wrote(first, now.mono, committer.limits.fetch_trust_ms)
         if config.durability is SYNC:
-            kept = buffer if size <= directory.limits.journal_range_bytes_max else b""
-            segment.held.append((position, segment.size, kept))
-            directory.held_bytes += size
-            if directory.held_bytes > directory.limits.queued_request_bytes:
-                segment.held.clear()
+            kept = buffer if size <= committer.limits.journal_range_bytes_max else b""
+            segment.batches_to_journal.append((position, segment.size, kept))
+            committer.bytes_to_journal += size
+            if committer.bytes_to_journal > committer.limits.queued_request_bytes:
+                segment.batches_to_journal.clear()
         self.staged.append(buffer)
         self.staged_crc = header.crc
         return first
@@ -374,7 +374,7 @@ class Log:
         """The error for an append that the log cannot take now."""
         why = (
             self.quarantined
-            or self.directory.refusal
+            or self.committer.refusal
             or ("the disk is full" if self.steady and not self.undone_removals else "a truncation is in progress")
         )
         return Refused(ErrorCode.KAFKA_STORAGE_ERROR, why)
@@ -404,9 +404,9 @@ class Log:
     @property
     def takes_batches(self) -> bool:
         """Whether the log can take whole batches now."""
-        directory = self.directory
+        committer = self.committer
         return self.steady and not (
-            self.quarantined or directory.refusal or (directory.fullness.full and not self.config.system)
+            self.quarantined or committer.refusal or (committer.fullness.full and not self.config.system)
         )
 
     def stage_unchanged(self, header: Header, batch: memoryview, now: Now, out: Out) -> None:
@@ -428,11 +428,11 @@ class Log:
             self.cleaned = self.cleaned._replace(thinned_end=self.end)
         self.size += size
         if now.mono >= self.checked.due:
-            self.checked.wrote(first, now.mono, self.directory.limits.fetch_trust_ms)
+            self.checked.wrote(first, now.mono, self.committer.limits.fetch_trust_ms)
         if header.producer_id >= 0:
             self.producers.replay(header, self.written, self.committed, batch)
         if self.config.durability is SYNC:
-            segment.held.append((position, segment.size, batch))
+            segment.batches_to_journal.append((position, segment.size, batch))
         self.staged.append(batch)
         self.staged_crc = header.crc
 
@@ -464,12 +464,12 @@ class Log:
         batch that this one repeats.  It changes no producer's state."""
         before = self.producers.table.find(header.producer_id)
         if before is None and self.producers.partial:
-            hold_back(self, header.producer_id)
+            refuse_if_state_is_uploaded(self, header.producer_id)
         try:
             duplicate = producer_rules.check(header, before)
         except Refused:
             if self.producers.partial:
-                hold_back(self, header.producer_id)
+                refuse_if_state_is_uploaded(self, header.producer_id)
             self.producers.record_verdict(header, None)
             raise
         if duplicate is not None:
@@ -493,8 +493,9 @@ class Log:
         return False
 
     def roll(self, now: Now, out: Out) -> None:
-        """Close the active segment and begin a new one.  Does nothing if the active segment is empty or stale."""
-        if self.active is not None and self.active.size > 0 and not self.active.stale:
+        """Close the active segment and begin a new one.  Does nothing if the active segment is empty, or has a
+        truncation that is not synced."""
+        if self.active is not None and self.active.size > 0 and not self.active.has_unsynced_cut:
             self.begin_segment(now, out)
 
     def begin_segment(self, now: Now, out: Out) -> Segment:
@@ -502,14 +503,14 @@ class Log:
         `Refused(KAFKA_STORAGE_ERROR)` while a truncation of the current active segment is not durable."""
         closed = self.active
         if closed is not None:
-            if closed.stale:
+            if closed.has_unsynced_cut:
                 # A power cut could restore the truncated bytes, in front of segments that are proven durable by then.
                 # Recovery would take them for corruption.
                 raise self.refusal()
             if len(self.segments) > 1:
                 before = self.segments[-2]
-                before.recent = Window(before.next, before.size)
-            self.lagging = self.lagging or closed.written.position < closed.size
+                before.recent = BatchWindow(before.next, before.size)
+            self.is_writing_closed_segment = self.is_writing_closed_segment or closed.written.position < closed.size
             if self.config.durability is not SYNC:
                 # This sync completes after the appends requested earlier.  If one of them is refused, the generation
                 # changes and the token is ignored.
@@ -524,7 +525,7 @@ class Log:
             self.store_index(closed, out)  # No later sync will store it.
         self.pending_end = segment.written
         jitter = self.config.segment_jitter_ms
-        self.jitter_ms = self.directory.rng.randrange(min(jitter, self.config.segment_ms) + 1) if jitter > 0 else 0
+        self.jitter_ms = self.committer.rng.randrange(min(jitter, self.config.segment_ms) + 1) if jitter > 0 else 0
         return segment
 
     # Completions -------------------------------------------------------------------------------------------------
@@ -543,10 +544,10 @@ class Log:
         traffic.records_in += mark[1] - before[1]
         traffic.bytes_in += mark[0] - before[0]
         segment.written = mark
-        if self.lagging:
+        if self.is_writing_closed_segment:
             *_, last = self._gapless_from(max(0, bisect_right(self.bases, self.written) - 1))
             self.written = last.written.end
-            self.lagging = last is not self.active
+            self.is_writing_closed_segment = last is not self.active
         else:
             self.written = mark[1]
         out.facts.append(self.moved_fact)
@@ -555,8 +556,8 @@ class Log:
     def cut_synced(self, base: Offset, out: Out) -> None:
         """Record that the truncation of the segment at `base` is durable."""
         segment = self.segment_at(base)
-        if segment is not None and segment.stale:
-            segment.stale = False
+        if segment is not None and segment.has_unsynced_cut:
+            segment.has_unsynced_cut = False
             out.emit(self.moved_fact)
 
     def synced(self, base: Offset, mark: Mark, out: Out) -> None:
@@ -587,7 +588,7 @@ class Log:
     def uncovered(self) -> list[Segment]:
         """The segments with written bytes that neither a sync nor the journal covers, in order."""
         active = self.active
-        if active is not None and active.base == self.covered_base:
+        if active is not None and active.base == self.synced_base:
             return [active] if active.covered < active.written[0] else []
         first = max(self._first_unsynced(), bisect_left(self.bases, self.uncovered_base))
         while first < len(self.segments) - 1 and self.segments[first].covered == self.segments[first].size:
@@ -635,7 +636,7 @@ class Log:
         """Reset `certified_base` for a new journal, so that segments that are not yet durable in their own files get
         new certificates once they are."""
         self._first_unsynced()
-        self.certified_base = self.covered_base
+        self.certified_base = self.synced_base
 
     @property
     def unsynced(self) -> bool:
@@ -654,10 +655,10 @@ class Log:
 
     def _first_unsynced(self) -> int:
         """Return the index of the first segment that is not durable in its own file, or else of the active one."""
-        i = bisect_left(self.bases, self.covered_base)
+        i = bisect_left(self.bases, self.synced_base)
         while i < len(self.segments) - 1 and self.segments[i].durable.position == self.segments[i].size:
             i += 1
-        self.covered_base = self.bases[i] if i < len(self.bases) else self.end
+        self.synced_base = self.bases[i] if i < len(self.bases) else self.end
         return i
 
     def store_index(self, segment: Segment, out: Out) -> None:
@@ -671,7 +672,7 @@ class Log:
             return
         self.quarantined = why
         self.extent = (self.start, self.written)
-        self.directory.recorder.quarantined(self)
+        self.committer.recorder.quarantined(self)
         out.emit(LogQuarantined(self.name, why))
         out.note(LOG_QUARANTINED, log=self.name, why=why)
 
@@ -706,9 +707,9 @@ class Log:
     def _check_index(self, probe: Probe, now: Now) -> None:
         """Have an index completed in the background, if the read `probe` has found its file unusable or incomplete."""
         if probe.is_index and (segment := reader.probed(self, probe)) is not None:
-            self.directory.reindexing.check(self, segment, now)
+            self.committer.reindexing.check(self, segment, now)
 
-    def remember_window(self, base: Offset, window: Window) -> None:
+    def remember_window(self, base: Offset, window: BatchWindow) -> None:
         """Keep the batch boundaries that a reader has found in the segment at `base`, in place of the oldest ones."""
         self.windows.append((base, window))
         del self.windows[: -reader.WINDOWS_KEPT]
@@ -759,7 +760,7 @@ class Log:
         cut = reader.boundary_of(self, self.segments[kept], to) if kept >= 0 else None
         assert kept < 0 or cut is not None, ("locate the offset first", to)
 
-        self.generation = next(self.directory.generations)
+        self.generation = next(self.committer.generations)
         effects: list[Effect] = []
         removed = self.segments[kept + 1 :]
         was_durable = any(segment.covered > 0 for segment in removed)
@@ -778,27 +779,27 @@ class Log:
             # next would lie before the log start.
             was_durable = True
             self.start = to
-            self.kept_start = min(self.kept_start, to)
-            self.directory.recorder.started(self)
+            self.durable_start = min(self.durable_start, to)
+            self.committer.recorder.started(self)
         self._end_at(to)
-        self.directory.recorder.expedite_removals(self, now)
+        self.committer.recorder.expedite_removals(self, now)
         self._emit_truncation(effects, was_durable, now, out)
         producer_snapshots.keep_between(self, 0, to, out)
         self._roll_back_producers(to, now, out)
-        self.directory.points.schedule(self, now)
+        self.committer.resume_points.schedule(self, now)
         if self.active is not None:
-            self.directory.reindexing.check(self, self.active, now)
+            self.committer.reindexing.check(self, self.active, now)
 
     def reset(self, start: Offset, now: Now, out: Out, *, stays_empty: bool = True) -> None:
         """Remove everything.  The log is then empty and begins at `start`, which may be any offset.  Ends a
         quarantine.  If its end moves, the log takes no batches until the journal has recorded that.  A caller that
         appends the batch around the old end in this same step avoids that wait with `stays_empty=False`."""
-        self.directory.before_reset(self, now, out)
-        self.generation = next(self.directory.generations)
-        self.lagging = False
+        self.committer.before_reset(self, now, out)
+        self.generation = next(self.committer.generations)
+        self.is_writing_closed_segment = False
         self.quarantined = ""
         self.rebuild = None
-        self.directory.recorder.log_reset(self)
+        self.committer.recorder.log_reset(self)
         effects: list[Effect] = []
         end_moves = start != self.end
         self._drop_segments(self.segments, effects)
@@ -814,15 +815,15 @@ class Log:
         self.producers.clear(start)
         self.producers.partial = self.config.tiered
         self.start = self.end = self.written = self.durable = self.committed = self.flush_requested = start
-        self.kept_start = min(self.kept_start, start)
-        self.covered_base = self.certified_base = self.uncovered_base = start
+        self.durable_start = min(self.durable_start, start)
+        self.synced_base = self.certified_base = self.uncovered_base = start
         self.pending_end = Mark(0, start, 0, 0)
-        self.directory.recorder.started(self)
-        self.directory.recorder.expedite_removals(self, now)
+        self.committer.recorder.started(self)
+        self.committer.recorder.expedite_removals(self, now)
         # Only the journal records where an empty log ends: nothing may rely on it before that is durable.
         if effects or (end_moves and stays_empty):
             self._emit_truncation(effects, True, now, out)
-        self.directory.steady(self, now, out)
+        self.committer.log_became_steady(self, now, out)
 
     def _undo_appends(self, base: Offset, now: Now, out: Out) -> None:
         """Undo all incomplete appends, because one to the segment at `base` has failed with ENOSPC.
@@ -849,10 +850,10 @@ class Log:
         until the journal has recorded the truncation."""
         if was_durable:
             self.cutting += 1
-            self.directory.erasure.records_removed(self.name, AFTER_ALL_OFFSETS, now)
-            self.directory.recorder.defer(self, effects, now)
+            self.committer.erasure.records_removed(self.name, AFTER_ALL_OFFSETS, now)
+            self.committer.recorder.defer(self, effects, now)
         else:
-            self.directory.removing += sum(type(effect) is Remove for effect in effects)
+            self.committer.removing += sum(type(effect) is Remove for effect in effects)
             out.effects.extend(effects)
 
     def _end_at(self, to: Offset) -> None:
@@ -860,10 +861,10 @@ class Log:
         assert not self.staged, self.name
         self.end = to
         self.cleaned = self.cleaned.cut(to)
-        self.lagging = any(segment.written.position < segment.size for segment in self.segments[:-1])
-        self.covered_base = min(self.covered_base, self.bases[-1] if self.bases else to)
-        self.certified_base = min(self.certified_base, self.covered_base)
-        self.uncovered_base = min(self.uncovered_base, self.covered_base)
+        self.is_writing_closed_segment = any(segment.written.position < segment.size for segment in self.segments[:-1])
+        self.synced_base = min(self.synced_base, self.bases[-1] if self.bases else to)
+        self.certified_base = min(self.certified_base, self.synced_base)
+        self.uncovered_base = min(self.uncovered_base, self.synced_base)
         self.pending_end = self.active.written if self.active is not None else Mark(0, to, 0, 0)
         self.written = min(self.written, to)
         self.durable = min(self.durable, to)
@@ -877,7 +878,7 @@ class Log:
         self.size -= segment.size - position
         segment.cut(position, to)
         # Always: the journal's description of the log may include appends that were never written.
-        self.directory.recorder.cut(self, segment.base, position)
+        self.committer.recorder.cut(self, segment.base, position)
         effects.append(Truncate(segment.file, position, Dropped(self.name, segment.file)))
         token = Rolled(self.name, self.generation, segment.base, segment.written)
         effects.append(Sync(segment.file, token, behind=True))
@@ -887,16 +888,16 @@ class Log:
     def _reopen(self, segment: Segment, effects: list[Effect]) -> None:
         """Prepare a truncated segment for further appends: remove its index file, which would become outdated, and keep
         its index in memory."""
-        self.directory.indexes.forget(self.name, [segment])
+        self.committer.indexes.forget(self.name, [segment])
         if segment.index_stored:
             effects.append(Remove(segment.index_file, Removed(segment.index_file)))
             segment.set_index_file(False)
 
     def _drop_segments(self, segments: list[Segment], effects: list[Effect]) -> None:
-        self.directory.indexes.forget(self.name, segments)
+        self.committer.indexes.forget(self.name, segments)
         for segment in segments:
             self.size -= segment.size
-            self.directory.recorder.gone(self, segment.base)
+            self.committer.recorder.gone(self, segment.base)
             effects.append(Remove(segment.file, Removed(segment.file, self.generation)))
             if segment.index_stored:
                 effects.append(Remove(segment.index_file, Removed(segment.index_file)))
@@ -926,7 +927,7 @@ class Log:
         producers.partial = self.config.tiered
         self.producers = producers
         self.rebuild = None
-        self.directory.steady(self, now, out)
+        self.committer.log_became_steady(self, now, out)
         out.emit(self.moved_fact)
         out.note("producer state read again after a truncation", log=self.name, producers=len(producers))
 
@@ -934,7 +935,7 @@ class Log:
         """Quarantine the log, because `rebuild` has met bytes that are unreadable or damaged."""
         self.rebuild = None
         self.quarantine(why, out)
-        self.directory.steady(self, now, out)
+        self.committer.log_became_steady(self, now, out)
 
     # Retention and compaction ------------------------------------------------------------------------------------
 
@@ -997,7 +998,7 @@ class Log:
 
     def _start_at(self, offset: Offset, now: Now, out: Out) -> None:
         if self.epochs.at(offset) != self.epochs.at(self.start):
-            self.directory.points.renew_before_epoch(self, offset, now, out)
+            self.committer.resume_points.renew_before_epoch(self, offset, now, out)
         self.start = offset
         self.epochs.cut_start(offset)
         self.producers.cut_start(offset)
@@ -1009,12 +1010,12 @@ class Log:
         self.size -= sum(segment.size for segment in gone)
         self.windows = [pair for pair in self.windows if not self.bases or pair[0] >= self.bases[0]]
 
-        self.directory.recorder.started(self)
+        self.committer.recorder.started(self)
         if gone:
-            self.directory.indexes.forget(self.name, gone)
-            self.directory.erasure.records_removed(self.name, gone[-1].next, now)
+            self.committer.indexes.forget(self.name, gone)
+            self.committer.erasure.records_removed(self.name, gone[-1].next, now)
             producer_snapshots.keep_between(self, gone[-1].next, self.end, out)
-            self.directory.recorder.schedule_removal(self, gone, now)
+            self.committer.recorder.schedule_removal(self, gone, now)
             size = sum(segment.size for segment in gone)
             out.note(
                 SEGMENTS_DELETED, log=self.name, count=len(gone), first_offset=gone[0].base, start=offset, bytes=size
@@ -1044,32 +1045,32 @@ class Log:
         new = [Segment(self.name, summary.base, summary.created, revision) for summary, _ in copies]
         for segment, (summary, mark) in zip(new, copies, strict=True):
             segment.restore(summary)
-            segment.settle(mark)
+            segment.set_durable(mark)
             segment.set_index_file(True)
         self.segments[span] = new
         self.bases[span] = [segment.base for segment in new]
         self.size += sum(segment.size for segment in new) - sum(segment.size for segment in old)
         self.windows = [pair for pair in self.windows if pair[0] >= end]
         self.cleaned = Cleaned(clean_end, max(self.cleaned.thinned_end, clean_end), horizon)
-        self.directory.indexes.forget(self.name, old)
-        self.directory.erasure.records_removed(self.name, end, now)
+        self.committer.indexes.forget(self.name, old)
+        self.committer.erasure.records_removed(self.name, end, now)
         producer_snapshots.keep_between(self, end, self.end, out)
-        self.directory.points.schedule(self, now)
+        self.committer.resume_points.schedule(self, now)
         # Not up to `end`: after `clean_end` the aborted records are still there (KAFKA-13727).
         self.producers.txns.forget_aborted(clean_end)
 
         revisions = tuple((segment.base, revision) for segment in new)
-        self.directory.recorder.swapped(self, LogState(first, end, copies, (), b"", revisions, self.cleaned), old, now)
+        self.committer.recorder.swapped(self, LogState(first, end, copies, (), b"", revisions, self.cleaned), old, now)
 
     def record_copy(self, copy: CompactedCopy, now: Now) -> None:
         """Set `copy`, and record it in the journal. If it claims less than before, the log is not `steady` until that
         is durable: a crash must not leave the old claim beside records for which it is false."""
         if copy.clean_end < self.copy.clean_end:
             self.cutting += 1
-            self.directory.recorder.defer(self, [], now)
+            self.committer.recorder.defer(self, [], now)
         self.copy = copy
-        self.directory.recorder.describe_again(self, now)
-        self.directory.recorder.urgent = True
+        self.committer.recorder.describe_again(self, now)
+        self.committer.recorder.urgent = True
 
     def configure(self, config: LogConfig, now: Now) -> None:
         """Apply new settings from now on."""
@@ -1077,4 +1078,4 @@ class Log:
         self.next_retention = min(self.next_retention, now.mono + config.retention_check_ms * MS)
         if config.durability is not SYNC:
             for segment in self.segments:
-                segment.held.clear()
+                segment.batches_to_journal.clear()

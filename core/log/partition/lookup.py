@@ -253,7 +253,7 @@ class TimeLookup:
     def _probe(self, segment: Segment) -> Probe:
         log = self._log
         # Twice as much each time: without an index the whole segment must be searched.
-        self._step = min(2 * self._step, log.directory.limits.recovery_read_bytes)
+        self._step = min(2 * self._step, log.committer.limits.recovery_read_bytes)
         size = max(self._step, self._batch_bytes, HEADER_BYTES)
         size = min(size, segment.written.position - self._at)
         return Probe(segment.file, self._at, size, segment.base, log.generation, -1, -1, None, False)

@@ -102,7 +102,7 @@ def store_if_due(log: Log, interval_bytes: int, out: Out) -> None:
             epoch = log.epochs.at(max(offset - 1, log.start))
             producers = log.producers.snapshot(offset)
             snapshot = Snapshot(offset, epoch, segment.base, segment.revision, segment.created, position, producers)
-            log.directory.points.write(log, snapshot_file(log.name, offset), encode(snapshot), out)
+            log.committer.resume_points.write(log, snapshot_file(log.name, offset), encode(snapshot), out)
             keep_only(log, spread((*log.snapshots, offset)), out)
         return
 

@@ -18,7 +18,7 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.partition import index_files
 from odradek.core.log.segments.index_cache import Landmark
 from odradek.core.log.segments.segment import Segment
-from odradek.core.log.segments.window import Window
+from odradek.core.log.segments.window import BatchWindow
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, parse
 from odradek.core.types import FileName, Offset, WallMs, made
 
@@ -89,7 +89,7 @@ def read(log: Log, offset: Offset, max_bytes: int, upto: Offset, at_least_one: b
     if end <= start:
         batch = _batch_at(log, segment, start, offset)
         if batch is None:
-            size = max(HEADER_BYTES, min(max_bytes, log.directory.limits.recovery_read_bytes))
+            size = max(HEADER_BYTES, min(max_bytes, log.committer.limits.recovery_read_bytes))
             return _probe(log, segment, start, min(size, stop.position - start), upto)
         end, after = batch
         if after > upto or (end > cap and not at_least_one):
@@ -108,7 +108,7 @@ def locate(log: Log, offset: Offset) -> Probe | None:
         return location if isinstance(location, Probe) else None
     # The truncation removes the index file of the segment that becomes active, so its entries must be in memory.
     last = log.segment_of(offset - 1) or segment
-    is_large = last.size > log.directory.limits.resume_point_bytes and not log.config.system
+    is_large = last.size > log.committer.limits.resume_point_bytes and not log.config.system
     return index_probe(log, last) if is_large and last.must_load_index else None
 
 
@@ -138,7 +138,7 @@ def boundary_of(log: Log, segment: Segment, offset: Offset) -> tuple[int, Offset
 
 
 def _landmark(log: Log, segment: Segment, offset: Offset) -> Landmark | None:
-    return log.directory.indexes.landmarks.get((log.generation, segment.file, max(offset, segment.base)))
+    return log.committer.indexes.landmarks.get((log.generation, segment.file, max(offset, segment.base)))
 
 
 def _locate(log: Log, segment: Segment, offset: Offset) -> int | Probe:
@@ -158,7 +158,7 @@ def _locate(log: Log, segment: Segment, offset: Offset) -> int | Probe:
     stop = segment.index.after(entry.position)
     if stop is None:
         stop = segment.written.position
-    most = log.directory.limits.recovery_read_bytes
+    most = log.committer.limits.recovery_read_bytes
     landmark = _landmark(log, segment, offset)
     if landmark is not None and landmark.next is not None:
         return landmark.position
@@ -178,7 +178,7 @@ def _floor(log: Log, segment: Segment, position: int, upto: Offset) -> tuple[int
     records below `upto`."""
     best = segment.index.floor_position(position, upto)
     for window in _windows(log, segment):
-        boundary = window.floor(position, upto) if window.close > best[0] else None
+        boundary = window.floor(position, upto) if window.end_position > best[0] else None
         if boundary is not None and boundary[0] > best[0]:
             best = boundary
     return best
@@ -196,7 +196,7 @@ def _batch_at(log: Log, segment: Segment, position: int, offset: Offset) -> tupl
     return None
 
 
-def _windows(log: Log, segment: Segment) -> list[Window]:
+def _windows(log: Log, segment: Segment) -> list[BatchWindow]:
     windows = [segment.recent]
     for base, window in log.windows:
         if base == segment.base:
@@ -244,17 +244,17 @@ def learn(log: Log, probe: Probe, data: bytes, out: Out) -> None:
             _remember(log, segment, probe.goal, Landmark(entry.offset, entry.position, stop))
         return
     if segment is log.active:
-        log.directory.indexes.count_active(log.name, segment)
+        log.committer.indexes.count_active(log.name, segment)
     else:
-        log.directory.indexes.count_closed(log.name, segment)
-    window = Window(probe.offset, probe.at)
+        log.committer.indexes.count_closed(log.name, segment)
+    window = BatchWindow(probe.offset, probe.at)
     time = probe.time
     interval = log.config.index_interval_bytes
     most = log.recent_batches
     beyond = 0
     at = 0
     offset = probe.offset
-    while at + HEADER_BYTES <= len(data) and beyond < most and window.close < segment.written.position:
+    while at + HEADER_BYTES <= len(data) and beyond < most and window.end_position < segment.written.position:
         header = parse(data, at)
         wrong = (
             header.length < LENGTH_MIN
@@ -262,16 +262,16 @@ def learn(log: Log, probe: Probe, data: bytes, out: Out) -> None:
             or not offset <= header.base_offset <= max(offset, log.start)
             or header.last_offset_delta < 0
             or header.next_offset > segment.next
-            or window.close + header.size > segment.written.position
+            or window.end_position + header.size > segment.written.position
         )
         if wrong:
-            log.quarantine(f"no batch at byte {window.close} of {segment.file}", out)
+            log.quarantine(f"no batch at byte {window.end_position} of {segment.file}", out)
             return
-        if time is not None and window.close > probe.at:
-            segment.index.learn(offset, window.close, time, interval)
+        if time is not None and window.end_position > probe.at:
+            segment.index.learn(offset, window.end_position, time, interval)
         for wanted in (probe.goal, probe.offset):
             if offset <= wanted < header.next_offset:
-                batch = Landmark(offset, window.close, window.close + header.size, header.next_offset)
+                batch = Landmark(offset, window.end_position, window.end_position + header.size, header.next_offset)
                 _remember(log, segment, wanted, batch)
         offset = header.base_offset + header.last_offset_delta + 1
         window.add(offset, header.size, most)
@@ -282,15 +282,15 @@ def learn(log: Log, probe: Probe, data: bytes, out: Out) -> None:
     if not window.ends:
         log.quarantine(f"{len(data)} bytes at byte {probe.at} of {segment.file}, no batch", out)
         return
-    if time is not None and window.close < segment.written.position and beyond == 0:
-        segment.index.learn(offset, window.close, time, 1)
-    if beyond == 0 and window.close < segment.written.position:
-        _remember(log, segment, probe.goal, Landmark(offset, window.close, segment.written.position))
+    if time is not None and window.end_position < segment.written.position and beyond == 0:
+        segment.index.learn(offset, window.end_position, time, 1)
+    if beyond == 0 and window.end_position < segment.written.position:
+        _remember(log, segment, probe.goal, Landmark(offset, window.end_position, segment.written.position))
     log.remember_window(segment.base, window)
 
 
 def _remember(log: Log, segment: Segment, offset: Offset, landmark: Landmark) -> None:
-    log.directory.indexes.remember((log.generation, segment.file, offset), landmark)
+    log.committer.indexes.remember((log.generation, segment.file, offset), landmark)
 
 
 def _learn_index(segment: Segment, data: bytes, out: Out, log: Log) -> None:
@@ -305,7 +305,7 @@ def _learn_index(segment: Segment, data: bytes, out: Out, log: Log) -> None:
     segment.index.take(stored.entries)
     segment.indexed_bytes = stored.summary.size
     if segment is not log.active:
-        log.directory.indexes.add(log.name, segment)
+        log.committer.indexes.add(log.name, segment)
 
 
 def unreadable(log: Log, probe: Probe, why: str, out: Out) -> None:

@@ -36,7 +36,7 @@ class Rebuild:
     def __init__(self, log: Log) -> None:
         self.log = log
         self.generation = log.generation
-        self.producers = Producers(log.directory.limits.producer_undos, budget=log.directory.producers)
+        self.producers = Producers(log.committer.limits.producer_undos, budget=log.committer.producers)
         self._choose_beginning()
 
     def _choose_beginning(self) -> None:
@@ -73,7 +73,7 @@ class Rebuild:
         if segment is None:
             log.rebuild_completed(self.producers, now, out)
             return
-        size = min(max(log.directory.limits.recovery_read_bytes, MARKER_BYTES_MAX), segment.size - self._at)
+        size = min(max(log.committer.limits.recovery_read_bytes, MARKER_BYTES_MAX), segment.size - self._at)
         out.do(Read(segment.file, self._at, size, ProducersRead(log.name, self.generation, segment.base, self._at)))
 
     def _segment(self) -> Segment | None:

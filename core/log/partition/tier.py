@@ -142,7 +142,7 @@ def is_locally_older(log: Log, position: int, ms: int, now: WallMs) -> bool:
     return position + 1 < len(log.segments) and 0 <= ms < now - log.segments[position + 1].created
 
 
-def hold_back(log: Log, producer_id: int) -> None:
+def refuse_if_state_is_uploaded(log: Log, producer_id: int) -> None:
     """Raise a retriable error if this producer may have batches in the object store, and request the download of its
     state. Call this while the log lacks the state of such producers, because it cannot tell then whether their batches
     are retries."""

@@ -46,13 +46,15 @@ def restored_log(name: str, config: LogConfig, committer: Committer, now: Now, k
     for summary, mark in known.segments:
         segment = Segment(name, summary.base, summary.created, revisions.get(summary.base, 0))
         segment.restore(summary)
-        segment.settle(mark if mark.position == summary.size else Mark(summary.size, summary.next, summary.size, 0))
+        segment.set_durable(
+            mark if mark.position == summary.size else Mark(summary.size, summary.next, summary.size, 0)
+        )
         log.segments.append(segment)
         log.bases.append(segment.base)
     log.size = sum(segment.size for segment in log.segments)
     log.active = log.segments[-1] if log.segments else None
     log.end = log.written = log.durable = known.end
-    log.covered_base = log.bases[-1] if log.bases else log.end
+    log.synced_base = log.bases[-1] if log.bases else log.end
     for epoch, at in known.epochs:
         log.epochs.assign(epoch, at)
     if known.producers:
@@ -430,7 +432,7 @@ class Scanner:
         log.pending_end = log.active.written if log.active is not None else Mark(0, log.end, 0, 0)
         log.end = log.written = max(log.end, log.start)
         log.durable = min(max(self.durable_end, log.start), log.end)
-        log.covered_base = log.bases[0] if log.bases else log.end
+        log.synced_base = log.bases[0] if log.bases else log.end
         if self.replayed.last_state is not None and not (
             self.directory.has_missing_frames or self.directory.suspect_journal
         ):

@@ -9,7 +9,7 @@ only the journal makes durable.
 from typing import NamedTuple
 
 from odradek.core.log.segments.index import Index, Summary
-from odradek.core.log.segments.window import Window
+from odradek.core.log.segments.window import BatchWindow
 from odradek.core.types import NO_OFFSET, NO_TIMESTAMP, Buffer, FileName, Offset, WallMs
 
 
@@ -25,14 +25,14 @@ class Mark(NamedTuple):
     last_crc: int
 
 
-def log_file(directory: str, base: Offset, revision: int = 0) -> FileName:
+def log_file(log_name: str, base: Offset, revision: int = 0) -> FileName:
     """Return the name of a segment file. Each pass of compaction writes files of a new `revision`; 0 is a file as it
     was appended."""
-    return f"{directory}/{base:020}.{revision}.log" if revision else f"{directory}/{base:020}.log"
+    return f"{log_name}/{base:020}.{revision}.log" if revision else f"{log_name}/{base:020}.log"
 
 
-def index_file(directory: str, base: Offset, revision: int = 0) -> FileName:
-    return _beside(log_file(directory, base, revision))
+def index_file(log_name: str, base: Offset, revision: int = 0) -> FileName:
+    return _beside(log_file(log_name, base, revision))
 
 
 def _beside(file: FileName) -> FileName:
@@ -40,17 +40,19 @@ def _beside(file: FileName) -> FileName:
 
 
 class Segment:
-    """A segment is the in-memory state of one file of a log. `size`, `next`, `held` and `recent` include appends that
-    exist only in memory. Bytes below `written` are in the page cache, and bytes below `durable` are synced."""
+    """A segment is the in-memory state of one file of a log. `size`, `next`, `batches_to_journal` and `recent` include
+    appends that exist only in memory. Bytes below `written` are in the page cache, and bytes below `durable` are
+    synced."""
 
     __slots__ = (
         "base",
+        "batches_to_journal",
         "covered",
         "created",
         "durable",
         "file",
         "first_time",
-        "held",
+        "has_unsynced_cut",
         "index",
         "index_loaded",
         "index_stored",
@@ -63,14 +65,13 @@ class Segment:
         "revision",
         "since_entry",
         "size",
-        "stale",
         "written",
     )
 
-    def __init__(self, directory: str, base: Offset, created: WallMs, revision: int = 0) -> None:
+    def __init__(self, log_name: str, base: Offset, created: WallMs, revision: int = 0) -> None:
         self.base = base
         self.revision = revision
-        self.file: FileName = log_file(directory, base, revision)
+        self.file: FileName = log_file(log_name, base, revision)
         self.created = created
         self.size = 0
         """The size of the segment in bytes, including appends that are still in flight."""
@@ -82,9 +83,9 @@ class Segment:
         """The point up to which the file has been synced. These bytes survive a power cut."""
         self.covered = 0
         """The number of bytes, from the start of the file, that are durable either in this file or in the journal."""
-        self.stale = False
+        self.has_unsynced_cut = False
         """The file was truncated and not synced since: a power cut may restore the removed bytes."""
-        self.held: list[tuple[int, int, Buffer]] = []
+        self.batches_to_journal: list[tuple[int, int, Buffer]] = []
         """The (position, end position, bytes) of each append that a group commit may still copy into the commit
         journal.
 
@@ -108,7 +109,7 @@ class Segment:
         value is 0 for a file that must be written again."""
         self.index_used = False
         """Whether a reader has used the index since the index cache last considered it for eviction."""
-        self.recent = Window(base, 0)
+        self.recent = BatchWindow(base, 0)
         """The exact boundaries of the last batches."""
 
     @property
@@ -141,7 +142,7 @@ class Segment:
         in the summary."""
         assert known.base == self.base
         _, self.size, self.next, self.first_time, self.max_time, self.max_time_offset, self.created = known
-        self.recent = Window(self.next, self.size)
+        self.recent = BatchWindow(self.next, self.size)
         if self.size > 0:
             self.index.learn(self.next, self.size, self.max_time, 1)
         self.index_loaded = False
@@ -152,7 +153,7 @@ class Segment:
         self.index = Index(self.base)
         self.index_loaded = False
 
-    def settle(self, mark: Mark) -> None:
+    def set_durable(self, mark: Mark) -> None:
         """Mark the segment as written and durable up to `mark`, where recovery has found that its file ends."""
         assert mark.position == self.size
         self.written = self.durable = mark
@@ -182,17 +183,17 @@ class Segment:
         self.size = position
         self.next = to
         self.recent.cut(position)
-        if self.recent.close != position:
-            self.recent = Window(to, position)
+        if self.recent.end_position != position:
+            self.recent = BatchWindow(to, position)
         self.index.cut(position)
         self.since_entry = 0
         # `max_time` stays as an upper bound: lookups can deal with a value that is too large.
-        while self.held and self.held[-1][1] > position:
-            self.held.pop()
+        while self.batches_to_journal and self.batches_to_journal[-1][1] > position:
+            self.batches_to_journal.pop()
         self.covered = min(self.covered, position)
         bare = Mark(position, to, position, 0)
         if self.written.position > position:
             self.written = bare
         # Until the file is synced again, the disk may still hold the removed bytes.
         self.durable = Mark(0, self.base, 0, 0)
-        self.stale = True
+        self.has_unsynced_cut = True

@@ -111,5 +111,5 @@ def job_for(
         map_load=broker.log_cleaner_io_buffer_load_factor,
         read_bytes=broker.log_cleaner_io_buffer_size,
         bytes_per_second=broker.log_cleaner_io_max_bytes_per_second,
-        unpacked_bytes_max=log.directory.limits.decompressed_bytes_max,
+        unpacked_bytes_max=log.committer.limits.decompressed_bytes_max,
     )

@@ -148,7 +148,7 @@ class Cleaner:
         afterwards while it waits for its next pass.
         """
         before = self._backlogs.pop(log.name, None)
-        is_full = self._broker.store.committer.fullness.scarce
+        is_full = self._broker.store.committer.fullness.was_recently_full
         if is_full and log.name in self.backoffs:
             self.backoffs[log.name] = self.backoffs[log.name]._replace(disk_was_full=True)
         failures, _, disk_was_full = self.backoffs.get(log.name, PassBackoff(0, 0))

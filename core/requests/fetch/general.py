@@ -313,7 +313,7 @@ class FetchCall:
             self.passed_over.append((log, partition.fetch_offset, partition_max_bytes))
             self.is_full = True
             return 0
-        if partition.fetch_offset < log.cleaned.end and not is_client and log.directory.points.has_level:
+        if partition.fetch_offset < log.cleaned.end and not is_client and log.committer.resume_points.has_level:
             data.clean_end = log.cleaned.end
         whole = self.rounds < PROBES_MAX // 2
         result: Slice | SelectedBatches | Probe | Unchecked

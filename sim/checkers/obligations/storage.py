@@ -153,7 +153,7 @@ def waits_at_an_idle_disk(subject: Subject) -> Iterator[Pending]:
     elif store.committer.refusal:
         return
     else:
-        waiting = [log for log in store.logs.values() if log.cutting or log.kept_start < log.start]
+        waiting = [log for log in store.logs.values() if log.cutting or log.durable_start < log.start]
         if not waiting:
             return
         what = f"the {'truncation' if waiting[0].cutting else 'new start'} of {waiting[0].name}"

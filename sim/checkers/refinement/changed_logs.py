@@ -43,7 +43,7 @@ class LogView:
         self.latest = log.epochs.latest
         self.producers = count(log)
         self.high_watermark, self.epoch = (leader.high_watermark, leader.epoch) if leader is not None else (-1, -1)
-        self.reached = reached(log) if log.durable < log.end or log.lagging else None
+        self.reached = reached(log) if log.durable < log.end or log.is_writing_closed_segment else None
         """How far the log's files reach, if the log has something in memory that the disk lacks; otherwise None."""
 
     def differs(self, log: Log) -> bool:

@@ -172,7 +172,7 @@ class ReplicaWalk:
             self.start = log.start
             self._take("Delete", self.start)
             self.by_offset = {offset: record for offset, record in self.by_offset.items() if offset >= self.start}
-        self.has_no_pending_truncation = log.steady and log.name not in log.directory.recorder.pending_cuts
+        self.has_no_pending_truncation = log.steady and log.name not in log.committer.recorder.pending_cuts
 
     def follow_effect(self, effect: ef.Effect) -> None:
         """Take Begin for the effect that starts a pass. Take Record for the removal of the first file that a swap has
@@ -316,7 +316,7 @@ class Compacting(Tie):
                 del walks[name]
                 walk = None
         if walk is None:
-            if log.written != end or not log.steady or log.cleaning or log.directory.recorder.deferred.has(name):
+            if log.written != end or not log.steady or log.cleaning or log.committer.recorder.deferred.has(name):
                 return
             by_offset = _in_files(log, host.disk, end)
             walk = walks[name] = ReplicaWalk(f"{host.name} {name}", self.world, log, by_offset, end)

@@ -460,7 +460,7 @@ def _synced_cuts(walk: Walk, log: Log) -> list[Label]:
     the specification lets no crash bring the truncated batches back."""
     if not walk["stale"]:
         return []
-    pending = {segment.base for segment in log.segments if segment.stale}
+    pending = {segment.base for segment in log.segments if segment.has_unsynced_cut}
     pending.update(base_of(removal.file) for removal in log.undone_removals)
     return [("SyncCut", (base,)) for base in sorted({batch["seg"] for batch in walk["stale"]} - pending)]
 

@@ -90,7 +90,7 @@ class ReplicaLogWalk(LogWalk):
     def _begin_at_files(self, host: Host, log: Log, leader: LogLeader | None) -> None:
         """Begin the walk with the batches in the log's files, if the log is at rest on a sound disk."""
         self.deaths = []
-        is_settled = log.written == log.end and log.kept_start == log.start and not log.undone_removals
+        is_settled = log.written == log.end and log.durable_start == log.start and not log.undone_removals
         has_durable_start = log.durable > log.start or not log.end
         if not (is_settled and has_durable_start and log.steady) or log.quarantined or log.closed:
             return

@@ -45,7 +45,7 @@ def disk_effects(instances: Instances) -> Iterator[Total]:
     for committer in instances.of(Committer):
         yield Total("the removals in flight", committer.removing, 0)
         yield Total("the removals in flight of deleted logs", committer.deleted_log_removals, {})
-        yield Total("the writes of resume points in flight", committer.points.writing, 0)
+        yield Total("the writes of resume points in flight", committer.resume_points.writing, 0)
         for name, log in committer.logs.items():
             yield Total(f"the truncations of {name} that wait for the journal", log.cutting, 0)
 

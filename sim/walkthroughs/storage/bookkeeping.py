@@ -46,8 +46,8 @@ def _of_directory(committer: Committer) -> Claims:
 
 def _of_log(log: Log, disk: Disk) -> Claims:
     yield "no truncation is pending", log.steady and not log.undone_removals
-    yield "all appends are written", log.written == log.end and not log.lagging
-    yield "the start is durable", log.kept_start == log.start
+    yield "all appends are written", log.written == log.end and not log.is_writing_closed_segment
+    yield "the start is durable", log.durable_start == log.start
     yield "no offset lies beyond the end", max(log.start, log.durable, log.committed, log.flush_requested) <= log.end
     yield "all is durable under `sync`", log.config.durability is not SYNC or log.durable == log.end
     yield "the size is that of the segments", log.size == sum(segment.size for segment in log.segments)
@@ -67,7 +67,7 @@ def _of_file(log: Log, segment: Segment, disk: Disk) -> Claims:
     yield "durable <= covered <= written", segment.durable.position <= segment.covered <= segment.size
     yield "durable bytes are on the platter", segment.durable.position <= len(file.platter or b"")
     yield "a durable offset is covered by a sync", log.durable < segment.next or segment.covered == segment.size
-    yield "only a group commit keeps batches in memory", log.config.durability is SYNC or not segment.held
+    yield "only a group commit keeps batches in memory", log.config.durability is SYNC or not segment.batches_to_journal
     index = disk.files.get(segment.index_file)
     yield "a stored index has a file", not segment.index_stored or (index is not None and index.cache is not None)
 
@@ -82,7 +82,7 @@ def _of_batches(log: Log, segment: Segment, headers: dict[int, Header]) -> Claim
         earlier = (header.max_timestamp for at, header in headers.items() if at < position)
         yield "an index entry bounds the earlier timestamps", max(earlier, default=-1) <= time
     for window in (segment.recent, *(window for base, window in log.windows if base == segment.base)):
-        offsets = [boundaries.get(at) for at in (*window.positions, window.close)]
+        offsets = [boundaries.get(at) for at in (*window.positions, window.end_position)]
         yield "the remembered batch boundaries are right", offsets == [window.base, *window.ends]
         yield "few batch boundaries are remembered", len(window.ends) < 2 * log.recent_batches
     yield "a segment knows its first timestamp", segment.first_time == headers[0].max_timestamp

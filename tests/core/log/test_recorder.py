@@ -201,15 +201,15 @@ def test_a_log_start_is_certain_when_the_last_entry_about_it_is_durable() -> Non
     first = recorder.put([], 0, Out())
     recorder.take_back_frames(FrameWritten(recorder.journal_id, 0, first, 0), NOW)
     recorder.frame_synced(FrameSynced(recorder.journal_id, first, 0))
-    assert recorder.kept_starts() == {}
+    assert recorder.take_durable_starts() == {}
     second = recorder.put([], 0, Out())
     log.start = 2
     recorder.started(log)
     ended(recorder, second)
-    assert recorder.kept_starts() == {"t": 1}
+    assert recorder.take_durable_starts() == {"t": 1}
     ended(recorder, recorder.put([], 0, Out()))
-    assert recorder.kept_starts() == {"t": 2}
-    assert recorder.kept_starts() == {}
+    assert recorder.take_durable_starts() == {"t": 2}
+    assert recorder.take_durable_starts() == {}
 
 
 def test_a_log_that_is_dropped_begins_nowhere() -> None:
@@ -219,4 +219,4 @@ def test_a_log_that_is_dropped_begins_nowhere() -> None:
     sequence = recorder.put([], 0, Out())
     recorder.drop("t", (), NOW)
     ended(recorder, sequence)
-    assert recorder.kept_starts() == {}
+    assert recorder.take_durable_starts() == {}

@@ -38,17 +38,17 @@ def append(world, count, epoch=0, size=10, name="t"):
 def rested(world):
     """Allow snapshots, and let the work in the background finish."""
     committer = world.store.committer
-    committer.points.follow_level(True, world.now)
+    committer.resume_points.follow_level(True, world.now)
     for _ in range(1000):
         world.rest()
-        if committer.points.deadline is None and committer.reindexing.is_idle:
+        if committer.resume_points.deadline is None and committer.reindexing.is_idle:
             return world
     raise AssertionError("the work in the background does not end")
 
 
 def long_log(segment_bytes=1 << 20, has_level=True):
     world = World(7, LIMITS).boot()
-    world.store.committer.points.follow_level(has_level, world.now)
+    world.store.committer.resume_points.follow_level(has_level, world.now)
     world.create("t", segment_bytes=segment_bytes)
     append(world, BATCHES)
     return world
@@ -159,7 +159,7 @@ def test_points_that_a_truncation_has_left_on_the_disk_are_not_used(size):
     world = long_log()
     outdated = points_of(world)
     world.cut("t", 200)
-    world.store.committer.points.follow_level(False, world.now)
+    world.store.committer.resume_points.follow_level(False, world.now)
     world.rest()
     append(world, 110, epoch=1, size=size)
     world.close()
@@ -275,7 +275,7 @@ def test_any_order_of_appends_truncations_and_crashes_gives_the_right_results(se
     world = World(seed, attrs.evolve(LIMITS, resume_point_bytes=100, checkpoint_bytes_max=500)).boot()
     world.create("t", segment_bytes=rng.choice((1000, 3000, 1 << 20)))
     for epoch in range(10):
-        world.store.committer.points.follow_level(True, world.now)
+        world.store.committer.resume_points.follow_level(True, world.now)
         append(world, rng.randrange(1, 40), epoch, size=rng.randrange(40))
         world.cut("t", max(1, world.log("t").end - rng.randrange(25)))
         for _ in range(rng.randrange(15)):
@@ -312,7 +312,7 @@ def test_a_snapshot_that_a_full_disk_has_refused_is_written_later(monkeypatch):
 @pytest.mark.parametrize("is_being_written", [False, True])
 def test_a_log_that_is_deleted_while_its_snapshot_is_due_leaves_no_file(is_being_written):
     world = long_log(has_level=False)
-    points = world.store.committer.points
+    points = world.store.committer.resume_points
     points.follow_level(True, world.now)
     if is_being_written:
         world.pass_time(0)

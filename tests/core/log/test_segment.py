@@ -30,10 +30,10 @@ def test_settling_makes_all_of_it_durable() -> None:
     segment = Segment("d", 0, 0)
     segment.add(3, 60, 1, 0, 100, 64)
     mark = Mark(60, 3, 0, 1234)
-    segment.settle(mark)
+    segment.set_durable(mark)
     assert (segment.written, segment.durable, segment.covered) == (mark, mark, 60)
     with pytest.raises(AssertionError):
-        segment.settle(Mark(59, 3, 0, 1))
+        segment.set_durable(Mark(59, 3, 0, 1))
 
 
 def test_an_index_is_forgotten_only_when_a_file_has_it() -> None:

@@ -1,11 +1,11 @@
 """Exact boundaries of a stretch."""
 
-from odradek.core.log.segments.window import Window
+from odradek.core.log.segments.window import BatchWindow
 
 
-def window() -> Window:
+def window() -> BatchWindow:
     """Batches [100, 150) to offset 12, [150, 170) to 15, [170, 200) to 20; the stretch begins at offset 10."""
-    made = Window(10, 100)
+    made = BatchWindow(10, 100)
     for end, size in ((12, 50), (15, 20), (20, 30)):
         made.add(end, size, 64)
     return made
@@ -33,20 +33,20 @@ def test_a_batch_is_known_by_its_exact_position() -> None:
 
 
 def test_only_the_newest_are_remembered() -> None:
-    made = Window(0, 0)
+    made = BatchWindow(0, 0)
     for i in range(1, 9):
         made.add(i, 10, 3)
     assert len(made.ends) < 6
     assert made.base == made.ends[0] - 1
     assert made.find(made.base) == made.positions[0]
     assert made.find(made.base - 1) is None
-    assert made.close == 80
+    assert made.end_position == 80
 
 
 def test_a_cut_forgets_what_lies_behind() -> None:
     made = window()
     made.cut(150)
-    assert (list(made.ends), made.close) == ([12], 150)
+    assert (list(made.ends), made.end_position) == ([12], 150)
     made.cut(100)
-    assert (list(made.ends), made.close) == ([], 100)
+    assert (list(made.ends), made.end_position) == ([], 100)
     assert made.find(10) is None

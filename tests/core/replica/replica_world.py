@@ -38,7 +38,7 @@ from odradek.core.log.facts import (
     LogOpened,
     LogQuarantined,
     SpaceChanged,
-    StartKept,
+    StartDurable,
 )
 from odradek.core.log.files.tokens import Appended
 from odradek.core.log.store import Store, log_name
@@ -308,7 +308,7 @@ class Node:
             match fact:
                 case LogMoved(name):
                     self.replicas.moved(name, now, out)
-                case StartKept(name):
+                case StartDurable(name):
                     self.replicas.deleted(name, now, out)
                 case SpaceChanged(full):
                     self.replicas.space_changed(full, now, out)

@@ -7,7 +7,7 @@ import pytest
 from odradek.core.base.machine import Out
 from odradek.core.effects import Note
 from odradek.core.errors import ErrorCode
-from odradek.core.log.facts import LogMoved, StartKept
+from odradek.core.log.facts import LogMoved, StartDurable
 from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.fetcher import ARRIVING_MS, Fetcher, ReplicaRequester
 from odradek.core.replica.follower import Follower
@@ -64,7 +64,7 @@ class Pair:
         self.world.run()
         facts, self.world.facts = self.world.facts, []
         for fact in facts:
-            if isinstance(fact, LogMoved | StartKept):
+            if isinstance(fact, LogMoved | StartDurable):
                 follower = next(follower for follower in self.followers.values() if follower.log.name == fact.name)
                 self.fetcher.moved(follower, self.world.now, Out())
 

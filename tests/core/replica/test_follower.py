@@ -326,7 +326,7 @@ def test_an_answer_changes_nothing_once_the_directory_is_being_closed() -> None:
     bench.run()
     log = bench.follower.log
     before = log.end, log.start, log.generation
-    log.directory.refusal = "the node is stopping"
+    log.committer.refusal = "the node is stopping"
     for data in ({"diverging_epoch": EpochEndOffset(epoch=0, end_offset=0)}, {"log_start_offset": 1}):
         out = bench.answer(**data)
         assert (log.end, log.start, log.generation, out.effects) == (*before, [])

@@ -11,7 +11,7 @@ from odradek.sim.plans.draw import draw_fixed
 from odradek.sim.run import Run
 
 OF_LOGS = ("end", "written", "durable", "start", "quarantined", "config", "active", "generation", "cutting", "rebuild")
-OF_PARTS = ("epochs.latest", "active.base", "active.next", "active.stale")
+OF_PARTS = ("epochs.latest", "active.base", "active.next", "active.has_unsynced_cut")
 OF_BOTH = ("high_watermark", "epoch", *[f"log.{name}" for name in (*OF_LOGS, *OF_PARTS)])
 OWN = {
     Leader: ("isr", "partition_epoch", "replicas", "min_isr", "failure", "followers.proposed_isr"),

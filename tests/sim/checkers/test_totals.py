@@ -25,7 +25,7 @@ NEED_NO_RECOUNT = {
         connections/commit_priority.held_ns connections/fetch_positions.fetches connections/served._counted
         coordinator/pacer.spent features/mirroring/client/flow.copied_offsets
         features/share_partitions/partition.acknowledged features/tiering/evidence/read_backs._advanced_at
-        log/partition/log.bytes_in log/partition/log.records_in log/segments/window.close metrics/clients.counts
+        log/partition/log.bytes_in log/partition/log.records_in log/segments/window.end_position metrics/clients.counts
         metrics/durations.total metrics/survey.labels metrics/survey.values replica/fetcher._arrived_bytes
         watchdog/clock._steps_ms wire/interpret.pos
     """,
@@ -152,7 +152,7 @@ LEAKS = {
     "the bytes of a pool": lambda broker: (broker.backlog.large_produces[0], "bytes"),
     "the partitions of fetch sessions": lambda broker: (broker.replica_sessions, "partitions"),
     "the bytes of indexes": lambda broker: (broker.store.committer.indexes, "size"),
-    "the writes of resume points in flight": lambda broker: (broker.store.committer.points, "writing"),
+    "the writes of resume points in flight": lambda broker: (broker.store.committer.resume_points, "writing"),
 }
 
 
@@ -173,7 +173,7 @@ def test_a_leak_does_not_die_with_its_process(run):
 
 
 def test_work_in_flight_gets_the_time_to_end(run):
-    points = broker_of(run).store.committer.points
+    points = broker_of(run).store.committer.resume_points
     points.writing += 1
     run.world.after(1, "disk", lambda: setattr(points, "writing", points.writing - 1))
 

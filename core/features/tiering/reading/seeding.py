@@ -93,5 +93,5 @@ class Seeder:
     def _seeded(self, log: Log, generation: int, now: Now, out: Out) -> None:
         if log.generation == generation and self._is_open(log) and self._broker.store.logs.get(log.name) is log:
             log.producers.partial = False
-            log.directory.recorder.describe_again(log, now)
+            log.committer.recorder.describe_again(log, now)
             out.note("producers completed from the bucket", level="debug", log=log.name)

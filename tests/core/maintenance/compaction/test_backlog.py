@@ -81,7 +81,7 @@ def test_a_full_disk_is_not_also_reported_as_slow_compaction_until_a_pass_fails_
     topic.lab.feed(Failed(topic.lab.held.pop().then, "ENOSPC"))
     topic.wait(2 * CHECK_MS).lab.fail = lambda effect: None
     assert reported(topic.wait(20 * CHECK_MS)) == []
-    assert not fullness.scarce
+    assert not fullness.was_recently_full
 
     topic.lab.feed(Failed(topic.lab.held.pop().then, "EIO"))
     assert reported(topic.wait(6 * CHECK_MS)) == [WhyBehind.FAILING]
