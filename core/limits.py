@@ -239,12 +239,12 @@ class Limits:
     records of which the old one has copies. All removals in that time share the new journal."""
 
     certificate_ms: int = 50
-    """The maximum delay between the fsync of a segment and the entry in the commit journal (a certificate) that records
+    """The maximum delay between the fsync of a segment and the entry in the commit journal (SYNCED) that records
     how far the segment is synced."""
 
     replicated_certificate_ms: int = 1_000
     """This takes the place of `certificate_ms` for the commit rounds of a log that has other replicas in sync. Until
-    its certificate, damage followed by a crash is taken for a torn tail, but the other replicas have those records."""
+    that entry, damage followed by a crash is taken for a torn tail, but the other replicas have those records."""
 
     disk_reserve_bytes: int = 16 * MIB
     """The size of a reserve file that is removed when the disk is full, so that metadata can still be written. The file

@@ -14,8 +14,8 @@
    until it is in the ISR again.
 
    That applies to durability replicated.  With Sync a replica reports a record only when it is on the disk, so a power
-   cut of the whole cluster loses nothing, and every replica stays eligible.  This relies on the tail certificate, which
-   covers the promised bytes.  If a disk lost some of them, the next process quarantines the log (rot).  Such a replica
+   cut of the whole cluster loses nothing, and every replica stays eligible.  This relies on the commit journal, which
+   records the promised bytes.  If a disk lost some of them, the next process quarantines the log (rot).  Such a replica
    serves nothing, and reports the damage if another replica is eligible.  It restarts with an empty log only when the
    controller can no longer elect it.
 
@@ -32,7 +32,7 @@
 
    Sources.  KIP-966 and Kafka's PartitionChangeBuilder; KIP-704 (a leader that may lack records); KAFKA-18106;
    KAFKA-16540 (a lowered min.insync.replicas); R. Alagappan et al., "Protocol-Aware Recovery for Consensus-Based
-   Storage", FAST 2018, for the certificate.                                                                         *)
+   Storage", FAST 2018, for those records.                                                                           *)
 EXTENDS Elections, TLC
 
 CONSTANTS
@@ -47,7 +47,7 @@ VARIABLES
     fenced,     \* controller: brokers that are fenced
     up,         \* brokers that run, and have registered
     sure,       \* what the data directory can prove: since its last process registered, nothing was lost
-    rot,        \* brokers whose log lacks what its certificate covers
+    rot,        \* brokers whose log lacks what the commit journal records as synced
     mute,       \* brokers whose current process has not fetched yet
     seen,       \* volatile: [epoch, isr] of the partition, as its leader knows it; epoch 0: it does not lead
     pos,        \* volatile: pos[l][f]: what f told leader l that it has
@@ -286,7 +286,7 @@ Kill(r) ==
     /\ Ends(r)
     /\ UNCHANGED <<controller, sure, mute, logs, told, count>>
 
-(* A crash of the machine, perhaps after the process has ended.  The records kept survive; the certificate shows whether
+(* A crash of the machine, perhaps after the process has ended.  The records kept survive; the journal shows whether
    promised ones were lost. *)
 Crash(r, kept) ==
     /\ Ends(r)

@@ -20,7 +20,7 @@
    It is set from what clients received, not from the broker's variables.
 
    Two facts outlive a process: diskStart, the log start offset in the journal, and proven, the offset below which
-   certificates and journaled ranges prove that batches were durable.  Damage above proven is a torn tail and is truncated
+   SYNCED and RANGE entries prove that batches were durable.  Damage above proven is a torn tail and is truncated
    silently.  Damage below it is rot: the log is neither served nor truncated (phase "quarantined").  So a truncation
    below proven is journaled before the file changes; in the other order, a crash in between would look like rot.
 
@@ -369,7 +369,7 @@ RemoveFiles(s) ==
         /\ disk' = disk \ gone
         /\ UNCHANGED <<phase, volatile, stale, journal, cleanMark, leaderEpoch, acked>>
 
-(* A certificate, or a journaled range, is durable. *)
+(* A SYNCED entry of the journal, or a journaled range, is durable. *)
 Certify(o) ==
     /\ phase \in {"up", "closing"}     \* defensive: without a process there is no log in memory
     /\ ~ioFailed
@@ -598,7 +598,7 @@ WrittenIsCached  == Serving => \A b \in Range(mem) \ cache : b.next > written
 DurableIsOnDisk  == Serving => \A b \in Range(mem) \ disk : b.next > durable
 
 (* Every batch that a client saw is still there, unless it was deleted or damage was detected.  Rot in the short time
-   before a certificate covers a batch cannot be distinguished from a torn tail. *)
+   before a SYNCED entry covers a batch cannot be distinguished from a torn tail. *)
 FlushedPrefixSurvives ==
     Serving => \A b \in acked \ Range(mem) : b.next <= start \/ (Rots /\ b.next > proven)
 

@@ -292,7 +292,7 @@ class Committer:
                 self.flush(log, out)  # A truncation made this sync void, and requested no sync of its own.
             return
         log.synced(base, mark, out)
-        self.recorder.certificates[name] = log
+        self.recorder.newly_synced[name] = log
         self.recorder.schedule_frame(now)
         if name not in self.recorder.pending_cuts:
             log.now_durable(log.end_of_files(), out)
@@ -402,7 +402,7 @@ class Committer:
             for segment, mark, direct in covered:
                 if direct:
                     log.synced(segment.base, mark, out)
-                    self.recorder.certify(log, now)
+                    self.recorder.record_synced(log, now)
                 elif mark[0] > segment.covered:
                     segment.covered = mark[0]
             if log.name in self.recorder.pending_cuts:

@@ -36,7 +36,7 @@ class Checkpoint:
     """Replaces the old commit journals by a new one, which begins with a description of the state of each log. It
     writes these descriptions one piece at a time, the next piece when the last is durable."""
 
-    __slots__ = ("_certified_by", "_old", "_piece", "_rebuilding", "_recorder", "_undescribed", "_waiting")
+    __slots__ = ("_old", "_piece", "_rebuilding", "_recorder", "_syncs_recorded_by", "_undescribed", "_waiting")
 
     def __init__(self, recorder: Recorder, old: list[FileName]) -> None:
         self._recorder = recorder
@@ -49,7 +49,7 @@ class Checkpoint:
         """Number of files being synced."""
         self._piece = 0
         """The sequence number of the journal frame that holds the latest piece."""
-        self._certified_by = 0
+        self._syncs_recorded_by = 0
         """The sequence number of the journal frame which records that all files of this checkpoint are synced. It is 0
         before that frame is written, and `NEXT_FRAME` if its write failed on a full disk."""
 
@@ -81,10 +81,10 @@ class Checkpoint:
         recorder.allow_growth()
         recorder.described_bytes += size
         for log in logs:
-            log.restart_certification()
+            log.reset_sync_recorded_base()
             for segment in log.gapless_segments():
                 self._sync(log, segment, out)
-        self._certify_if_ready(out)
+        self._record_syncs_if_ready(out)
 
     def _sync(self, log: Log, segment: Segment, out: Out) -> None:
         """Sync a segment if it has bytes that are not durable in its own file, and wait for that sync."""
@@ -93,20 +93,20 @@ class Checkpoint:
             out.do(Sync(segment.file, token, behind=True))
             self._waiting += 1
 
-    def _certify_if_ready(self, out: Out) -> None:
-        if self.described and self._waiting == 0 and self._certified_by == 0:
-            self._certified_by = self._recorder.put([], 0, out)
+    def _record_syncs_if_ready(self, out: Out) -> None:
+        if self.described and self._waiting == 0 and self._syncs_recorded_by == 0:
+            self._syncs_recorded_by = self._recorder.put([], 0, out)
 
     def frame_put(self, sequence: int) -> None:
         """Note that the journal frame `sequence` was written. If a full disk has refused the frame which records that
         this checkpoint's files are synced, the new frame repeats that record, and the checkpoint waits for it
         instead."""
-        if self._certified_by == NEXT_FRAME:
-            self._certified_by = sequence
+        if self._syncs_recorded_by == NEXT_FRAME:
+            self._syncs_recorded_by = sequence
 
     def frame_refused(self, sequence: int) -> None:
-        if self._certified_by == sequence:
-            self._certified_by = NEXT_FRAME
+        if self._syncs_recorded_by == sequence:
+            self._syncs_recorded_by = NEXT_FRAME
 
     def frame_synced(self, out: Out) -> None:
         """Handle a journal frame that has become durable: write the next piece if the previous piece is now durable."""
@@ -127,7 +127,7 @@ class Checkpoint:
                 ):  # A truncation syncs the file that it shortens.
                     self._sync(log, segment, out)
         self._waiting -= 1
-        self._certify_if_ready(out)
+        self._record_syncs_if_ready(out)
 
     def resume_with(self, name: str, out: Out) -> None:
         """Resume with a log that the checkpoint has skipped because it was rebuilding its producer state. The log is
@@ -142,7 +142,7 @@ class Checkpoint:
     def finish_if_ready(self, removing: int, out: Out) -> bool:
         """Remove the old journals if nothing needs them any more, and return whether they were removed. `removing` is
         the number of removals of segment files in flight."""
-        if not 0 < self._certified_by <= self._recorder.synced or removing:
+        if not 0 < self._syncs_recorded_by <= self._recorder.synced or removing:
             return False
         for file in self._old:
             out.do(Remove(file, Dropped("", file)))

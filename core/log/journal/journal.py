@@ -31,7 +31,7 @@ from odradek.core.types import Buffer, FileName, Offset
 _FRAME: Final = struct.Struct(">4sqqII")
 _SEALED: Final = struct.Struct(">qqI")
 ENTRY_HEADER: Final = struct.Struct(">BHqqI")
-_CERTIFICATE: Final = struct.Struct(">qqIi")
+_SYNCED: Final = struct.Struct(">qqIi")
 _MAGIC: Final = b"OJF1"
 _NAMES_DURABLE_FRAME: Final = 1 << 62
 _DISTANCES: Final = 1 << 16
@@ -40,7 +40,7 @@ COPIED_BATCH_BYTES_MAX: Final = 4096
 """`encode_ranges` copies batches whose mean size is at most this."""
 
 RANGE: Final = 1
-CERTIFICATE: Final = 2
+SYNCED: Final = 2
 CUT: Final = 3
 GONE: Final = 4
 START: Final = 5
@@ -54,7 +54,7 @@ class JournalEntry(NamedTuple):
     """One statement about a log; `kind` decides which fields have a meaning.
 
     RANGE        `data` lies at `position` of the segment at `base`
-    CERTIFICATE  the segment is durable up to `position`; `data` has the end offset, last batch and epoch
+    SYNCED       the segment is durable up to `position`; `data` has the end offset, last batch and epoch
     CUT          the segment was truncated to `position`
     GONE         the segment was removed
     START        the log start offset is `position` now
@@ -120,15 +120,15 @@ def journal_file(journal_id: int, salt: int) -> FileName:
     return f"journal/{journal_id:020}-{salt:016x}"
 
 
-def certificate(name: str, base: Offset, mark: Mark, epoch: int) -> JournalEntry:
-    """Build a CERTIFICATE entry, which records that a segment is durable up to `mark`. It holds the end offset, the
+def synced_entry(name: str, base: Offset, mark: Mark, epoch: int) -> JournalEntry:
+    """Build a SYNCED entry, which records that a segment is durable up to `mark`. It holds the end offset, the
     position and CRC of the last batch, and the leader epoch."""
-    data = _CERTIFICATE.pack(mark.end, mark.last_at, mark.last_crc, epoch)
-    return JournalEntry(CERTIFICATE, name, base, mark.position, data)
+    data = _SYNCED.pack(mark.end, mark.last_at, mark.last_crc, epoch)
+    return JournalEntry(SYNCED, name, base, mark.position, data)
 
 
 def mark_of(entry: JournalEntry) -> Mark:
-    end, last_at, last_crc, _epoch = _CERTIFICATE.unpack(entry.data)
+    end, last_at, last_crc, _epoch = _SYNCED.unpack(entry.data)
     return Mark(entry.position, end, last_at, last_crc)
 
 

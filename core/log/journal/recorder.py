@@ -2,8 +2,8 @@
 durable.
 
 Changes to a log, such as a truncation or a new start offset, become pending entries. `put` writes them as one frame,
-together with the byte ranges of a commit round, and syncs the journal. It also adds certificates: entries that prove
-how far a segment file is durable by itself. Changes to files that must not precede their entry wait in `deferred`.
+together with the byte ranges of a commit round, and syncs the journal. It also adds SYNCED entries, which prove how
+far a segment file is durable by itself. Changes to files that must not precede their entry wait in `deferred`.
 
 Invariant: every entry reaches a durable frame, in the order in which it was made. If the write of a frame fails because
 the disk is full, its entries go into the next frame.
@@ -43,7 +43,6 @@ class Recorder:
         "_repeated_starts",
         "_starts",
         "_to_describe",
-        "certificates",
         "deferred",
         "described_bytes",
         "dropped",
@@ -53,6 +52,7 @@ class Recorder:
         "lazy_due",
         "limits",
         "logs",
+        "newly_synced",
         "pending_cuts",
         "rng",
         "salt",
@@ -88,9 +88,9 @@ class Recorder:
         """The sequence number of the last frame whose sync has completed, even if its append failed because the disk
         was full."""
         self.deferred = DeferredRemovals()
-        self.certificates: dict[str, Log] = {}
+        self.newly_synced: dict[str, Log] = {}
         """The logs, by name, whose files were synced further than the journal records. The next frame records that in
-        CERTIFICATE entries."""
+        SYNCED entries."""
         self.dropped: dict[str, int] = {}
         """Maps the name of each deleted log to the id of the latest journal that may hold the entry of its deletion
         (DROP). The name is forgotten when that journal is removed, or when a new log takes the name."""
@@ -203,7 +203,7 @@ class Recorder:
 
     def drop(self, name: str, files: tuple[FileName, ...], now: Now) -> None:
         """Remove a whole log.  Older entries about it may still be written: the DROP after them makes them void."""
-        self.certificates.pop(name, None)
+        self.newly_synced.pop(name, None)
         self.pending_cuts.pop(name, None)
         self._to_describe.pop(name, None)
         for starts in (self._starts, *self.starts.values()):
@@ -229,10 +229,10 @@ class Recorder:
         """Make sure that a frame is written within `certificate_ms`."""
         self._write_by(now.mono + self.limits.certificate_ms * MS)
 
-    def certify(self, log: Log, now: Now) -> None:
+    def record_synced(self, log: Log, now: Now) -> None:
         """Have the next frame record how far a commit round has synced this log. If that is all that the frame would
         hold, a replicated log lets it wait for `replicated_certificate_ms`, which saves a sync of the journal."""
-        self.certificates[log.name] = log
+        self.newly_synced[log.name] = log
         if log.is_replicated and not self._pending:
             self._write_by(now.mono + self.limits.replicated_certificate_ms * MS)
         else:
@@ -271,14 +271,14 @@ class Recorder:
         self.size_max = max(self.limits.journal_bytes_max, 2 * self.size)
 
     def put(self, entries: list[JournalEntry], round_number: int, out: Out, ranges: Sequence[Buffer] = ()) -> int:
-        """Write one frame and sync it: pending entries first, then certificates, then `entries`, and then the encoded
+        """Write one frame and sync it: pending entries first, then SYNCED entries, then `entries`, and then the encoded
         `ranges` of a commit round.  Returns its sequence."""
         self.lazy_due = None
         self.urgent = False
         self.sequence += 1
         sequence = self.sequence
         pending, self._pending = self._pending, []
-        self._derived[sequence] = derived = self._new_descriptions() + self._certified()
+        self._derived[sequence] = derived = self._new_descriptions() + self._synced_entries()
         if self._repeated_starts.due:
             derived += self._repeated_starts.take(self.size)
         self.in_flight[sequence] = changes = pending + entries
@@ -311,13 +311,13 @@ class Recorder:
         # valid.
         return [described(log) for log in logs if not log.quarantined and log.rebuild is None]
 
-    def _certified(self) -> list[JournalEntry]:
+    def _synced_entries(self) -> list[JournalEntry]:
         entries = []
-        for name, log in self.certificates.items():
-            for segment in log.uncertified():
+        for name, log in self.newly_synced.items():
+            for segment in log.segments_for_synced_entries():
                 mark = segment.durable
-                entries.append(journal.certificate(name, segment.base, mark, log.epochs.at(mark.end - 1)))
-        self.certificates.clear()
+                entries.append(journal.synced_entry(name, segment.base, mark, log.epochs.at(mark.end - 1)))
+        self.newly_synced.clear()
         return entries
 
     def frame_written(self, token: FrameWritten) -> None:
@@ -379,9 +379,9 @@ class Recorder:
             log = self.logs.get(entry.name)
             if log is None:
                 continue
-            if entry.kind == journal.CERTIFICATE:
-                log.certified_base = min(log.certified_base, entry.base)
-                self.certificates[log.name] = log
+            if entry.kind == journal.SYNCED:
+                log.sync_recorded_base = min(log.sync_recorded_base, entry.base)
+                self.newly_synced[log.name] = log
             else:
                 self._to_describe[log.name] = None
 

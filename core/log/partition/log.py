@@ -2,7 +2,7 @@
 
 A record passes three offsets. Below `end` it is accepted in memory, with its producer and epoch; below `written` it is
 in the page cache; below `durable` it is synced, in a segment or in the journal (`commit.py` decides when).
-A *certificate* is an entry of the journal that states up to which position a segment's own file is synced. From the
+A SYNCED entry of the journal states up to which position a segment's own file is synced. From the
 truncation of a segment's file until its next sync, a power cut may restore the removed bytes (`has_unsynced_cut`).
 
 Once recovery has opened a log, only its own methods change its segments. The state in memory changes at once. The order
@@ -67,7 +67,6 @@ class Log:
     __slots__ = (
         "active",
         "bases",
-        "certified_base",
         "checked",
         "cleaned",
         "cleaning",
@@ -105,6 +104,7 @@ class Log:
         "staged",
         "staged_crc",
         "start",
+        "sync_recorded_base",
         "synced_base",
         "tier",
         "traffic",
@@ -136,7 +136,7 @@ class Log:
         """Records before this offset are known to be committed, from the high watermark or its stored copy."""
         self.was_in_sync = False
         """Whether the replica has been in the ISR since this process opened the log."""
-        self.is_replicated = False  # The partition's ISR has more than one replica, so certificates may be delayed.
+        self.is_replicated = False  # The partition's ISR has more than one replica, so SYNCED entries may wait.
         self.flush_requested: Offset = start
         """A sync was requested for everything written before this offset, unless the log was truncated since."""
         self.extent: tuple[Offset, Offset] = (0, 0)
@@ -154,8 +154,8 @@ class Log:
         self.synced_base: Offset = start
         """A base offset such that all earlier segments are durable in their own files."""
         self.uncovered_base: Offset = 0  # Earlier segments are durable, perhaps only in the journal.
-        self.certified_base: Offset = start
-        """A base offset such that all earlier segments have their final certificates in the journal."""
+        self.sync_recorded_base: Offset = start
+        """A base offset such that all earlier segments have their final SYNCED entries in the journal."""
         self.rebuild: Rebuild | None = None
         """Set while the producer state is read from the files after a truncation; appends are refused meanwhile."""
         self.snapshots: tuple[Offset, ...] = ()  # The offsets of the producer snapshots on the disk, ascending.
@@ -617,26 +617,26 @@ class Log:
         caller does not reach."""
         return map(self.segments.__getitem__, range(first, len(self.segments)))
 
-    def uncertified(self) -> list[Segment]:
-        """Return the segments that the next certificates cover. They start at `certified_base`, and end with the first
-        segment that has bytes which are durable neither in its file nor in the journal."""
+    def segments_for_synced_entries(self) -> list[Segment]:
+        """Return the segments that the journal's next SYNCED entries cover. They start at `sync_recorded_base`, and end
+        with the first segment that has bytes which are durable neither in its file nor in the journal."""
         segments = []
-        for segment in self.segments[bisect_left(self.bases, self.certified_base) :]:
+        for segment in self.segments[bisect_left(self.bases, self.sync_recorded_base) :]:
             segments.append(segment)
             if segment.covered < segment.size:
                 break
         if segments:
-            # Bytes that only this journal covers are synced later, and certified then: the next journal has no other
+            # Bytes that only this journal covers are synced later, and recorded then: the next journal has no other
             # proof of them.
             unsynced = (segment for segment in segments if segment.durable.position < segment.size)
-            self.certified_base = next(unsynced, segments[-1]).base
+            self.sync_recorded_base = next(unsynced, segments[-1]).base
         return [segment for segment in segments if segment.durable.position > 0]
 
-    def restart_certification(self) -> None:
-        """Reset `certified_base` for a new journal, so that segments that are not yet durable in their own files get
-        new certificates once they are."""
+    def reset_sync_recorded_base(self) -> None:
+        """Reset `sync_recorded_base` for a new journal, so that segments that are not yet durable in their own files
+        get new SYNCED entries once they are."""
         self._first_unsynced()
-        self.certified_base = self.synced_base
+        self.sync_recorded_base = self.synced_base
 
     @property
     def unsynced(self) -> bool:
@@ -816,7 +816,7 @@ class Log:
         self.producers.partial = self.config.tiered
         self.start = self.end = self.written = self.durable = self.committed = self.flush_requested = start
         self.durable_start = min(self.durable_start, start)
-        self.synced_base = self.certified_base = self.uncovered_base = start
+        self.synced_base = self.sync_recorded_base = self.uncovered_base = start
         self.pending_end = Mark(0, start, 0, 0)
         self.committer.recorder.started(self)
         self.committer.recorder.expedite_removals(self, now)
@@ -863,7 +863,7 @@ class Log:
         self.cleaned = self.cleaned.cut(to)
         self.is_writing_closed_segment = any(segment.written.position < segment.size for segment in self.segments[:-1])
         self.synced_base = min(self.synced_base, self.bases[-1] if self.bases else to)
-        self.certified_base = min(self.certified_base, self.synced_base)
+        self.sync_recorded_base = min(self.sync_recorded_base, self.synced_base)
         self.uncovered_base = min(self.uncovered_base, self.synced_base)
         self.pending_end = self.active.written if self.active is not None else Mark(0, to, 0, 0)
         self.written = min(self.written, to)

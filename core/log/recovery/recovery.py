@@ -1,8 +1,9 @@
 """This module recovers a data directory at boot: it replays the journal and opens each log up to its last whole batch.
 
-Invariant: a recovered log is a prefix, at a batch boundary, of what was appended, and holds everything below the
-durable boundary that certificates and journal prove. Otherwise it is quarantined, and keeps all its records. Only bad
-bytes above that boundary are a torn tail. If the journal is damaged, the boundary is unknown, and no tail is dropped.
+Invariant: a recovered log is a prefix, at a batch boundary, of what was appended, and holds everything below its
+durable boundary: the last byte that the commit journal has a copy of, or records as synced. Otherwise it is
+quarantined, and keeps all its records. Only bad bytes above that boundary are a torn tail. If the journal is damaged,
+the boundary is unknown, and no tail is dropped.
 
 No byte is dropped because the boot id is unchanged: a volume that is mounted again has lost its page cache too. The
 journal's copies are always written back, and any sign of a lost write makes the rest a recovery from a power cut.

@@ -49,7 +49,7 @@ class ReplayedSegment:
         self.runs: list[FileRange] = []
         """The bytes of this file that the journal holds, in the order of their entries."""
 
-    def certify(self, mark: Mark) -> None:
+    def set_synced(self, mark: Mark) -> None:
         if mark.position > self.synced.position:
             self.synced = mark
         self.proven = max(self.proven, mark.position)
@@ -152,7 +152,7 @@ class ReplayedLog:
             self.gone.pop(base, None)  # A truncation removed an earlier segment of this name.
         for summary, mark in found.segments:
             file = self.file(summary.base)
-            file.certify(mark)
+            file.set_synced(mark)
             if file.proven < summary.size:
                 # Later files may be durable already, while bytes before them are still missing.
                 return
@@ -170,7 +170,7 @@ class ReplayedLog:
         self.revisions.update(new.revisions)
         self.last_state = None
         for summary, mark in new.segments:
-            self.file(summary.base).certify(mark)
+            self.file(summary.base).set_synced(mark)
         revisions = tuple(sorted(self.revisions.items()))
         self.states = [
             known._replace(
@@ -268,8 +268,8 @@ class ReplayedJournals:
             if entry.kind == journal.RANGE:
                 assert isinstance(entry.data, memoryview)
                 log.file(entry.base).extend(entry.position, entry.data)
-            elif entry.kind == journal.CERTIFICATE:
-                log.file(entry.base).certify(journal.mark_of(entry))
+            elif entry.kind == journal.SYNCED:
+                log.file(entry.base).set_synced(journal.mark_of(entry))
             elif entry.kind == journal.CUT:
                 log.cut(entry.base, entry.position)
             elif entry.kind == journal.GONE:

@@ -255,14 +255,14 @@ class Scanner:
 
     def _verify_last(self, segment: Segment) -> Generator[list[Effect], Values, None]:
         """Check that the segment's last batch is the one that the journal recorded when the file was synced (in a
-        CERTIFICATE entry)."""
+        SYNCED entry)."""
         known = self.replayed.files.get(segment.base)
         mark = known.synced if known is not None else segment.written
         if mark.position != segment.size or mark.last_at >= mark.position:
             return
         [data] = yield [Read(segment.file, mark.last_at, mark.position - mark.last_at, None)]
         if isinstance(data, Fault) or not check_crc(data) or parse(data).crc != mark.last_crc:
-            self._quarantine(f"the last durable batch of {segment.file} differs from its certificate")
+            self._quarantine(f"the last durable batch of {segment.file} differs from what was synced")
 
     def _segment(self, base: Offset) -> Generator[list[Effect], Values, bool]:
         """Scan one file from its first unknown byte.  Returns whether the log ends in this file."""

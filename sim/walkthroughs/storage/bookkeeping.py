@@ -35,7 +35,7 @@ def _of_directory(committer: Committer) -> Claims:
     has_lazy_cut = 0 in recorder.pending_cuts.values()
     yield "all other entries of the journal are durable", recorder.all_durable or has_lazy_cut
     yield "no frame is in flight", not (recorder.in_flight or any(recorder.pending_cuts.values()))
-    yield "nothing waits for the journal", not (recorder.certificates or recorder.starts)
+    yield "nothing waits for the journal", not (recorder.newly_synced or recorder.starts)
     yield "only existing logs wait for a flush", committer.flushes.by_name.keys() <= committer.logs.keys()
     cache = committer.indexes
     closed = [(log.name, segment.base) for log in committer.logs.values() for segment in log.segments[:-1]]

@@ -145,7 +145,7 @@ def _replace_journals(log: LogModel) -> None:
     folders = {file.partition("/")[0] for file in cluster.files(suffix=".log")}
     frames = [b"".join(frame.chunks) for frame in cluster.device.calls(Append, JOURNALS)[-12:]]
     most = max(sum(folder.encode() in frame for folder in folders) for frame in frames)
-    log.sandbox.require(most <= 3, f"a frame names {most} logs: more than a piece of two, and one certificate")
+    log.sandbox.require(most <= 3, f"a frame names {most} logs: more than two states, and one SYNCED entry")
     bound = 8000
     cluster.restart(limits={"checkpoint_bytes_max": 1 << 30, "journal_bytes_max": bound, "direct_sync_files": 0})
     cluster.rest()

@@ -48,7 +48,7 @@ def batch(
 
 
 def filled(count: int = 8, *, limits: Limits = TINY, producer: int = -1, **changes: object) -> "World":
-    """A log "t" of `count` batches of two records, at offsets 0, 2, 4, …, all durable and certified."""
+    """A log "t" of `count` batches of two records, at offsets 0, 2, 4, …, all durable and recorded as synced."""
     world = World(7, limits).boot()
     world.create("t", **changes)
     for i in range(count):
@@ -129,7 +129,7 @@ class World:
         self.take(out)
 
     def rest(self) -> None:
-        """Long enough for certificates and removals."""
+        """Long enough for SYNCED entries and removals."""
         self.pass_time(20)
         self.run()
 

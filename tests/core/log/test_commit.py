@@ -175,7 +175,7 @@ def test_what_was_written_before_a_full_disk_is_durable_in_time() -> None:
 
 
 @pytest.mark.parametrize("full_at_the_flush", [False, True])
-def test_a_flush_behind_an_undone_append_does_not_wait_for_the_next_certificate(full_at_the_flush: bool) -> None:
+def test_a_flush_behind_an_undone_append_does_not_wait_for_the_next_synced_entry(full_at_the_flush: bool) -> None:
     world = written("a", limits=attrs.evolve(TINY, certificate_ms=5000), durability=Durability.INTERVAL, flush_ms=30)
     capacity, world.disk.capacity = world.disk.capacity, 0
     world.append("a", batch(2))

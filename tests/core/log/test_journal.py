@@ -72,10 +72,10 @@ def test_a_frame_that_is_written_to_a_wrong_position_hides_no_intact_frame() -> 
         assert found == sorted({*found, *untouched, 6})
 
 
-def test_a_certificate_carries_its_mark() -> None:
+def test_a_synced_entry_carries_its_mark() -> None:
     mark = Mark(100, 12, 60, 0xDEADBEEF)
-    entry = journal.certificate("t", 3, mark, 4)
-    assert (entry.kind, entry.name, entry.base) == (journal.CERTIFICATE, "t", 3)
+    entry = journal.synced_entry("t", 3, mark, 4)
+    assert (entry.kind, entry.name, entry.base) == (journal.SYNCED, "t", 3)
     assert journal.mark_of(entry) == mark
 
 

@@ -21,7 +21,7 @@ def world_with(name: str = "t", **changes: object) -> World:
 
 
 def filled(count: int = 8, **changes: object) -> World:
-    """A log of `count` batches of two records, all durable and certified."""
+    """A log of `count` batches of two records, all durable and recorded as synced."""
     world = world_with(**changes)
     for i in range(count):
         world.append("t", batch(2, fill=i))

@@ -86,12 +86,12 @@ def test_what_an_acknowledgement_waits_for_is_a_setting() -> None:
     assert world.log("t").acked_end == 0
 
 
-def test_a_segment_that_only_the_journal_covered_is_certified_when_it_is_synced() -> None:
+def test_a_segment_that_only_the_journal_covered_is_recorded_when_it_is_synced() -> None:
     log = filled(20).log("t")
-    log.certified_base = log.bases[0]
+    log.sync_recorded_base = log.bases[0]
     first = log.segments[0]
     whole, first.durable = first.durable, Mark(100, 2, 0, 0)
-    assert first in log.uncertified()
+    assert first in log.segments_for_synced_entries()
     first.durable = whole
-    assert first in log.uncertified()
-    assert first not in log.uncertified()
+    assert first in log.segments_for_synced_entries()
+    assert first not in log.segments_for_synced_entries()

@@ -135,11 +135,11 @@ def test_a_segment_that_is_lost_again_and_again_is_recorded_once() -> None:
     assert said(out, recorder) == [*[(journal.GONE, "t")] * 3, (journal.STATE, "t")]
 
 
-def test_the_description_and_the_certificates_of_a_refused_frame_are_in_the_next() -> None:
+def test_the_description_and_the_synced_entries_of_a_refused_frame_are_in_the_next() -> None:
     world = filled(20)
     log, recorder, first, again = world.log("t"), world.store.committer.recorder, Out(), Out()
-    log.certified_base = 0
-    recorder.certificates["t"] = log
+    log.sync_recorded_base = 0
+    recorder.newly_synced["t"] = log
     recorder.describe_again(log, NOW)
     sequence = recorder.put([], 0, first)
 
@@ -147,7 +147,7 @@ def test_the_description_and_the_certificates_of_a_refused_frame_are_in_the_next
     recorder.put([], 0, again)
 
     assert len(log.segments) > 2
-    assert said(first, recorder) == [(journal.STATE, "t"), *[(journal.CERTIFICATE, "t")] * len(log.segments)]
+    assert said(first, recorder) == [(journal.STATE, "t"), *[(journal.SYNCED, "t")] * len(log.segments)]
     assert said(again, recorder) == said(first, recorder)
 
 

@@ -20,8 +20,8 @@ def ranged(at: int, data: bytes, base: int = 0, name: str = "t") -> JournalEntry
     return JournalEntry(journal.RANGE, name, base, at, memoryview(data))
 
 
-def certified(position: int, base: int = 0) -> JournalEntry:
-    return journal.certificate("t", base, Mark(position, 9, position, 0), 0)
+def synced(position: int, base: int = 0) -> JournalEntry:
+    return journal.synced_entry("t", base, Mark(position, 9, position, 0), 0)
 
 
 def cut(position: int, base: int = 0) -> JournalEntry:
@@ -49,19 +49,19 @@ def test_adjoining_ranges_make_one_run_and_prove_their_bytes() -> None:
     assert file.proven == 10
 
 
-def test_what_a_certificate_covers_need_not_be_put_back() -> None:
-    file = replayed(ranged(0, b"abcdef"), certified(4)).logs["t"].files[0]
+def test_what_a_synced_entry_covers_need_not_be_put_back() -> None:
+    file = replayed(ranged(0, b"abcdef"), synced(4)).logs["t"].files[0]
     assert [(run.at, bytes(run.data)) for run in file.unsynced_runs()] == [(4, b"ef")]
     assert (file.synced.position, file.proven) == (4, 6)
 
 
-def test_an_older_certificate_changes_nothing() -> None:
-    file = replayed(certified(8), certified(4)).logs["t"].files[0]
+def test_an_older_synced_entry_changes_nothing() -> None:
+    file = replayed(synced(8), synced(4)).logs["t"].files[0]
     assert (file.synced.position, file.proven) == (8, 8)
 
 
 def test_a_cut_undoes_what_lay_behind_it() -> None:
-    file = replayed(ranged(0, b"abcdef"), certified(6), cut(2)).logs["t"].files[0]
+    file = replayed(ranged(0, b"abcdef"), synced(6), cut(2)).logs["t"].files[0]
     assert (file.proven, file.synced.position) == (2, 2)
     assert file.runs[0].data == b"ab"
     assert file.unsynced_runs() == []
@@ -113,7 +113,7 @@ def test_start_and_quarantine_are_remembered() -> None:
 
 
 def test_folding_twice_gives_the_same_as_once() -> None:
-    entries = [described(0), ranged(0, b"abcdef"), certified(3), cut(5), ranged(5, b"x"), cut(2, base=10)]
+    entries = [described(0), ranged(0, b"abcdef"), synced(3), cut(5), ranged(5, b"x"), cut(2, base=10)]
     once, twice = replayed(*entries).logs["t"], replayed(*entries, *entries).logs["t"]
     for base, file in once.files.items():
         other = twice.files[base]
