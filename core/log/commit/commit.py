@@ -517,7 +517,7 @@ class Committer:
     def flush(self, log: Log, out: Out) -> None:
         """Request a background sync of everything that the log has written."""
         log.flush_requested = log.written
-        for segment in log.gapless_segments():
+        for segment in log.segments_to_sync():
             if segment.durable.position < segment.written.position:
                 token = FlushedBehind(log.name, log.generation, segment.base, segment.written, False)
                 out.do(Sync(segment.file, token, behind=True))

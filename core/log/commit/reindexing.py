@@ -1,8 +1,9 @@
 """This module completes the indexes of segments in the background, so that no reader has to search a large file.
 
-An index has a *gap* where more than `resume_point_bytes` plus `index.interval.bytes` of the segment lie between two
+An index is incomplete where more than `resume_point_bytes` plus `index.interval.bytes` of the segment lie between two
 entries, or after the last one. That happens if the index file was damaged, lost in a crash, or written by an earlier
-release. The batch headers in each gap are read, and the index is stored. Each of these disk reads is a `Probe`.
+release. The batch headers in each such unindexed range are read, and the index is stored. Each of these disk reads is a
+`Probe`.
 
 Invariant: at most one read is in flight, and a pause follows each.
 """
@@ -37,7 +38,7 @@ DELAY_MS: Final = 1_000
 
 
 class Reindexing:
-    """This machine works through a queue of segments whose indexes may have gaps."""
+    """This machine works through a queue of segments whose indexes may be incomplete."""
 
     __slots__ = ("_committer", "_job", "_queue", "deadline")
 
@@ -54,25 +55,25 @@ class Reindexing:
         return self._job is None and not self._queue
 
     def check(self, log: Log, segment: Segment, now: Now) -> None:
-        """Queue a large segment if its index is known to have a gap, or if it is closed and its index file does not
+        """Queue a large segment if its index is known to be incomplete, or if it is closed and its index file does not
         cover all of it."""
-        if segment.size <= _gap_bytes_max(log) or segment.must_load_index:
+        if segment.size <= _unindexed_bytes_max(log) or segment.must_load_index:
             return
-        if _next_gap(log, segment, 0) is not None:
-            segment.indexed_bytes = 0  # The file must be written again, also if a reader fills the gap.
+        if _next_unindexed_range(log, segment, 0) is not None:
+            segment.indexed_bytes = 0  # The file must be written again, also if a reader completes the index.
             self._enqueue(log, segment, now)
         elif segment is not log.active and segment.indexed_bytes < segment.size:
             self._enqueue(log, segment, now)
 
     def check_stored_indexes(self, log: Log, now: Now) -> None:
-        """Queue the segments whose index files an earlier release may have written with gaps. Segments that compaction
-        has written are skipped, because their indexes have no gaps.
+        """Queue the segments whose index files an earlier release may have left incomplete. Segments that compaction
+        has written are skipped, because their indexes are complete.
 
         This is done once, at the log's first snapshot of its producer state. If a restart interrupts the work, the
         remaining index files are checked when the scrub loads them.
         """
         for segment in log.segments:
-            if segment.must_load_index and not segment.revision and segment.size > _gap_bytes_max(log):
+            if segment.must_load_index and not segment.revision and segment.size > _unindexed_bytes_max(log):
                 self._enqueue(log, segment, now)
 
     def _enqueue(self, log: Log, segment: Segment, now: Now) -> None:
@@ -125,7 +126,7 @@ class Reindexing:
 
 
 class SegmentJob:
-    """The completion of one index. `probe` is the next read, or None when no gap is left."""
+    """The completion of one index. `probe` is the next read, or None when no unindexed range is left."""
 
     def __init__(self, log: Log, segment: Segment) -> None:
         self.log = log
@@ -153,14 +154,14 @@ class SegmentJob:
         if segment.must_load_index:
             yield reader.index_probe(log, segment)
         position = 0
-        while (gap := _next_gap(log, segment, position)) is not None:
-            entry, position = gap
+        while (unindexed := _next_unindexed_range(log, segment, position)) is not None:
+            entry, position = unindexed
             yield from self._fill(entry, position)
 
     def _fill(self, entry: IndexEntry, stop: int) -> Generator[Probe, None, None]:
         """Read the headers from an index entry up to the file position `stop`."""
         log, segment = self.log, self.segment
-        size = HEADER_BYTES  # The gap may be one huge batch.
+        size = HEADER_BYTES  # The range may be one huge batch.
         while True:
             offset, at, time = entry
             yield Probe(segment.file, at, size, segment.base, self.generation, AFTER_ALL_OFFSETS, offset, time, False)
@@ -184,15 +185,16 @@ class SegmentJob:
             log.committer.indexes.add(log.name, segment)
 
 
-def _gap_bytes_max(log: Log) -> int:
+def _unindexed_bytes_max(log: Log) -> int:
     return log.committer.limits.resume_point_bytes + log.config.index_interval_bytes
 
 
-def _next_gap(log: Log, segment: Segment, position: int) -> tuple[IndexEntry, int] | None:
-    """Return the entry before the first gap from the file position `position` on, and the position of the gap's end."""
+def _next_unindexed_range(log: Log, segment: Segment, position: int) -> tuple[IndexEntry, int] | None:
+    """Return the entry before the first unindexed range from the file position `position` on, and the position of that
+    range's end."""
     index = segment.index
     written = segment.written.position
-    while (reach := position + _gap_bytes_max(log)) < written:
+    while (reach := position + _unindexed_bytes_max(log)) < written:
         entry = index.at_position(reach)
         if entry.position <= position:
             return entry, min(index.after(reach) or written, written)

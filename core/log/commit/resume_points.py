@@ -120,13 +120,13 @@ class ResumePoints:
 
     def write_last(self, out: Out) -> None:
         """Write the points for the next run, when a clean shutdown has synced all logs."""
-        gap_bytes_max = self._committer.indexes.gap_bytes_max
+        unindexed_bytes_max = self._committer.indexes.unindexed_bytes_max
         for log in self._committer.logs.values():
             segment = log.active
             if segment is None or log.quarantined or not log.steady:
                 continue
             unindexed = segment.size - segment.indexed_bytes
-            if unindexed > gap_bytes_max or (unindexed and len(segment.index) > SMALL_INDEX_ENTRIES):
+            if unindexed > unindexed_bytes_max or (unindexed and len(segment.index) > SMALL_INDEX_ENTRIES):
                 log.store_index(segment, out)
             self._take_snapshot(log, out)
 

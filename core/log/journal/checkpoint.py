@@ -1,4 +1,4 @@
-"""A checkpoint replaces the old journals by a new one, which is written in pieces of bounded size.
+"""A checkpoint replaces the old journals by a new one, which is written in frames of bounded size.
 
 It tracks which logs the new journal does not describe yet, and which files are not durable by themselves yet.  Appends
 and commits go on meanwhile.
@@ -27,16 +27,16 @@ if TYPE_CHECKING:
     from odradek.core.log.partition.log import Log
 
 NEXT_FRAME: Final = -1
-PIECE_BYTES_MAX: Final = MIB
-"""A new commit journal begins with the state of every log, which is written in pieces of about this size. The state of
-the log that reaches this size is still included in the piece."""
+STATE_BYTES_PER_FRAME: Final = MIB
+"""A new commit journal begins with the state of every log, which is written in frames of about this size. The state of
+the log that reaches this size is still included in the frame."""
 
 
 class Checkpoint:
     """Replaces the old commit journals by a new one, which begins with a description of the state of each log. It
-    writes these descriptions one piece at a time, the next piece when the last is durable."""
+    writes these descriptions one frame at a time, the next frame when the last is durable."""
 
-    __slots__ = ("_old", "_piece", "_rebuilding", "_recorder", "_syncs_recorded_by", "_undescribed", "_waiting")
+    __slots__ = ("_old", "_rebuilding", "_recorder", "_states_frame", "_syncs_recorded_by", "_undescribed", "_waiting")
 
     def __init__(self, recorder: Recorder, old: list[FileName]) -> None:
         self._recorder = recorder
@@ -47,27 +47,27 @@ class Checkpoint:
         """Logs that the new journal does not describe yet, because they are reading their producer state again."""
         self._waiting = 0
         """Number of files being synced."""
-        self._piece = 0
-        """The sequence number of the journal frame that holds the latest piece."""
+        self._states_frame = 0
+        """The sequence number of the journal frame that holds the latest of the logs' states."""
         self._syncs_recorded_by = 0
         """The sequence number of the journal frame which records that all files of this checkpoint are synced. It is 0
         before that frame is written, and `NEXT_FRAME` if its write failed on a full disk."""
 
     def begin(self, out: Out) -> None:
         self._recorder.begin()
-        self._put_piece(out)
+        self._put_states(out)
 
     @property
     def described(self) -> bool:
         """Whether the new journal, or a frame in flight, describes every log."""
         return not self._undescribed and not self._rebuilding
 
-    def _put_piece(self, out: Out) -> None:
+    def _put_states(self, out: Out) -> None:
         recorder = self._recorder
         entries: list[JournalEntry] = []
         logs: list[Log] = []
         size = 0
-        while self._undescribed and len(logs) < recorder.limits.checkpoint_logs_max and size < PIECE_BYTES_MAX:
+        while self._undescribed and len(logs) < recorder.limits.checkpoint_logs_max and size < STATE_BYTES_PER_FRAME:
             log = recorder.logs.get(self._undescribed.popleft())
             if log is None:
                 continue
@@ -77,12 +77,12 @@ class Checkpoint:
             entries.append(described(log))
             logs.append(log)
             size += len(entries[-1].data)
-        self._piece = recorder.put(entries, 0, out)
+        self._states_frame = recorder.put(entries, 0, out)
         recorder.allow_growth()
         recorder.described_bytes += size
         for log in logs:
             log.reset_sync_recorded_base()
-            for segment in log.gapless_segments():
+            for segment in log.segments_to_sync():
                 self._sync(log, segment, out)
         self._record_syncs_if_ready(out)
 
@@ -109,9 +109,10 @@ class Checkpoint:
             self._syncs_recorded_by = NEXT_FRAME
 
     def frame_synced(self, out: Out) -> None:
-        """Handle a journal frame that has become durable: write the next piece if the previous piece is now durable."""
-        if self._undescribed and self._piece <= self._recorder.synced:
-            self._put_piece(out)
+        """Handle a journal frame that has become durable: write the next states if the previous ones are now
+        durable."""
+        if self._undescribed and self._states_frame <= self._recorder.synced:
+            self._put_states(out)
 
     def file_synced(self, token: FlushedBehind, out: Out) -> None:
         """Handle the completion of one of the syncs that the checkpoint waits for.
@@ -121,7 +122,7 @@ class Checkpoint:
         """
         log = self._recorder.logs.get(token.name)
         if log is not None and log.generation != token.generation and not log.closed:
-            for segment in log.gapless_segments():
+            for segment in log.segments_to_sync():
                 if (
                     segment.base == token.base and not segment.has_unsynced_cut
                 ):  # A truncation syncs the file that it shortens.
@@ -136,8 +137,8 @@ class Checkpoint:
             return
         del self._rebuilding[name]
         self._undescribed.append(name)
-        if len(self._undescribed) == 1 and self._piece <= self._recorder.synced:
-            self._put_piece(out)
+        if len(self._undescribed) == 1 and self._states_frame <= self._recorder.synced:
+            self._put_states(out)
 
     def finish_if_ready(self, removing: int, out: Out) -> bool:
         """Remove the old journals if nothing needs them any more, and return whether they were removed. `removing` is

@@ -135,7 +135,7 @@ def read(
         return result
     (part,) = result.slices
     stop = part.at + part.size
-    piece: Slice | Probe = result
+    to_check: Slice | Probe = result
     read_bytes_max = log.committer.limits.recovery_read_bytes
     known = log.checked.range_of(log.generation, part, since)
     if known is not None:
@@ -144,13 +144,13 @@ def read(
         if not require_all:
             size = known.stop - part.at
             return Slice((FileSlice(part.file, part.at, size),), size, offset, known.next)
-        piece = reader.read(log, known.next, min(read_bytes_max, stop - known.stop), upto, True)
+        to_check = reader.read(log, known.next, min(read_bytes_max, stop - known.stop), upto, True)
     elif result.size > read_bytes_max:
-        piece = reader.read(log, offset, read_bytes_max, upto, True)
-    if isinstance(piece, Probe):
-        return piece
-    (part,) = piece.slices
-    return Unchecked(part.file, part.at, part.size, log.generation, piece.first, piece.next, result.size, since)
+        to_check = reader.read(log, offset, read_bytes_max, upto, True)
+    if isinstance(to_check, Probe):
+        return to_check
+    (part,) = to_check.slices
+    return Unchecked(part.file, part.at, part.size, log.generation, to_check.first, to_check.next, result.size, since)
 
 
 def learn(log: Log, unchecked: Unchecked, data: bytes, now: Now, out: Out) -> None:

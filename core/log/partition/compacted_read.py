@@ -75,15 +75,15 @@ class CompactedRead:
         self._budget = max_bytes
         read_bytes_max = log.committer.limits.recovery_read_bytes
         if selected is None:
-            piece = reader.read(log, self.offset, min(read_bytes_max, max_bytes), upto, at_least_one)
+            found = reader.read(log, self.offset, min(read_bytes_max, max_bytes), upto, at_least_one)
         else:
-            piece = reader.read(log, selected.next, read_bytes_max, upto, True)
-        if isinstance(piece, Probe):
-            return piece
-        if not piece.size:
+            found = reader.read(log, selected.next, read_bytes_max, upto, True)
+        if isinstance(found, Probe):
+            return found
+        if not found.size:
             return nothing
-        wanted = min(piece.size, max_bytes)
-        self._pending_read = Unchecked(*piece.slices[0], log.generation, piece.first, piece.next, wanted, since)
+        wanted = min(found.size, max_bytes)
+        self._pending_read = Unchecked(*found.slices[0], log.generation, found.first, found.next, wanted, since)
         return self._pending_read
 
     def begins_inside(self, probe: Probe | Unchecked, data: bytes) -> bool:

@@ -17,7 +17,7 @@ from odradek.core.types import Offset, made
 
 def checked_headers(buffer: memoryview, end: Offset, epoch: int, epoch_max: int) -> list[Header]:
     """Return the headers of batches that continue a log which ends at offset `end` in leader epoch `epoch`. Raises
-    `Refused` if a batch is damaged, if offsets have a gap, or if an epoch falls or exceeds `epoch_max`."""
+    `Refused` if a batch is damaged, if offsets are not contiguous, or if an epoch falls or exceeds `epoch_max`."""
     headers: list[Header] = []
     at = 0
     while at < len(buffer):

@@ -35,7 +35,7 @@ def store(log: Log, segment: Segment, out: Out) -> None:
     entries = segment.index
     if segment is log.active:
         summary = summary._replace(size=segment.durable.position, next=segment.durable.end)
-        entries = entries.thinned(summary.size, committer.indexes.gap_bytes_max)
+        entries = entries.thinned(summary.size, committer.indexes.unindexed_bytes_max)
     if summary.size < committer.limits.indexed_segment_bytes_min or segment.must_load_index:
         return
     segment.index_stored = segment.index_loaded = True

@@ -385,7 +385,7 @@ class Log:
         All or nothing.  Refuses with KAFKA_STORAGE_ERROR as `append` does, and while the log is not `steady`; with
         CORRUPT_MESSAGE for bytes that are not a batch, a wrong CRC, or a leader epoch below that of the last record
         (epochs never fall in a log, KIP-101); with OFFSET_OUT_OF_RANGE for a batch that does not begin at the log's
-        end.  A gap is refused too: after a crash it would look like a missing append.  If DeleteRecords moved
+        end.  A later offset is refused too: after a crash it would look like a missing append.  If DeleteRecords moved
         the leader's log start into its first batch, call `reset` with the base offset of that batch, then
         `raise_start`.  `epoch_max` is the leader's epoch: a batch with a later one gets CORRUPT_MESSAGE.
         """
@@ -470,10 +470,10 @@ class Log:
         except Refused:
             if self.producers.partial:
                 refuse_if_state_is_uploaded(self, header.producer_id)
-            self.producers.record_verdict(header, None)
+            self.producers.record_unappended(header, None)
             raise
         if duplicate is not None:
-            self.producers.record_verdict(header, duplicate)
+            self.producers.record_unappended(header, duplicate)
             return duplicate
         return producer_rules.after(header, last, before)
 
@@ -545,7 +545,7 @@ class Log:
         traffic.bytes_in += mark[0] - before[0]
         segment.written = mark
         if self.is_writing_closed_segment:
-            *_, last = self._gapless_from(max(0, bisect_right(self.bases, self.written) - 1))
+            *_, last = self._contiguous_from(max(0, bisect_right(self.bases, self.written) - 1))
             self.written = last.written.end
             self.is_writing_closed_segment = last is not self.active
         else:
@@ -595,18 +595,18 @@ class Log:
             first += 1
         if first < len(self.bases):
             self.uncovered_base = self.bases[first]
-        return [segment for segment in self._gapless_from(first) if segment.covered < segment.written.position]
+        return [segment for segment in self._contiguous_from(first) if segment.covered < segment.written.position]
 
-    def gapless_segments(self) -> list[Segment]:
+    def segments_to_sync(self) -> list[Segment]:
         """Return the segments from the first one that is not durable in its own file, up to and including the first one
         with an incomplete append.
 
-        Appends to different files may complete in any order.  Bytes after a gap must not be proven durable before the
-        gap is filled.
+        Appends to different files may complete in any order.  Bytes after an incomplete append must not be proven
+        durable before that append is complete.
         """
-        return list(self._gapless_from(self._first_unsynced()))
+        return list(self._contiguous_from(self._first_unsynced()))
 
-    def _gapless_from(self, first: int) -> Iterator[Segment]:
+    def _contiguous_from(self, first: int) -> Iterator[Segment]:
         for segment in self._segments_from(first):
             yield segment
             if segment.written.position < segment.size:
@@ -732,7 +732,7 @@ class Log:
         return self.segments[i] if i >= 0 and self.bases[i] == base else None
 
     def segment_of(self, offset: Offset) -> Segment | None:
-        """The segment that holds `offset`; if `offset` falls into a gap, the next segment."""
+        """The segment that holds `offset`; if no segment does, the next segment."""
         i = max(0, bisect_right(self.bases, offset) - 1)
         while i < len(self.segments):
             if offset < self.segments[i].next:

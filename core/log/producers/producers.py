@@ -38,7 +38,7 @@ class Duplicate(NamedTuple):
     timestamp: WallMs
 
 
-class Verdict(NamedTuple):
+class UnappendedBatch(NamedTuple):
     """A record, for the simulator's checker, of a producer's batch that was not appended: it was a retry (`duplicate`
     is set), or was rejected. These are the actions Recognise and Refuse of `specs/IdempotentProducer.tla`."""
 
@@ -62,9 +62,9 @@ def check(header: Header, producer: Producer | None) -> Duplicate | None:
     """Check a client's batch against its producer's state, as Kafka's `ProducerAppendInfo.checkSequence` does
     (KIP-360).
 
-    Refuses with INVALID_PRODUCER_EPOCH for an older epoch, and with OUT_OF_ORDER_SEQUENCE_NUMBER for a gap, or for a
-    newer epoch that does not begin at 0.  A producer without state may begin with any sequence: its records may have
-    been deleted.  A plain batch inside an open transaction is refused with INVALID_TXN_STATE.
+    Refuses with INVALID_PRODUCER_EPOCH for an older epoch, and with OUT_OF_ORDER_SEQUENCE_NUMBER for a skipped sequence
+    number, or for a newer epoch that does not begin at 0.  A producer without state may begin with any sequence: its
+    records may have been deleted.  A plain batch inside an open transaction is refused with INVALID_TXN_STATE.
 
     Unlike in Kafka, a transactional batch is a retry only of a batch of the open transaction.  After an abort,
     librdkafka gives the sequence number of a batch that got no response to a new batch, which would be acknowledged and
@@ -152,7 +152,7 @@ class Producers:
     """This class holds the state of all producers of one partition. A producer is forgotten when it expires, or when
     the directory's `budget` requires it. Without a budget, producers are not counted."""
 
-    __slots__ = ("_undo", "budget", "floor", "partial", "table", "txns", "undo_limit", "verdicts")
+    __slots__ = ("_undo", "budget", "floor", "partial", "table", "txns", "unappended", "undo_limit")
 
     def __init__(self, undo_limit: int, budget: ProducerBudget | None = None) -> None:
         self.table = ProducerTable()
@@ -164,14 +164,14 @@ class Producers:
         self.floor: Offset = 0
         """The lowest log end offset to which `undo` can roll the state back."""
         self._undo: list[_Undo] = []
-        self.verdicts: list[Verdict] | None = None
-        """A list that collects the result of each check of a producer's batch, or None. The simulator sets the list and
-        empties it."""
+        self.unappended: list[UnappendedBatch] | None = None
+        """A list that collects each batch that was rejected or was a duplicate, or None. The simulator sets the list
+        and empties it."""
 
-    def record_verdict(self, header: Header, duplicate: Duplicate | None) -> None:
-        """Record that a client's batch was rejected or was a duplicate, if the simulator collects verdicts."""
-        if self.verdicts is not None:
-            self.verdicts.append(Verdict(header, duplicate))
+    def record_unappended(self, header: Header, duplicate: Duplicate | None) -> None:
+        """Record that a client's batch was rejected or was a duplicate, if the simulator collects such batches."""
+        if self.unappended is not None:
+            self.unappended.append(UnappendedBatch(header, duplicate))
 
     def __len__(self) -> int:
         return len(self.table)

@@ -124,14 +124,14 @@ class Index:
         i = max(1, bisect_left(self.positions, position))
         del self.offsets[i:], self.positions[i:], self.times[i:]
 
-    def thinned(self, size: int, gap_bytes_max: int) -> "Index":
+    def thinned(self, size: int, unindexed_bytes_max: int) -> "Index":
         """Return an index of the first `size` bytes with fewer entries. It stays dense near the end, where most readers
-        are. No entry is left out if that opens a gap of more than `gap_bytes_max`."""
+        are. No entry is left out if that puts more than `unindexed_bytes_max` between two entries."""
         positions = self.positions
         last = bisect_left(positions, size) - 1
         kept = [i := 0]
         while i < last:
-            reach = positions[i] + min(gap_bytes_max, (size - positions[i]) // THINNING_RATIO)
+            reach = positions[i] + min(unindexed_bytes_max, (size - positions[i]) // THINNING_RATIO)
             i = max(i + 1, bisect_right(positions, reach, i) - 1)
             kept.append(i)
         thinned = Index(self.offsets[0])

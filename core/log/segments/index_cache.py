@@ -49,15 +49,15 @@ class IndexCache:
         "_active",
         "_entries",
         "active_size",
-        "gap_bytes_max",
         "landmarks",
         "landmarks_max",
         "size",
         "size_max",
+        "unindexed_bytes_max",
     )
 
-    def __init__(self, size_max: int, gap_bytes_max: int = MIB) -> None:
-        self.gap_bytes_max = gap_bytes_max
+    def __init__(self, size_max: int, unindexed_bytes_max: int = MIB) -> None:
+        self.unindexed_bytes_max = unindexed_bytes_max
         """The most bytes of a segment that thinning leaves between two entries."""
         self._active: dict[tuple[str, Offset], int] = {}
         """The size of each active segment's index when it was last counted, by log name and base offset."""
@@ -100,7 +100,7 @@ class IndexCache:
             return
         self.forget(name, [segment])
         if self.active_size + len(segment.index) * ENTRY_BYTES > self.size_max // 2:
-            segment.index = segment.index.thinned(segment.size, self.gap_bytes_max)
+            segment.index = segment.index.thinned(segment.size, self.unindexed_bytes_max)
         counted = self._active[name, segment.base] = len(segment.index) * ENTRY_BYTES
         self.active_size += counted
         self.size += counted

@@ -129,9 +129,9 @@ class ChangedLogs:
                     leader is not None
                     and (leader.high_watermark != shown.high_watermark or leader.epoch != shown.epoch)
                 )
-                or log.producers.verdicts
-                # There is a list of verdicts where a walk follows the producers.
-                or (log.producers.verdicts is not None and count(log) != shown.producers)
+                or log.producers.unappended
+                # There is a list of unappended batches where a walk follows the producers.
+                or (log.producers.unappended is not None and count(log) != shown.producers)
             ):
                 names.append(name)
         return names

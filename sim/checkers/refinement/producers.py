@@ -11,8 +11,8 @@ leads.
 
 The specification numbers a client's records from its first sequence number on, without wrapping.
 
-Invariant: the mapping only reads the log, its effects and its verdicts on batches. `client`, `sent` and `acked` come
-from the requests that clients sent and the responses that they received.
+Invariant: the mapping only reads the log, its effects and the batches that it has not appended. `client`, `sent` and
+`acked` come from the requests that clients sent and the responses that they received.
 """
 
 from bisect import bisect_left
@@ -24,7 +24,7 @@ from typing import Any, Final
 from odradek.core.log.config import Durability
 from odradek.core.log.partition.log import Log
 from odradek.core.log.producers.producer_table import ProducerTable
-from odradek.core.log.producers.producers import BATCHES_KEPT, Producer, Verdict
+from odradek.core.log.producers.producers import BATCHES_KEPT, Producer, UnappendedBatch
 from odradek.core.records.batch import SEQUENCES, Header
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
@@ -151,15 +151,15 @@ class ProducerWalk:
             return
         self._remember(new)
         producers = log.producers
-        if producers.verdicts is None:
-            producers.verdicts = []
-        verdicts = producers.verdicts
+        if producers.unappended is None:
+            producers.unappended = []
+        unappended = producers.unappended
         ended = self.rereading and log.rebuild is None
-        quiet = not new and not verdicts and not removed and not ended and self._by_id(producers.table) == self.table
+        quiet = not new and not unappended and not removed and not ended and self._by_id(producers.table) == self.table
         if quiet and log.end == walk["end"] and high_watermark <= walk["hw"]:
             return
-        labels = self._labels(walk, log, high_watermark, new, removed, verdicts, ended)
-        verdicts.clear()
+        labels = self._labels(walk, log, high_watermark, new, removed, unappended, ended)
+        unappended.clear()
         self.rereading = log.rebuild is not None
         seen: Seen = {"end": log.end}
         if not self.rereading:
@@ -174,7 +174,7 @@ class ProducerWalk:
         high_watermark: int,
         new: list[Header],
         removed: list[int],
-        verdicts: list[Verdict],
+        unappended: list[UnappendedBatch],
         ended: bool,
     ) -> list[Label]:
         end = new[0].base_offset if new else log.end
@@ -184,11 +184,11 @@ class ProducerWalk:
         if ended:
             labels.append(("Reread", ()))
         appends = [self._append_label(header) for header in new]
-        for verdict in verdicts:
-            if not verdict.header.is_transactional and self._has_transactional_sender(verdict.header):
-                continue  # The verdict depends on whether a transaction is open; `TxnHoldsItsBatches` checks it.
-            # One step may handle a batch and its retry, so a verdict may depend on the appends of its own step.
-            label = self._verdict_label(verdict)
+        for batch in unappended:
+            if not batch.header.is_transactional and self._has_transactional_sender(batch.header):
+                continue  # The result depends on whether a transaction is open; `TxnHoldsItsBatches` checks it.
+            # One step may handle a batch and its retry, so a result may depend on the appends of its own step.
+            label = self._unappended_label(batch)
             while appends and not walk.spec.run_labels(walk.state, [*labels, label]):
                 labels.append(appends.pop(0))
             labels.append(label)
@@ -213,12 +213,12 @@ class ProducerWalk:
             return "Marker", (header.producer_id, header.producer_epoch)
         return "Take", (self._message(header), header.base_offset)
 
-    def _verdict_label(self, verdict: Verdict) -> Label:
-        header = verdict.header
+    def _unappended_label(self, batch: UnappendedBatch) -> Label:
+        header = batch.header
         last = (header.base_sequence + header.last_offset_delta) % SEQUENCES
-        if verdict.duplicate is None:
+        if batch.duplicate is None:
             return "Refuse", (header.producer_id, header.producer_epoch, header.base_sequence, last)
-        seen = {"first": header.base_sequence, "last": last, "offset": verdict.duplicate.last}
+        seen = {"first": header.base_sequence, "last": last, "offset": batch.duplicate.last}
         return "Recognise", (self._message(header), seen)
 
     def _has_transactional_sender(self, header: Header) -> bool:
@@ -264,7 +264,7 @@ class ProducerWalk:
         `wall` is the latest time by which that node may have let producers expire."""
         self._remember(new)
         if not isinstance(replica, Leader) or log.quarantined:
-            log.producers.verdicts = None
+            log.producers.unappended = None
             return
         self.leaders[replica] = None
         if self.leader is None or replica.epoch > self.leader.epoch:
@@ -279,7 +279,7 @@ class ProducerWalk:
             self.batches[kept:] = new
             self.stepped(log, replica.high_watermark, new, [])
         else:
-            log.producers.verdicts = None
+            log.producers.unappended = None
 
     def _follow_commits(self, leader: Leader) -> None:
         """Follow the high watermark of a leader that may have been deposed."""
@@ -318,7 +318,7 @@ class ProducerWalk:
         labels = [("Crash", (common,)), ("Rebuild", ()), *map(self._append_label, others)]
         walk.take(labels, {})
         self.rereading = False
-        log.producers.verdicts = []
+        log.producers.unappended = []
         state = self._state(self._by_id(log.producers.table))
         may_have_expired = any(header.max_timestamp <= expired_before for header in self.batches)
         if state != walk["prodState"] and (log.start or may_have_expired):

@@ -1,4 +1,4 @@
-"""A new journal describes every log, a piece at a time, before the old one goes."""
+"""A new journal describes every log, a frame at a time, before the old one goes."""
 
 import pytest
 
@@ -10,7 +10,7 @@ from tests.core.log.test_rebuild import FORGETFUL
 
 
 def crowded(logs: int = 7) -> World:
-    """TINY describes two logs in a piece."""
+    """TINY describes two logs in a frame."""
     world = World(5).boot()
     for i in range(logs):
         world.create(f"p{i}")
@@ -32,7 +32,7 @@ def begin(world: World) -> str:
     return old
 
 
-def pieces(world: World) -> list[list[str]]:
+def state_frames(world: World) -> list[list[str]]:
     """For each frame of the new journal that reached the disk, the logs it describes."""
     recorder = world.store.committer.recorder
     frames = [effect for effect in world.disk.performed if isinstance(effect, Append) and effect.file == recorder.file]
@@ -49,7 +49,7 @@ def test_the_old_journal_stays_until_all_is_described_and_durable() -> None:
     assert world.store.committer.checkpoint is not None
 
 
-def test_a_crash_between_two_pieces_loses_nothing() -> None:
+def test_a_crash_between_two_frames_loses_nothing() -> None:
     for steps in range(14):
         world = crowded()
         begin(world)
@@ -99,7 +99,7 @@ def test_commits_go_on_meanwhile_and_logs_may_go() -> None:
     assert sorted(world.power().store.logs) == ["p0", "p1", "p2", "p3", "p4", "p6"]
 
 
-def test_a_piece_that_finds_no_room_is_described_by_the_next_frame() -> None:
+def test_a_state_that_finds_no_room_is_described_by_the_next_frame() -> None:
     world = crowded()
     world.disk.capacity = world.disk.used
     old = begin(world)
@@ -111,7 +111,7 @@ def test_a_piece_that_finds_no_room_is_described_by_the_next_frame() -> None:
     world.rest()
     assert world.store.committer.checkpoint is None
     assert old not in world.disk.names()
-    described = [name for piece in pieces(world) for name in piece]
+    described = [name for names in state_frames(world) for name in names]
     assert sorted(set(described)) == [f"p{i}" for i in range(7)]
 
 
@@ -190,7 +190,7 @@ def test_cuts_that_follow_each_other_closely_do_not_put_off_a_new_journal() -> N
     assert committer.recorder.file != old
 
 
-def test_a_log_whose_producers_are_rebuilt_while_a_piece_is_in_flight_is_in_a_later_piece() -> None:
+def test_a_log_whose_producers_are_rebuilt_while_a_frame_is_in_flight_is_in_a_later_frame() -> None:
     world = filled(limits=FORGETFUL, producer=9)
     world.cut("t", 6)
     old = begin(world)
