@@ -1,0 +1,1 @@
+"""What all parts of a node share: the output of a step, timers, the scheduler of long work, and notes."""

@@ -160,7 +160,7 @@ class Scrub:
             self._pause(0, now)
             return
         bytes_max = min(READ_BYTES, self._broker.limits.recovery_read_bytes)
-        to_read = checked.read(log, offset, bytes_max, log.written, True, now.mono + 1)
+        to_read = checked.read(log, offset, bytes_max, log.written, at_least_one=True, since=now.mono + 1)
         if isinstance(to_read, Slice):  # Nothing counts as checked, so it is empty.
             self._log = None
             self._pause(0, now)

@@ -14,7 +14,7 @@ from odradek.core.offline.salvage import DamagedRange, claimed_batches
 from odradek.core.records.batch import ATTRIBUTES_AT, Header, parse
 from odradek.core.types import Offset
 
-MARKER_BYTES = len(marker_batch(TxnMarker(0, 0, False, 0), 0))
+MARKER_BYTES = len(marker_batch(TxnMarker(producer_id=0, epoch=0, commit=False, coordinator_epoch=0), timestamp=0))
 
 
 class Ending(NamedTuple):
@@ -49,7 +49,9 @@ def endings(lost: DamagedRange, producers: Producers, commit: bool) -> list[Endi
     taken = {ending.offset for ending in markers}
     free = (offset for offset in range(lost.first, lost.end) if offset not in taken)
     for producer_id, first in waiting.items() if unexplained else ():
-        markers.append(Ending(producer_id, first, next(free, None), _chosen(producer_id, producers, commit), False))
+        markers.append(
+            Ending(producer_id, first, next(free, None), _chosen(producer_id, producers, commit), restored=False)
+        )
     return sorted(markers, key=lambda ending: lost.end if ending.offset is None else ending.offset)
 
 

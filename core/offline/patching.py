@@ -181,7 +181,7 @@ class LogPatch:
                 pieces.append(bytes(thin.gap(*offsets, self._epoch)))
                 self.gaps.append(offsets)
             else:
-                pieces.append(bytes(thin.filler(*offsets, self._epoch, False)))
+                pieces.append(bytes(thin.filler(*offsets, self._epoch, purged=False)))
             self.fills, self.filled_end = True, end
         self._report(lost, first, end)
 

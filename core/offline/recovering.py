@@ -43,7 +43,7 @@ def read_all(log: Log, disk: OfflineDisk, now: Now) -> None:
     the log is quarantined, which means that it is not served."""
     offset, out = log.start, Out()
     while not log.quarantined:
-        request = checked.read(log, offset, MIB, log.written, True, now.mono + 1)
+        request = checked.read(log, offset, MIB, log.written, at_least_one=True, since=now.mono + 1)
         if isinstance(request, Slice):
             return
         try:

@@ -289,12 +289,14 @@ class Repair:
         has_dynamic_settings = self._config is not None and not self._config.controller_quorum_voters
         is_dynamic = known.voters.dynamic is not None or has_dynamic_settings
         if self._lacks_snapshot or (is_dynamic and known.history.current.ids in ((), (me,))):
-            self.patches[METADATA_LOG] = LogPatch((), 0, EPOCH_MAX, False, None)
+            self.patches[METADATA_LOG] = LogPatch((), start=0, epoch_max=EPOCH_MAX, commit=False, tier=None)
             self._new_snapshots = _initial_snapshot(known.voters.dynamic, me) if is_dynamic else {}
             return 0
         ends = [item.header.next_offset if isinstance(item, IntactBatch) else item.end for item in salvaged]
         kept = [item for item, end in zip(salvaged, ends, strict=True) if end <= known.last.end]
-        patch = self.patches[METADATA_LOG] = LogPatch(kept, extent[0], EPOCH_MAX, False, None)
+        patch = self.patches[METADATA_LOG] = LogPatch(
+            kept, start=extent[0], epoch_max=EPOCH_MAX, commit=False, tier=None
+        )
         if kept:
             patch.changed[kept[-1].source.file] = None
         return known.last.end

@@ -519,7 +519,7 @@ class Committer:
         log.flush_requested = log.written
         for segment in log.segments_to_sync():
             if segment.durable.position < segment.written.position:
-                token = FlushedBehind(log.name, log.generation, segment.base, segment.written, False)
+                token = FlushedBehind(log.name, log.generation, segment.base, segment.written, checkpoint=False)
                 out.do(Sync(segment.file, token, behind=True))
         self._expedite_cut(log)
 

@@ -75,7 +75,7 @@ class Fullness:
 
     def _begin(self, out: Out) -> None:
         self.full = True
-        out.emit(SpaceChanged(True))
+        out.emit(SpaceChanged(full=True))
         if not self.was_recently_full:
             self.was_recently_full = True
             out.note(FULL, level="error")
@@ -107,7 +107,7 @@ class Fullness:
             out.do(Truncate(RESERVE, self._reserve_file_bytes, Dropped("", RESERVE)))
             self.full = False
             self.retry_due = self._last_attempt_at + CALM_RETRIES * self._limits.full_retry_ms * MS
-            out.emit(SpaceChanged(False))
+            out.emit(SpaceChanged(full=False))
 
     def refused(self, now: Now, out: Out) -> None:
         """Handle ENOSPC on the reserve file: remove what was written of it, and try again later."""

@@ -164,7 +164,9 @@ class SegmentJob:
         size = HEADER_BYTES  # The range may be one huge batch.
         while True:
             offset, at, time = entry
-            yield Probe(segment.file, at, size, segment.base, self.generation, AFTER_ALL_OFFSETS, offset, time, False)
+            yield Probe(
+                segment.file, at, size, segment.base, self.generation, AFTER_ALL_OFFSETS, offset, time, is_index=False
+            )
             _, window = log.windows[-1]
             if window.end_position >= stop:
                 return

@@ -148,6 +148,6 @@ class ResumePoints:
                 log.snapshots = tuple(other for other in log.snapshots if other != offset)
         elif segment is not None and segment.index_file == token.file:
             if not is_stored:
-                segment.set_index_file(False)
+                segment.set_index_file(exists=False)
             elif segment is not log.active and segment.indexed_bytes == segment.size:
                 self._committer.indexes.add(log.name, segment)

@@ -89,7 +89,7 @@ class Checkpoint:
     def _sync(self, log: Log, segment: Segment, out: Out) -> None:
         """Sync a segment if it has bytes that are not durable in its own file, and wait for that sync."""
         if segment.durable.position < segment.written.position:
-            token = FlushedBehind(log.name, log.generation, segment.base, segment.written, True)
+            token = FlushedBehind(log.name, log.generation, segment.base, segment.written, checkpoint=True)
             out.do(Sync(segment.file, token, behind=True))
             self._waiting += 1
 

@@ -144,9 +144,9 @@ def read(
         if not require_all:
             size = known.stop - part.at
             return Slice((FileSlice(part.file, part.at, size),), size, offset, known.next)
-        to_check = reader.read(log, known.next, min(read_bytes_max, stop - known.stop), upto, True)
+        to_check = reader.read(log, known.next, min(read_bytes_max, stop - known.stop), upto, at_least_one=True)
     elif result.size > read_bytes_max:
-        to_check = reader.read(log, offset, read_bytes_max, upto, True)
+        to_check = reader.read(log, offset, read_bytes_max, upto, at_least_one=True)
     if isinstance(to_check, Probe):
         return to_check
     (part,) = to_check.slices

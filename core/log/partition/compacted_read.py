@@ -77,7 +77,7 @@ class CompactedRead:
         if selected is None:
             found = reader.read(log, self.offset, min(read_bytes_max, max_bytes), upto, at_least_one)
         else:
-            found = reader.read(log, selected.next, read_bytes_max, upto, True)
+            found = reader.read(log, selected.next, read_bytes_max, upto, at_least_one=True)
         if isinstance(found, Probe):
             return found
         if not found.size:

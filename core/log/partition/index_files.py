@@ -70,7 +70,7 @@ def load_at_boot(log: Log, segment: Segment, files: Inventory, out: Out) -> Gene
     segment.index_loaded = True
     if stored is None or not (yield from _ends_at_a_batch(segment, stored)):
         out.note("index file unusable, it is rebuilt when needed", log=log.name, base=segment.base)
-        segment.set_index_file(False)
+        segment.set_index_file(exists=False)
         files.drop(file)
         yield [Remove(file, None)]
         return

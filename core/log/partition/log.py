@@ -822,7 +822,7 @@ class Log:
         self.committer.recorder.expedite_removals(self, now)
         # Only the journal records where an empty log ends: nothing may rely on it before that is durable.
         if effects or (end_moves and stays_empty):
-            self._emit_truncation(effects, True, now, out)
+            self._emit_truncation(effects, was_durable=True, now=now, out=out)
         self.committer.log_became_steady(self, now, out)
 
     def _undo_appends(self, base: Offset, now: Now, out: Out) -> None:
@@ -891,7 +891,7 @@ class Log:
         self.committer.indexes.forget(self.name, [segment])
         if segment.index_stored:
             effects.append(Remove(segment.index_file, Removed(segment.index_file)))
-            segment.set_index_file(False)
+            segment.set_index_file(exists=False)
 
     def _drop_segments(self, segments: list[Segment], effects: list[Effect]) -> None:
         self.committer.indexes.forget(self.name, segments)
@@ -1046,7 +1046,7 @@ class Log:
         for segment, (summary, mark) in zip(new, copies, strict=True):
             segment.restore(summary)
             segment.set_durable(mark)
-            segment.set_index_file(True)
+            segment.set_index_file(exists=True)
         self.segments[span] = new
         self.bases[span] = [segment.base for segment in new]
         self.size += sum(segment.size for segment in new) - sum(segment.size for segment in old)

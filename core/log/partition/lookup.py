@@ -256,7 +256,7 @@ class TimeLookup:
         self._step = min(2 * self._step, log.committer.limits.recovery_read_bytes)
         size = max(self._step, self._batch_bytes, HEADER_BYTES)
         size = min(size, segment.written.position - self._at)
-        return Probe(segment.file, self._at, size, segment.base, log.generation, -1, -1, None, False)
+        return Probe(segment.file, self._at, size, segment.base, log.generation, -1, -1, None, is_index=False)
 
     def _next_segment(self) -> Segment | None:
         """Go to the next segment that may hold the record, or end the search.

@@ -166,7 +166,9 @@ def _locate(log: Log, segment: Segment, offset: Offset) -> int | Probe:
         if landmark is None:
             return index_probe(log, segment, offset)
         at, size = landmark.position, min(landmark.stop - landmark.position, most)
-        return Probe(segment.file, at, size, segment.base, log.generation, offset, landmark.offset, None, False)
+        return Probe(
+            segment.file, at, size, segment.base, log.generation, offset, landmark.offset, None, is_index=False
+        )
     # What an earlier probe added to the index is lost when the index leaves the cache; its window is still there.
     reached, _ = _floor(log, segment, stop, offset)
     at = reached if entry.position + most - HEADER_BYTES < reached < stop else entry.position
@@ -299,7 +301,7 @@ def _learn_index(segment: Segment, data: bytes, out: Out, log: Log) -> None:
     segment.index_loaded = True
     stored = index_files.decode_for(log, segment, data)
     if stored is None:
-        segment.set_index_file(False)
+        segment.set_index_file(exists=False)
         out.note("index file unusable, it is rebuilt when needed", log=log.name, base=segment.base)
         return
     segment.index.take(stored.entries)
@@ -315,7 +317,7 @@ def unreadable(log: Log, probe: Probe, why: str, out: Out) -> None:
         return
     if probe.is_index:
         segment.index_loaded = True
-        segment.set_index_file(False)
+        segment.set_index_file(exists=False)
         out.note("index file unreadable, it is rebuilt when needed", log=log.name, base=probe.base, why=why)
         return
     log.quarantine(f"reading {probe.file} at byte {probe.at} failed: {why}", out)

@@ -1,0 +1,1 @@
+"""The state of a partition's idempotent and transactional producers."""

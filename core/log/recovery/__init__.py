@@ -1,0 +1,1 @@
+"""The opening of a data directory and its logs after a clean shutdown or a crash."""

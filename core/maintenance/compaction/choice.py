@@ -33,7 +33,7 @@ class Dirtiness(NamedTuple):
     """Whether the log needs a pass."""
 
 
-NOT_DIRTY: Final = Dirtiness([], 0.0, 0, False)
+NOT_DIRTY: Final = Dirtiness([], ratio=0.0, late_ms=0, due=False)
 
 
 def dirt_of(replica: Leader | Follower, config: CompactionConfig, now: WallMs) -> Dirtiness:

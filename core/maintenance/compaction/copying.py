@@ -259,7 +259,7 @@ class CleaningPass:
             self.outputs.put(batch)
         elif self._is_expired(header):
             self.removed += 1
-            self.outputs.skip(header, True)
+            self.outputs.skip(header, purged=True)
         else:
             self.outputs.put(thin.thinned(header, self._body(header, batch), (VALUE,), self._horizon_for(header)))
 
