@@ -14,7 +14,14 @@ from random import Random
 from typing import Any, Final
 
 from odradek.core import events as ev
-from odradek.core.base.facts import HighWatermarkMoved, IsrProposed, LeaderDisputed, ReplicaDamaged, Returned, Soon
+from odradek.core.base.facts import (
+    CallSoon,
+    HighWatermarkMoved,
+    IsrProposed,
+    LeaderDisputed,
+    LocalResponse,
+    ReplicaDamaged,
+)
 from odradek.core.base.machine import FileToken, Label, Out
 from odradek.core.base.observations import Observed
 from odradek.core.base.work import CallbackTask
@@ -120,8 +127,8 @@ class Node:
             log_facts.StartDurable: self._start_durable,
             log_facts.SpaceChanged: self._space_changed,
             HighWatermarkMoved: self._high_watermark_moved,
-            Returned: self._returned,
-            Soon: self._soon,
+            LocalResponse: self._returned,
+            CallSoon: self._soon,
             Observed: self.broker.observations.record,
             CallUnblocked: self._call_unblocked,
             IsrProposed: self._isr_changes.propose,
@@ -398,10 +405,10 @@ class Node:
     def _quorum_fact(self, fact: Any, now: Now, out: Out) -> None:
         self.broker.metadata.on_fact(fact, now, out)
 
-    def _soon(self, fact: Soon, now: Now, out: Out) -> None:
+    def _soon(self, fact: CallSoon, now: Now, out: Out) -> None:
         fact.action(now, out)
 
-    def _returned(self, fact: Returned, now: Now, out: Out) -> None:
+    def _returned(self, fact: LocalResponse, now: Now, out: Out) -> None:
         if isinstance(fact.body, RequestFailure):
             fact.requester.on_no_response(fact.body, now, out)
         else:

@@ -61,7 +61,7 @@ class ReplicaDamaged(NamedTuple):
     partition: TopicPartition
 
 
-class Soon(NamedTuple):
+class CallSoon(NamedTuple):
     """This fact asks the node to call `action` later in the same step (the handling of one event), after the code that
     is running now has returned."""
 
@@ -70,7 +70,7 @@ class Soon(NamedTuple):
     step."""
 
 
-class Returned(NamedTuple):
+class LocalResponse(NamedTuple):
     """This fact delivers a result to `requester`: the response to a request that this node sent to itself, or a result
     that one of the node's state machines passes to another."""
 

@@ -43,7 +43,7 @@ def difference(offsets: OffsetSet, removed: OffsetSet) -> OffsetSet:
                 break
             position += 1
         left.append(OffsetInterval(first, end))
-    return tuple([piece for piece in left if piece.first < piece.end])
+    return tuple([interval for interval in left if interval.first < interval.end])
 
 
 def intersection(left: OffsetSet, right: OffsetSet) -> OffsetSet:
@@ -53,7 +53,7 @@ def intersection(left: OffsetSet, right: OffsetSet) -> OffsetSet:
 
 def between(offsets: OffsetSet, first: Offset, end: Offset) -> OffsetSet:
     """Return those of the offsets that are at least `first`, and less than `end`."""
-    return union([OffsetInterval(max(piece.first, first), min(piece.end, end)) for piece in offsets])
+    return union([OffsetInterval(max(interval.first, first), min(interval.end, end)) for interval in offsets])
 
 
 def widened(offsets: OffsetSet, count_max: int) -> OffsetSet:

@@ -48,7 +48,7 @@ class Interrupted(Exception):
 
 
 class Task(Protocol):
-    """A task is a piece of work that the scheduler advances in one or more turns."""
+    """A task is work that the scheduler advances in one or more turns."""
 
     partial: Sliced[Any] | None
     """The computation that was interrupted, if any. If too many of them hold their memory, `Scheduler` sets this to

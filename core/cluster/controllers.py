@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final
 
-from odradek.core.base.facts import Returned
+from odradek.core.base.facts import LocalResponse
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Requester, RequestFailure
 from odradek.core.cluster.ports import ClusterServices, PeerServices
@@ -48,12 +48,12 @@ class InternalSession(Session):
         """If set, the response is passed on through this function (see `Broker.hand_back`)."""
 
     def finish(self, call: Call, response: Chunks, out: Out) -> None:
-        """Decode the response and deliver it to the requester through a `Returned` fact, or through `hand_back` if that
-        is set. A direct call could enter the requester while it is still running."""
+        """Decode the response and deliver it to the requester through a `LocalResponse` fact, or through `hand_back` if
+        that is set. A direct call could enter the requester while it is still running."""
         call.response = response
         _, body = decode_response(call.api_key, call.version, memoryview(payload(response)))
         if self.hand_back is None:
-            out.emit(Returned(self.requester, body))
+            out.emit(LocalResponse(self.requester, body))
         else:
             self.hand_back(self.requester, body, out)
 
@@ -101,6 +101,6 @@ class Controllers:
             return
         address = broker.metadata.controller_address
         if address is None:
-            out.emit(Returned(requester, RequestFailure.UNREACHABLE))
+            out.emit(LocalResponse(requester, RequestFailure.UNREACHABLE))
         else:
             broker.links.send_request(LANE, address.host, address.port, body, timeout_ms, requester, now, out)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from odradek.core.base.facts import Returned
+from odradek.core.base.facts import LocalResponse
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import LinkKey, Requester, RequestFailure
 from odradek.core.cluster.ports import PeerServices
@@ -49,7 +49,7 @@ class Neighbour:
         """
         address = self.address
         if address is None:
-            out.emit(Returned(requester, RequestFailure.UNREACHABLE))
+            out.emit(LocalResponse(requester, RequestFailure.UNREACHABLE))
         else:
             self._broker.links.send_request(
                 self._lane, address.host, address.port, body, timeout_ms, requester, now, out, address.name

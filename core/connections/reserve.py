@@ -23,7 +23,7 @@ from enum import Enum
 from functools import partial
 from typing import Final
 
-from odradek.core.base.facts import Soon
+from odradek.core.base.facts import CallSoon
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import CONNECTION_REFUSED, CONNECTION_WAITS, NODE_CLAIMED, NODE_CONNECTED
 from odradek.core.connections.claims import GREETING, Claim, claim_in, permits
@@ -274,7 +274,7 @@ class Reserve:
             session.muted_until = 0
             session.resume_if_drained(out)
         for frame in self._take_frames(newcomer):
-            out.emit(Soon(partial(self._receive, session, frame)))
+            out.emit(CallSoon(partial(self._receive, session, frame)))
 
 
 def _large_bytes(frame: memoryview) -> int:

@@ -15,7 +15,7 @@ from random import Random
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from odradek.core.base.client_notes import ClientNotes
-from odradek.core.base.facts import Returned, Soon
+from odradek.core.base.facts import CallSoon, LocalResponse
 from odradek.core.base.machine import FileReader, FileToken, FileWriter, Out
 from odradek.core.base.observations import Observations
 from odradek.core.base.timers import Timers
@@ -433,23 +433,23 @@ class Broker:
         """Pass the result `body` to `requester.on_response`, after the caller has returned.
 
         Normally that happens while the node still handles the current event, through the internal message (fact)
-        `Returned`. If the event has caused many facts already, it is deferred until other work has run. Use this where
-        one event may resume any number of waiters, because too many facts for one event halt the node.
+        `LocalResponse`. If the event has caused many facts already, it is deferred until other work has run. Use this
+        where one event may resume any number of waiters, because too many facts for one event halt the node.
         """
         if len(out.facts) < self.limits.facts_per_step // 10:
-            out.emit(Returned(requester, body))
+            out.emit(LocalResponse(requester, body))
         else:
             self.scheduler.add(
-                Returned, CallbackTask(self.scheduler, RETURN_WORK, partial(requester.on_response, body))
+                LocalResponse, CallbackTask(self.scheduler, RETURN_WORK, partial(requester.on_response, body))
             )
 
     def soon(self, action: Callable[[Now, Out], None], out: Out) -> None:
         """Call `action` after the caller has returned: while the node still handles the current event or, if that event
         has caused many internal messages (facts) already, later."""
         if len(out.facts) < self.limits.facts_per_step // 10:
-            out.emit(Soon(action))
+            out.emit(CallSoon(action))
         else:
-            self.scheduler.add(Returned, CallbackTask(self.scheduler, RETURN_WORK, action))
+            self.scheduler.add(LocalResponse, CallbackTask(self.scheduler, RETURN_WORK, action))
 
     # Connections that close --------------------------------------------------------------------------------------
 

@@ -273,7 +273,7 @@ class Life:
 
             self.cleaner = Cleaner(self._broker)
         if self.cleaner is not None:
-            self.cleaner.poke(now)
+            self.cleaner.schedule_check(now)
 
     def _ready(self, out: Out) -> None:
         broker = self._broker

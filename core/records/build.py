@@ -24,7 +24,7 @@ from odradek.core.records.batch import (
     seal,
 )
 from odradek.core.records.fields import encode
-from odradek.core.records.read import DECOMPRESSED_BYTES_DEFAULT, Record, body_of, records, whole
+from odradek.core.records.read import DECOMPRESSED_BYTES_DEFAULT, Record, body_of, complete_header, records
 from odradek.core.types import NO_EPOCH, NO_PRODUCER, NO_SEQUENCE, NO_TIMESTAMP, Buffer, Offset, WallMs
 
 __all__ = ["Record", "build", "recompress", "records"]
@@ -101,7 +101,7 @@ def recompress(
     Only the codec, the length and the CRC change, and the records are not parsed.  Raises `Refused` as `records` does
     if the batch or its compressed data is malformed.
     """
-    header = whole(batch)
+    header = complete_header(batch)
     body = body_of(
         batch, header, decompressed_bytes_max=decompressed_bytes_max, zstd_window_log_max=zstd_window_log_max
     )

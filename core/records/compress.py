@@ -5,7 +5,7 @@ It handles gzip members, raw snappy and the xerial framing, LZ4 frames and zstd 
 that a large batch does not block the node.  Codec packages are imported at their first use, so a node that needs none
 does not load them.
 
-Invariant: unpacking never holds more than `cap` bytes of output (plus one piece of input, and the codec's own copy of
+Invariant: unpacking never holds more than `cap` bytes of output (plus one chunk of input, and the codec's own copy of
 the latest output), whatever size the input announces.
 """
 
@@ -23,7 +23,7 @@ from odradek.core.records import lz4_fallback
 from odradek.core.records.batch import CODEC_NAMES, GZIP, LZ4, NONE, SNAPPY, ZSTD
 from odradek.core.types import Buffer
 
-PIECE_BYTES: Final = 64 * 1024
+CHUNK_BYTES: Final = 64 * 1024
 """Input is fed to a codec in chunks of this size. The output buffer starts at about the same size."""
 
 OUTPUT_BYTES: Final = 256 * 1024
@@ -65,7 +65,7 @@ ZSTD_IDLE_BYTES_MAX: Final = 256 * 1024
 """The most consecutive bytes of zstd input that may decompress to nothing. Real data stays below this, because a block
 has at most 128 KiB. Without the limit, a long run of empty frames would block the node for 25 ms per MB."""
 
-PACKED_PIECE_BYTES: Final = 8 * 1024
+PACKED_CHUNK_BYTES: Final = 8 * 1024
 """The number of bytes that `packing` compresses in one slice of work. The highest compression levels take up to 4 µs
 per byte."""
 
@@ -88,7 +88,7 @@ class _Output:
 
     def __init__(self, cap: int, packed_bytes: int) -> None:
         assert cap > 0, cap
-        first, likely = cap, min(PIECE_BYTES, 4096 + 32 * packed_bytes)
+        first, likely = cap, min(CHUNK_BYTES, 4096 + 32 * packed_bytes)
         while first > likely:
             first = (first + 1) >> 1
         self.cap = cap
@@ -180,15 +180,15 @@ def packing(data: Buffer, codec: int, level: int | None, cap: int) -> Sliced[Buf
     if codec == ZSTD:
         fast = level is None or level <= ZSTD_LEVEL_DEFAULT
     per_kib = 8 if fast else 100 if level is None or (codec == GZIP and level <= 6) else 1000
-    size = XERIAL_BLOCK_BYTES if fast else PACKED_PIECE_BYTES
+    size = XERIAL_BLOCK_BYTES if fast else PACKED_CHUNK_BYTES
     if codec == NONE or len(data) <= size:
         yield 10 + (len(data) * per_kib >> 10)
         return pack(data, codec, level)
     view = memoryview(data)
-    head, compress_piece, end = _stream(codec, level, len(view))
+    head, compress_chunk, end = _stream(codec, level, len(view))
     out = bytearray(head)
     for at in range(0, len(view), size):
-        out += compress_piece(view[at : at + size])
+        out += compress_chunk(view[at : at + size])
         if len(out) > cap:
             return out
         yield size * per_kib >> 10
@@ -204,10 +204,10 @@ class _GzipMember:
         self._checksum = 0
         self._size = 0
 
-    def compress(self, piece: Buffer) -> bytes:
-        self._checksum = zlib.crc32(piece, self._checksum)
-        self._size += len(piece)
-        return self._deflater.compress(piece)
+    def compress(self, chunk: Buffer) -> bytes:
+        self._checksum = zlib.crc32(chunk, self._checksum)
+        self._size += len(chunk)
+        return self._deflater.compress(chunk)
 
     def end(self) -> bytes:
         return self._deflater.flush() + self._checksum.to_bytes(4, "little") + self._size.to_bytes(4, "little")
@@ -220,10 +220,10 @@ def _stream(codec: int, level: int | None, size: int) -> tuple[bytes, Callable[[
         member = _GzipMember(level)
         return GZIP_HEADER, member.compress, member.end
     if codec == SNAPPY:
-        return XERIAL_HEAD, lambda piece: _snap(piece)[len(XERIAL_HEAD) :], bytes
+        return XERIAL_HEAD, lambda chunk: _snap(chunk)[len(XERIAL_HEAD) :], bytes
     if codec == LZ4 and lz4_fallback.is_needed():
-        compress_piece = partial(lz4_fallback.compressed_blocks, level=_lz4_level(level))
-        return lz4_fallback.HEADER, compress_piece, lambda: lz4_fallback.END_MARK
+        compress_chunk = partial(lz4_fallback.compressed_blocks, level=_lz4_level(level))
+        return lz4_fallback.HEADER, compress_chunk, lambda: lz4_fallback.END_MARK
     if codec == LZ4:
         from lz4.frame import LZ4FrameCompressor  # type: ignore[import-untyped]  # noqa: PLC0415 (lazy)
 
@@ -237,7 +237,7 @@ def _stream(codec: int, level: int | None, size: int) -> tuple[bytes, Callable[[
         return b"", zstd.compress, zstd.flush
     tables = zstandard.ZstdCompressionParameters.from_level(level, source_size=min(size, ZSTD_SLOW_SOURCE_BYTES))
     zstd = zstandard.ZstdCompressor(compression_params=tables).compressobj(size)
-    return b"", lambda piece: zstd.compress(piece) + zstd.flush(zstandard.COMPRESSOBJ_FLUSH_BLOCK), zstd.flush
+    return b"", lambda chunk: zstd.compress(chunk) + zstd.flush(zstandard.COMPRESSOBJ_FLUSH_BLOCK), zstd.flush
 
 
 def unknown_codec(codec: int) -> Refused:
@@ -267,7 +267,7 @@ def _gunzip(data: Buffer, cap: int, produced: bool) -> Sliced[bytearray]:
         while not member.eof:
             rest: Buffer = member.unconsumed_tail
             if not rest:
-                rest = view[at : at + PIECE_BYTES]
+                rest = view[at : at + CHUNK_BYTES]
                 at += len(rest)
             try:
                 got = member.decompress(rest, out.next_read_size())
@@ -297,18 +297,18 @@ def _unlz4(data: Buffer, cap: int) -> Sliced[bytearray]:
     frame = LZ4FrameDecompressor()
     at = 0
     while not frame.eof:
-        piece: Buffer = b""
+        chunk: Buffer = b""
         if frame.needs_input:
-            piece = view[at : at + PIECE_BYTES]
-            at += len(piece)
-            if not piece:
+            chunk = view[at : at + CHUNK_BYTES]
+            at += len(chunk)
+            if not chunk:
                 raise unreadable(LZ4, "it ends early")
         try:
-            got = frame.decompress(piece, max_length=out.next_read_size())
+            got = frame.decompress(chunk, max_length=out.next_read_size())
         except (RuntimeError, ValueError, EOFError) as error:
             raise unreadable(LZ4, error) from None
         out.put(got)
-        yield 10 + len(got) // 500 + len(piece) // 200
+        yield 10 + len(got) // 500 + len(chunk) // 200
     if at - len(frame.unused_data or b"") != len(view):
         raise unreadable(LZ4, "there are bytes after the frame")
     return out.take()
@@ -317,9 +317,9 @@ def _unlz4(data: Buffer, cap: int) -> Sliced[bytearray]:
 def _unlz4_with_fallback(data: Buffer, cap: int) -> Sliced[bytearray]:
     out = _Output(cap, len(data))
     try:
-        for piece in lz4_fallback.decompressed_pieces(data, cap):
-            out.put(piece)
-            yield 10 + len(piece) // 500
+        for chunk in lz4_fallback.decompressed_chunks(data, cap):
+            out.put(chunk)
+            yield 10 + len(chunk) // 500
     except OverflowError:
         raise _too_large(cap) from None
     except ValueError as error:
@@ -365,9 +365,9 @@ class _ZstdInput:
     def read(self, size: int) -> bytes:
         if self.idle > ZSTD_IDLE_BYTES_MAX:
             raise _too_fragmented(ZSTD, f"more than {ZSTD_IDLE_BYTES_MAX} bytes in a row hold no records")
-        piece, self._view = self._view[:PIECE_BYTES], self._view[PIECE_BYTES:]
-        self.idle += len(piece)
-        return bytes(piece)
+        chunk, self._view = self._view[:CHUNK_BYTES], self._view[CHUNK_BYTES:]
+        self.idle += len(chunk)
+        return bytes(chunk)
 
 
 def _unzstd(data: Buffer, cap: int, window_log_max: int) -> Sliced[bytearray]:

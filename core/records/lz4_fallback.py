@@ -5,7 +5,7 @@ dependency. It is still used if it is there, because cramjam can only decompress
 node's single thread serves no other client during that call.
 
 A frame is a header, then blocks that each begin with their size, then an end mark, which is a size of zero. Kafka's
-clients write blocks that do not refer to one another. `decompressed_pieces` wraps each such block into a frame of
+clients write blocks that do not refer to one another. `decompressed_chunks` wraps each such block into a frame of
 its own, so that one call to cramjam stays short.
 """
 
@@ -62,11 +62,11 @@ def compressed_blocks(data: Buffer, level: int) -> bytes:
     return bytes(blocks)
 
 
-def decompressed_pieces(frame: Buffer, piece_bytes_max: int) -> Iterator[bytes]:
-    """Yield the content of exactly one frame, in pieces. The caller can pause after each, and some may be empty.
+def decompressed_chunks(frame: Buffer, chunk_bytes_max: int) -> Iterator[bytes]:
+    """Yield the content of exactly one frame, in chunks. The caller can pause after each, and some may be empty.
 
     A frame whose blocks are linked, or whose size or checksum covers all of its content, is decompressed at once.
-    Raises `OverflowError` if a piece exceeds `piece_bytes_max`, and `ValueError` if the frame is malformed.
+    Raises `OverflowError` if a chunk exceeds `chunk_bytes_max`, and `ValueError` if the frame is malformed.
     """
     view = memoryview(frame)
     if len(view) < len(HEADER) or view[:4] != HEADER[:4]:
@@ -81,12 +81,12 @@ def decompressed_pieces(frame: Buffer, piece_bytes_max: int) -> Iterator[bytes]:
         end = position + 4 + size + (4 if flags & BLOCK_CHECKSUMS else 0)
         if end > len(view):
             raise ValueError("it ends early")
-        yield _decompressed(header + view[position:end] + END_MARK, piece_bytes_max) if block_by_block else b""
+        yield _decompressed(header + view[position:end] + END_MARK, chunk_bytes_max) if block_by_block else b""
         position = end
 
     end = position + len(END_MARK) + (4 if flags & CONTENT_CHECKSUM else 0)
     if not block_by_block or position == len(header):  # The header of a frame without blocks is checked here.
-        yield _decompressed(view[:end], piece_bytes_max)
+        yield _decompressed(view[:end], chunk_bytes_max)
     if end < len(view):
         raise ValueError("there are bytes after the frame")
 

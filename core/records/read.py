@@ -70,7 +70,7 @@ def searching(
     """Return the offset and timestamp of the first record in `batch` that has one of the `offsets`, and a timestamp of
     `earliest` or later; None if there is none. This is a generator that yields between slices of work. It copies no
     keys, values or headers. Raises `Refused` as `records` does."""
-    header = whole(batch)
+    header = complete_header(batch)
     cursor = RecordCursor((yield from _unpacking_body(batch, header, decompressed_bytes_max)))
     offset_deltas = range(offsets.start - header.base_offset, offsets.stop - header.base_offset)
     delta_min = earliest - header.base_timestamp
@@ -113,7 +113,7 @@ def keys_and_values(
     A record whose key and value together exceed `bytes_max` is left out.  The search ends early with the record that
     brings the total above `bytes_max`.  Raises `Refused` as `records` does.
     """
-    header = whole(batch)
+    header = complete_header(batch)
     body = memoryview((yield from _unpacking_body(batch, header, decompressed_bytes_max)))
     missing = set(offsets)
     matches: list[Record] = []
@@ -160,14 +160,14 @@ def records(
 
     The work is not sliced, so a node uses this only for batches that it or another node has written.
     """
-    header = whole(batch)
+    header = complete_header(batch)
     body = body_of(
         batch, header, decompressed_bytes_max=decompressed_bytes_max, zstd_window_log_max=zstd_window_log_max
     )
     return _each(bytes(body) if isinstance(body, memoryview) else body, header)
 
 
-def whole(batch: Buffer) -> Header:
+def complete_header(batch: Buffer) -> Header:
     """Return the header of the first batch in `batch`. Raises `Refused(CORRUPT_MESSAGE)` if that batch is
     incomplete."""
     if len(batch) < HEADER_BYTES:

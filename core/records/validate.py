@@ -1,7 +1,7 @@
 """This module validates a produced batch before it is appended.
 
 The rules are those of Kafka's ProduceRequest, LogValidator and UnifiedLog for magic 2, with a topic's settings
-(`Rules`).  Sequence gaps and producer fencing are checked later, by the log.
+(`Rules`).  Sequence numbers and producer fencing are checked later, by the log.
 
 There are two stages.  `check_header` reads no record.  Then `accepting` decompresses the records and walks them, which
 means that it checks them one by one, in slices of work.  For the usual batch, which is uncompressed and valid,
@@ -182,7 +182,7 @@ def quick_check(records: Buffer, rules: Rules, now_ms: WallMs, work_left: int) -
     """Check a batch like `check_header`, and try to finish its validation within `work_left` units of work.
 
     Returns the header, and the work done if the batch can be appended as it is.  Otherwise the work is `UNDECIDED`, and
-    the verdict is left to `accepting`.
+    the decision is left to `accepting`.
     """
     needs_records = rules.keys_required or rules.schema_prefixes or rules.target or rules.record_bytes_max is not None
     if rules.walk and not needs_records and rules.before_max_ms == NO_LIMIT_MS:

@@ -61,7 +61,7 @@ class Cuts:
         log = follower.log
         first = max(follower.cut_to, log.start)
         reason = Reason.LOST if follower.may_be_committed(first) else Reason.CUT
-        origin = self._trash.unused(EntryOrigin(now.wall, reason, log.name, first, log.end))
+        origin = self._trash.with_unused_folder(EntryOrigin(now.wall, reason, log.name, first, log.end))
         if reason is Reason.LOST:
             self._erase_interrupted_copy(origin, now, out)
         self._copy(Copy(origin, first), now, out)

@@ -159,7 +159,7 @@ class Trash:
             self.old_journals.add(entry)
         for file in files.files:
             if file.endswith(".tail") and re.fullmatch(TAIL_FILE_NAME, file) and self._broker.links_files:
-                origin = self.unused(EntryOrigin(now.wall, Reason.LOST, file.partition("/")[0]))
+                origin = self.with_unused_folder(EntryOrigin(now.wall, Reason.LOST, file.partition("/")[0]))
                 self._link(origin, {file: files[file]}, now, out, is_move=True)
         self.losses.load(directory.contents.pop(LOSSES_FILE, b""), now, out)
         if TOPICS_FILE in directory.contents:
@@ -187,7 +187,7 @@ class Trash:
         if not segments or not self._broker.links_files or lifetime_ms(self._broker.config, reason) == 0:
             return
         first, end = log.extent if log.quarantined else (log.start, log.end)
-        origin = self.unused(EntryOrigin(now.wall, reason, log.name, first, end))
+        origin = self.with_unused_folder(EntryOrigin(now.wall, reason, log.name, first, end))
         entry = self._link(origin, {segment.file: segment.size for segment in segments}, now, out)
         for segment, file in zip(segments, entry.files, strict=True):
             if segment.durable.position < segment.size and not log.quarantined:
@@ -196,7 +196,7 @@ class Trash:
     def keep_journals(self, sizes: dict[FileName, int], now: Now, out: Out) -> None:
         """Keep the commit journals of the last run, which recovery could not use in full and is about to remove."""
         if self._broker.links_files and lifetime_ms(self._broker.config, Reason.DAMAGED) != 0:
-            self._link(self.unused(EntryOrigin(now.wall, Reason.DAMAGED)), sizes, now, out)
+            self._link(self.with_unused_folder(EntryOrigin(now.wall, Reason.DAMAGED)), sizes, now, out)
 
     def _link(
         self, origin: EntryOrigin, sizes: dict[FileName, int], now: Now, out: Out, is_move: bool = False
@@ -220,7 +220,7 @@ class Trash:
         elif token.is_move:
             out.do(Remove(token.source, Dropped("", token.source)))
 
-    def unused(self, origin: EntryOrigin) -> EntryOrigin:
+    def with_unused_folder(self, origin: EntryOrigin) -> EntryOrigin:
         """Return `origin`, with a later time if another entry has its folder."""
         while origin.folder in self.entries:
             origin = origin._replace(at=max(origin.at, 0) + 1)

@@ -12,7 +12,7 @@ from odradek.core.errors import Refused
 from odradek.core.records import batch as batches
 from odradek.core.records import compress, lz4_fallback
 from odradek.core.records.batch import HEADER_BYTES, Header
-from odradek.core.records.read import Record, whole
+from odradek.core.records.read import Record, complete_header
 from odradek.core.types import Buffer
 from odradek.io.client.columns import (
     HEADER_OVERHEAD,
@@ -80,7 +80,7 @@ def in_pieces(
     those of `unpacked`."""
     what = f"the batch at offset {int.from_bytes(batch[:8], signed=True)} of {place}"
     try:
-        header = whole(batch)
+        header = complete_header(batch)
         for piece in _Stream(header, batch, deadline or Deadline(), what).pieces(start, record_bytes_max):
             if piece.omitted and not omit:
                 offset = piece.records.offsets[0]
@@ -172,7 +172,7 @@ def _pieces(codec: int, data: memoryview) -> Iterator[Buffer]:
         yield from _snappy_blocks(data)
         return
     if codec == batches.LZ4 and lz4_fallback.is_needed():
-        yield from lz4_fallback.decompressed_pieces(data, RECORD_BYTES_MAX)
+        yield from lz4_fallback.decompressed_chunks(data, RECORD_BYTES_MAX)
         return
     if codec == batches.GZIP:
         from gzip import GzipFile  # noqa: PLC0415

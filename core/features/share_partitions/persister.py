@@ -13,7 +13,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 
-from odradek.core.base.facts import Soon
+from odradek.core.base.facts import CallSoon
 from odradek.core.base.machine import Out
 from odradek.core.base.work import CallbackTask
 from odradek.core.controller.state.image import NO_LEADER
@@ -100,7 +100,7 @@ class SharePersister:
         """Queue `entry`, which is one partition's element of a request to the share coordinator of `key`. The callback
         `then` gets that partition's element of the response, or an object with `error_code` and `error_message`."""
         if not self._queue:
-            out.emit(Soon(self._send_queued))
+            out.emit(CallSoon(self._send_queued))
         self._queue.append(PendingStateEntry(key, entry, then, now.mono + RETRY_TIMEOUT_MS * MS))
 
     def submit_all(self, group: str, entries: dict[TopicPartition, Any], then: Then, now: Now, out: Out) -> None:

@@ -14,7 +14,7 @@ from collections import OrderedDict, deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
-from odradek.core.base.facts import Soon
+from odradek.core.base.facts import CallSoon
 from odradek.core.base.machine import Out
 from odradek.core.connections.newest import sender_of
 from odradek.core.connections.session import Call
@@ -217,7 +217,7 @@ class Admissions:
         """Schedule the waiting requests of a connection to be served, because the coordinator has responded to the
         verification of one of its transactional writes."""
         if not self._settled:
-            out.emit(Soon(self._serve_settled))
+            out.emit(CallSoon(self._serve_settled))
         self._settled[conn] = None
 
     def _serve_settled(self, now: Now, out: Out) -> None:

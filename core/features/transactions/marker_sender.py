@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.backoff import ExponentialBackoff
-from odradek.core.base.facts import Returned
+from odradek.core.base.facts import LocalResponse
 from odradek.core.base.machine import Out
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode
@@ -93,7 +93,8 @@ class MarkerSender:
         """Send the markers of these prepared transactions, and retry or finish the attempts to send markers that have
         ended.
 
-        Despite its name, this handles no response: it is the method that the internal message `facts.Returned` calls.
+        Despite its name, this handles no response: it is the method that the internal message `facts.LocalResponse`
+        calls.
         """
         for marking in markings:
             self.send(marking, list(marking.left), BACKOFF.first_ms, now, out)
@@ -130,7 +131,7 @@ class MarkerSender:
     def attempt_ended(self, delivery: MarkerDelivery, out: Out) -> None:
         """Schedule the handling of an attempt in which every partition has its result."""
         if not self._ended_attempts:
-            out.emit(Returned(self, []))
+            out.emit(LocalResponse(self, []))
         self._ended_attempts.append(delivery)
 
     def _finish(self, marking: Marking, now: Now, out: Out) -> None:

@@ -13,7 +13,7 @@ from collections import Counter
 from typing import Any, Final, NamedTuple
 
 from odradek.core.base.client_notes import TOPICS_PER_EVENT, ClientEvent, NoteKind
-from odradek.core.base.facts import Returned
+from odradek.core.base.facts import LocalResponse
 from odradek.core.base.notes import TRANSACTION_TIMED_OUT, TRANSACTIONAL_ID_EXPIRED
 from odradek.core.base.timers import Timers
 from odradek.core.controller.state.names import OFFSETS_TOPIC
@@ -269,7 +269,7 @@ class TxnShard:
         if prepared:
             markings = {txn_id: Marking(self, txn_id, self.entries[txn_id]) for txn_id in prepared}
             self.marking |= markings
-            out.facts.append(Returned(self.context.sender, list(markings.values())))
+            out.facts.append(LocalResponse(self.context.sender, list(markings.values())))
 
     def _settle(self, step: TxnWritten) -> bool:
         """Note that the record `step` is committed, and return whether it is the newest record of its transactional id.

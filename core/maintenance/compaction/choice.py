@@ -36,7 +36,7 @@ class Dirtiness(NamedTuple):
 NOT_DIRTY: Final = Dirtiness([], ratio=0.0, late_ms=0, due=False)
 
 
-def dirt_of(replica: Leader | Follower, config: CompactionConfig, now: WallMs) -> Dirtiness:
+def dirtiness_of(replica: Leader | Follower, config: CompactionConfig, now: WallMs) -> Dirtiness:
     """Measure how dirty a log is.  Unlike in Kafka, a log without new records needs a pass too, when all its tombstones
     have expired."""
     cleaned = replica.log.cleaned

@@ -94,7 +94,7 @@ class Cleaner:
     def _backoff(self) -> Instant:
         return self._broker.config.log_cleaner_backoff_ms * MS
 
-    def poke(self, now: Now) -> None:
+    def schedule_check(self, now: Now) -> None:
         """Schedule a check of the logs within `log.cleaner.backoff.ms`, because topics or settings may have changed."""
         if self._due is None or now.mono + self._backoff < self._due:
             self._due = now.mono + self._backoff
@@ -111,7 +111,7 @@ class Cleaner:
         if not self._stopped and not (same_rate and self._is_still_valid(running)):
             self._stopped = True
             out.do(StopCleaning())
-        self.poke(now)
+        self.schedule_check(now)
 
     # Beginning a pass --------------------------------------------------------------------------------------------
 
@@ -131,7 +131,7 @@ class Cleaner:
             )
             scheduler.run(self, logs, now, out)
         else:
-            self.poke(now)
+            self.schedule_check(now)
 
     def _visit(self, dirtiness_by_log: dict[str, choice.Dirtiness], name: str, now: Now, out: Out) -> int:
         replica = self._broker.replicas.by_log.get(name)
@@ -176,7 +176,7 @@ class Cleaner:
         self.dirtiest = max((dirtiness.ratio for dirtiness in dirtiness_by_log.values()), default=0.0)
         self.late_ms = max((dirtiness.late_ms for dirtiness in dirtiness_by_log.values()), default=0)
         if dirtiness_by_log:
-            self.poke(now)
+            self.schedule_check(now)
         if not self._queue:
             self._queue = sorted(
                 (dirtiness.late_ms, dirtiness.ratio, name)
@@ -207,7 +207,7 @@ class Cleaner:
             return choice.NOT_DIRTY
         if active is not None and (active.revision or choice.lateness(active, config, now.wall) > 0):
             log.roll(now, out)
-        return choice.dirt_of(replica, config, now.wall)
+        return choice.dirtiness_of(replica, config, now.wall)
 
     def _is_ready(self, log: Log, segments: list[Segment], now: Now, out: Out) -> bool:
         """Return whether a compaction pass over these segments can begin now, and request a sync of those that need

@@ -1,7 +1,7 @@
 """This module performs one pass of compaction (KIP-58, KIP-534).
 
-The pass reads its input twice.  The first walk puts the keys of the dirty batches into a `KeyMap`, as many as fit.  The
-second walk copies the records, batches and transaction markers that stay.  The pass sees only its job and its files, so
+The pass reads its input twice.  The first scan puts the keys of the dirty batches into a `KeyMap`, as many as fit.  The
+second scan copies the records, batches and transaction markers that stay.  The pass sees only its job and its files, so
 that it can run in another process.
 
 Invariant: a reader of committed records builds the same table from the outputs as from the inputs.  A tombstone or a
@@ -92,7 +92,7 @@ class CleaningPass:
                     self._marker(header, batch)
                 else:
                     self._data(header, batch)
-        assert self.copied == len(self.map.fates), "both walks meet the same records"
+        assert self.copied == len(self.map.fates), "both scans meet the same records"
         self.outputs.finish()
         return CleaningResult(
             outputs=tuple(self.outputs.finished),
@@ -104,7 +104,7 @@ class CleaningPass:
             unreadable=len(self.unreadable),
         )
 
-    # The first walk ----------------------------------------------------------------------------------------------
+    # The first scan ----------------------------------------------------------------------------------------------
 
     def _map_keys(self) -> Offset:
         """Add the keys of the dirty batches to the key map, for as many whole batches as fit. Returns the offset after
@@ -148,7 +148,7 @@ class CleaningPass:
         index = bisect_left(aborted, header.base_offset, key=lambda transaction: transaction.marker)
         return index < len(aborted) and aborted[index].first < header.next_offset
 
-    # The second walk ---------------------------------------------------------------------------------------------
+    # The second scan ---------------------------------------------------------------------------------------------
 
     def _data(self, header: Header, batch: memoryview) -> None:
         if header.is_transactional:

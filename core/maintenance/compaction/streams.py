@@ -70,8 +70,9 @@ def batches(
 
 
 def _belongs(header: Header, offset: Offset, start: Offset, epochs: Epochs) -> bool:
-    """Return whether the batch has the expected base offset and leader epoch, which its CRC does not cover. Gaps are
-    allowed below the log start offset. A batch that contains that offset must have the epoch of the record there."""
+    """Return whether the batch has the expected base offset and leader epoch, which its CRC does not cover. Offsets
+    may be missing below the log start offset. A batch that contains that offset must have the epoch of the record
+    there."""
     first = header.base_offset
     if header.next_offset <= start:
         return first >= offset
@@ -82,14 +83,14 @@ def _belongs(header: Header, offset: Offset, start: Offset, epochs: Epochs) -> b
 class Outputs:
     """Writes the new segments of a pass.  Each begins at the base offset of an input segment."""
 
-    __slots__ = ("_buffer", "_buffered", "_files", "_gap", "_job", "_segment", "finished")
+    __slots__ = ("_buffer", "_buffered", "_files", "_job", "_pending_filler", "_segment", "finished")
 
     def __init__(self, files: CleaningFiles, job: CleaningJob) -> None:
         self._files = files
         self._job = job
         self._buffer: list[bytes] = []
         self._buffered = 0
-        self._gap: tuple[Offset, Offset, int, bool] | None = None
+        self._pending_filler: tuple[Offset, Offset, int, bool] | None = None
         """The arguments of `thin.filler` for the batch without records that will cover the offsets of the latest
         removed batches. It is not written yet, because the next batch may be removed too."""
         self.finished: list[tuple[Summary, Mark]] = []
@@ -112,7 +113,7 @@ class Outputs:
 
     def put(self, batch: Buffer) -> None:
         """Write a batch that stays."""
-        if self._gap is not None:
+        if self._pending_filler is not None:
             self._write_filler()
         self._write(batch)
 
@@ -125,14 +126,14 @@ class Outputs:
         for a deletion that it missed.
         """
         first = header.base_offset
-        if self._gap is not None:
-            began, _, epoch, was_purged = self._gap
+        if self._pending_filler is not None:
+            began, _, epoch, was_purged = self._pending_filler
             fits = header.next_offset - began <= thin.FILLER_OFFSETS_MAX
             if fits and epoch == header.leader_epoch and (purged or not was_purged):
                 first = began
             else:
                 self._write_filler()
-        self._gap = (first, header.next_offset, header.leader_epoch, purged)
+        self._pending_filler = (first, header.next_offset, header.leader_epoch, purged)
 
     def finish(self) -> None:
         """End the current segment."""
@@ -145,9 +146,9 @@ class Outputs:
         self.finished.append((segment.summary, segment.written))
 
     def _write_filler(self) -> None:
-        if self._gap is not None:
-            self._write(thin.filler(*self._gap))
-            self._gap = None
+        if self._pending_filler is not None:
+            self._write(thin.filler(*self._pending_filler))
+            self._pending_filler = None
 
     def _write(self, batch: Buffer) -> None:
         header, segment = parse(batch), self._segment

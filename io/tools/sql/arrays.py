@@ -15,7 +15,7 @@ from odradek.core.errors import Refused
 from odradek.core.records.batch import HEADER_BYTES, LOG_APPEND_BIT, Header
 from odradek.core.records.compress import unpack
 from odradek.core.records.fields import Headers, decode_headers, record_ends
-from odradek.core.records.read import whole
+from odradek.core.records.read import complete_header
 from odradek.core.types import Buffer
 from odradek.io.client import TopicPartition
 from odradek.io.client.columns import HEADER_OVERHEAD, RECORD_OVERHEAD, RecordColumns
@@ -91,7 +91,7 @@ def _runs(batches: Iterable[Buffer]) -> Iterator[list[_Opened] | Buffer]:
     budget = RUN_BYTES_MAX
     for batch in batches:
         try:
-            header = whole(batch)
+            header = complete_header(batch)
             body = unpack(batch[HEADER_BYTES : header.size], header.compression, RUN_BYTES_MAX)
             weight = len(body) + RECORD_OVERHEAD * header.count
         except Refused:

@@ -55,4 +55,4 @@ def test_lz4_reads_what_the_fallback_writes(monkeypatch, level):
 
 def test_a_frame_of_kafkas_clients_is_decompressed_block_by_block():
     frame = pack(bytes(200_000), LZ4)
-    assert [len(piece) for piece in lz4_fallback.decompressed_pieces(frame, 65_536)] == [65_536] * 3 + [3392]
+    assert [len(chunk) for chunk in lz4_fallback.decompressed_chunks(frame, 65_536)] == [65_536] * 3 + [3392]
