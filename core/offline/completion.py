@@ -24,7 +24,7 @@ if that replica had been elected.
 Compaction limits what can be copied. It has removed records from a *thinned* batch, and an expired tombstone or marker
 from a *purged* one. A segment file that it has written has a *revision* above 0 in its name.
 
-Invariant: the result follows the offsets without a gap, and keeps every intact batch of the damaged log.
+Invariant: the result has contiguous offsets, and keeps every intact batch of the damaged log.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -153,8 +153,8 @@ class Completion:
         for copy in candidates.copies_for(damage, is_compacted):
             header = copy.header
             if rest.first < header.base_offset:
-                gap = rest._replace(size=0, end=header.base_offset, guessed=False)
-                yield from candidates.lost(gap, damage, file)
+                uncopied = rest._replace(size=0, end=header.base_offset, guessed=False)
+                yield from candidates.lost(uncopied, damage, file)
                 knows_positions = False
             # Many segments may be missing after this file, so a new file begins wherever the other replica has one.
             # Damaged bytes must first be replaced in their own file, or that file would not be rewritten.
@@ -252,7 +252,7 @@ class _Candidates:
         return batches[confirmed_count:]
 
     def copies_for(self, damage: DamagedRange, is_compacted: bool) -> Iterator[ReplicaBatch]:
-        """Yield the batches that can be copied into a damaged range. They do not overlap, but may leave gaps."""
+        """Yield the batches that can be copied into a damaged range. They do not overlap, but may leave offsets out."""
         first = damage.first
         for batch in self.accepted:
             header = batch.header
@@ -264,31 +264,31 @@ class _Candidates:
                 first = header.next_offset
                 yield batch
 
-    def lost(self, gap: DamagedRange, damage: DamagedRange, file: FileName) -> Iterator[LostOffsets]:
-        """Describe `gap`, the part of `damage` that gets no copies. A confirmed batch that is not copied
+    def lost(self, uncopied: DamagedRange, damage: DamagedRange, file: FileName) -> Iterator[LostOffsets]:
+        """Describe `uncopied`, the part of `damage` that gets no copies. A confirmed batch that is not copied
         still shows that its offsets held no transaction marker."""
-        markerless_end = gap.first
+        markerless_end = uncopied.first
         for header in (batch.header for batch in self.accepted):
             if header.base_offset <= markerless_end and not header.is_control and not thin.may_be_purged(header):
-                markerless_end = min(gap.end, max(markerless_end, header.next_offset))
-        if gap.first < markerless_end == gap.end:
-            yield self._lost(gap, file, may_hold_markers=False)
+                markerless_end = min(uncopied.end, max(markerless_end, header.next_offset))
+        if uncopied.first < markerless_end == uncopied.end:
+            yield self._lost(uncopied, file, may_hold_markers=False)
             return
-        if gap.first < markerless_end:
-            yield self._lost(gap._replace(end=markerless_end, guessed=False), file, may_hold_markers=False)
-            gap = gap._replace(first=markerless_end, size=0)
-        yield self._lost(gap, file, lost_markers.may_hold_markers(damage))
+        if uncopied.first < markerless_end:
+            yield self._lost(uncopied._replace(end=markerless_end, guessed=False), file, may_hold_markers=False)
+            uncopied = uncopied._replace(first=markerless_end, size=0)
+        yield self._lost(uncopied, file, lost_markers.may_hold_markers(damage))
 
-    def _lost(self, gap: DamagedRange, file: FileName, may_hold_markers: bool) -> LostOffsets:
-        later = (batch.header for batch in self.accepted if batch.header.base_offset >= gap.end)
+    def _lost(self, uncopied: DamagedRange, file: FileName, may_hold_markers: bool) -> LostOffsets:
+        later = (batch.header for batch in self.accepted if batch.header.base_offset >= uncopied.end)
         next_epoch = next((header.leader_epoch for header in later), self._next_epoch)
         diverging = {
             batch.node_id
             for batch in self._unconfirmed
-            if max(gap.first, batch.header.base_offset) < min(gap.end, batch.header.next_offset)
+            if max(uncopied.first, batch.header.base_offset) < min(uncopied.end, batch.header.next_offset)
             and batch.header.leader_epoch < next_epoch
         }
-        return LostOffsets(gap, file, may_hold_markers, next_epoch if diverging else 0, tuple(sorted(diverging)))
+        return LostOffsets(uncopied, file, may_hold_markers, next_epoch if diverging else 0, tuple(sorted(diverging)))
 
 
 def _recognized_in(damage: DamagedRange, batches: list[ReplicaBatch]) -> Iterator[Header]:

@@ -17,8 +17,8 @@ from odradek.core.types import Offset
 MARKER_BYTES = len(marker_batch(TxnMarker(producer_id=0, epoch=0, commit=False, coordinator_epoch=0), timestamp=0))
 
 
-class Ending(NamedTuple):
-    """An `Ending` is the transaction marker that a repair writes for the open transaction that begins at offset
+class RepairMarker(NamedTuple):
+    """A `RepairMarker` is the transaction marker that a repair writes for the open transaction that begins at offset
     `first`. The marker takes the place of a lost offset, `offset`; that is None if all lost offsets are used by other
     markers."""
 
@@ -29,7 +29,7 @@ class Ending(NamedTuple):
     restored: bool
 
 
-def endings(lost: DamagedRange, producers: Producers, commit: bool) -> list[Ending]:
+def repair_markers(lost: DamagedRange, producers: Producers, commit: bool) -> list[RepairMarker]:
     """Return the markers, in offset order, that end the transactions whose original markers may have been in the lost
     range. `commit` is the outcome for transactions whose real outcome cannot be determined."""
     if not producers.txns.open:
@@ -43,16 +43,18 @@ def endings(lost: DamagedRange, producers: Producers, commit: bool) -> list[Endi
         producer_id = header.producer_id if batch is None else parse(batch).producer_id
         if producer_id in waiting:
             marker = batch or _chosen(producer_id, producers, commit)
-            markers.append(Ending(producer_id, waiting.pop(producer_id), header.base_offset, marker, batch is not None))
+            markers.append(
+                RepairMarker(producer_id, waiting.pop(producer_id), header.base_offset, marker, batch is not None)
+            )
         else:
             unexplained = True
-    taken = {ending.offset for ending in markers}
+    taken = {repair_marker.offset for repair_marker in markers}
     free = (offset for offset in range(lost.first, lost.end) if offset not in taken)
     for producer_id, first in waiting.items() if unexplained else ():
         markers.append(
-            Ending(producer_id, first, next(free, None), _chosen(producer_id, producers, commit), restored=False)
+            RepairMarker(producer_id, first, next(free, None), _chosen(producer_id, producers, commit), restored=False)
         )
-    return sorted(markers, key=lambda ending: lost.end if ending.offset is None else ending.offset)
+    return sorted(markers, key=lambda repair_marker: lost.end if repair_marker.offset is None else repair_marker.offset)
 
 
 def may_hold_markers(lost: DamagedRange) -> bool:

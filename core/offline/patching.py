@@ -13,7 +13,7 @@ from odradek.core.log.partition.tier import Tier
 from odradek.core.log.producers.producer_txns import read_marker
 from odradek.core.log.producers.producers import Producers
 from odradek.core.offline.completion import CopiedBatch, LogPart, LostOffsets
-from odradek.core.offline.lost_markers import Ending, endings
+from odradek.core.offline.lost_markers import RepairMarker, repair_markers
 from odradek.core.offline.other_replicas import ReplicaBatch
 from odradek.core.offline.ports import Row
 from odradek.core.offline.salvage import DamagedRange, IntactBatch, SegmentBytes
@@ -29,7 +29,7 @@ class CopiedBytes(NamedTuple):
     size: int
 
 
-Pieces = list[CopiedBytes | ReplicaBatch | bytes]
+FileParts = list[CopiedBytes | ReplicaBatch | bytes]
 
 
 class LogPatch:
@@ -52,7 +52,7 @@ class LogPatch:
         marks_gaps: bool = False,
     ) -> None:
         self.start = self.end = start
-        self.files: dict[FileName, Pieces] = {}
+        self.files: dict[FileName, FileParts] = {}
         """The content of each file of the repaired log, as a sequence of new bytes, ranges to copy from the old
         file, and batches of other replicas."""
         self.changed: dict[FileName, None] = {}
@@ -101,30 +101,30 @@ class LogPatch:
 
     def _keep(self, batch: IntactBatch) -> None:
         source, at, header = batch
-        pieces = self.files.setdefault(source.file, [])
+        file_parts = self.files.setdefault(source.file, [])
         copied = CopiedBytes(at, header.size)
         self._replay(batch)
         if header.leader_epoch != self._epoch:
             self.changed[source.file] = None
             self.rows.append({"kind": "restored", "offset": header.base_offset, "what": "leader epoch"})
-            pieces.append(pack(header._replace(leader_epoch=self._epoch)))
+            file_parts.append(pack(header._replace(leader_epoch=self._epoch)))
             copied = CopiedBytes(at + HEADER_BYTES, header.size - HEADER_BYTES)
-        last = pieces[-1] if pieces else None
+        last = file_parts[-1] if file_parts else None
         if isinstance(last, CopiedBytes) and last.at + last.size == copied.at:
-            pieces[-1] = CopiedBytes(last.at, last.size + copied.size)
+            file_parts[-1] = CopiedBytes(last.at, last.size + copied.size)
         else:
-            pieces.append(copied)
+            file_parts.append(copied)
 
     def _copy(self, copy: CopiedBatch) -> None:
         original = copy.original
         header = original.header
-        pieces = self.files.setdefault(copy.file, [])
+        file_parts = self.files.setdefault(copy.file, [])
         self.changed[copy.file] = None
         self._replay(original.batch)
         if header.leader_epoch == self._epoch:
-            pieces.append(original)
+            file_parts.append(original)
         else:
-            pieces.append(pack(header._replace(leader_epoch=self._epoch)) + original.read()[HEADER_BYTES:])
+            file_parts.append(pack(header._replace(leader_epoch=self._epoch)) + original.read()[HEADER_BYTES:])
         self._report_copy(original.node_id, max(header.base_offset, self.start), header.next_offset)
 
     def _report_copy(self, node_id: NodeId, first: Offset, end: Offset) -> None:
@@ -146,24 +146,24 @@ class LogPatch:
 
     def _fill(self, part: LostOffsets) -> None:
         lost = part.damage
-        pieces = self.files.setdefault(part.file, [])
+        file_parts = self.files.setdefault(part.file, [])
         self.changed[part.file] = None
         self._extend_to(lost.end)
         if part.diverging:
             self._diverge(part)
         first = lost.first
-        markers = endings(lost, self._producers, self._commit) if part.may_hold_markers else []
-        for ending in markers:
-            if ending.offset is not None:
-                self._lose(lost, first, ending.offset, pieces)
-                place(ending.batch, ending.offset, self._epoch)
-                self._producers.replay(parse(ending.batch), batch=ending.batch)
-                pieces.append(bytes(ending.batch))
-                first = ending.offset + 1
-                if not ending.restored:
-                    self._report(lost, ending.offset, first)
-            self.rows.append(_row_of(ending))
-        self._lose(lost, first, lost.end, pieces)
+        markers = repair_markers(lost, self._producers, self._commit) if part.may_hold_markers else []
+        for repair_marker in markers:
+            if repair_marker.offset is not None:
+                self._lose(lost, first, repair_marker.offset, file_parts)
+                place(repair_marker.batch, repair_marker.offset, self._epoch)
+                self._producers.replay(parse(repair_marker.batch), batch=repair_marker.batch)
+                file_parts.append(bytes(repair_marker.batch))
+                first = repair_marker.offset + 1
+                if not repair_marker.restored:
+                    self._report(lost, repair_marker.offset, first)
+            self.rows.append(_row_of(repair_marker))
+        self._lose(lost, first, lost.end, file_parts)
 
     def _diverge(self, part: LostOffsets) -> None:
         """Raise the leader epoch, so that the replicas with unconfirmed batches at these offsets truncate them."""
@@ -174,14 +174,14 @@ class LogPatch:
         self._epoch = max(self._epoch, epoch)
         self.rows.append({"kind": "unconfirmed", **_offsets(lost.first, lost.end), "nodes": list(part.diverging)})
 
-    def _lose(self, lost: DamagedRange, first: Offset, end: Offset, pieces: Pieces) -> None:
+    def _lose(self, lost: DamagedRange, first: Offset, end: Offset, file_parts: FileParts) -> None:
         for offset in range(first, end, thin.FILLER_OFFSETS_MAX):
             offsets = OffsetInterval(offset, min(end, offset + thin.FILLER_OFFSETS_MAX))
             if self._marks_gaps:
-                pieces.append(bytes(thin.gap(*offsets, self._epoch)))
+                file_parts.append(bytes(thin.gap(*offsets, self._epoch)))
                 self.gaps.append(offsets)
             else:
-                pieces.append(bytes(thin.filler(*offsets, self._epoch, purged=False)))
+                file_parts.append(bytes(thin.filler(*offsets, self._epoch, purged=False)))
             self.fills, self.filled_end = True, end
         self._report(lost, first, end)
 
@@ -197,25 +197,25 @@ def _offsets(first: Offset, end: Offset) -> Row:
     return {"first_offset": first, "last_offset": end - 1, "offsets": end - first}
 
 
-def _row_of(ending: Ending) -> Row:
-    outcome = read_marker(ending.batch)
+def _row_of(repair_marker: RepairMarker) -> Row:
+    outcome = read_marker(repair_marker.batch)
     assert outcome is not None
-    row: Row = {"producer_id": ending.producer_id, "first_offset": ending.first}
-    if ending.offset is None:
+    row: Row = {"producer_id": repair_marker.producer_id, "first_offset": repair_marker.first}
+    if repair_marker.offset is None:
         return {"kind": "in_doubt", **row, "outcome": "open"}
     row["outcome"] = "commit" if outcome.commit else "abort"
-    if ending.restored:
-        return {"kind": "restored", "offset": ending.offset, "what": "marker", **row}
+    if repair_marker.restored:
+        return {"kind": "restored", "offset": repair_marker.offset, "what": "marker", **row}
     return {"kind": "in_doubt", **row}
 
 
-def content(pieces: Pieces, old: SegmentBytes) -> Iterator[Buffer]:
-    """Yield the bytes of a new segment file, from its pieces. `old` is the file that it replaces."""
-    for piece in pieces:
-        if isinstance(piece, bytes):
-            yield piece
-        elif isinstance(piece, ReplicaBatch):
-            yield piece.read()
+def content(file_parts: FileParts, old: SegmentBytes) -> Iterator[Buffer]:
+    """Yield the bytes of a new segment file, from its parts. `old` is the file that it replaces."""
+    for part in file_parts:
+        if isinstance(part, bytes):
+            yield part
+        elif isinstance(part, ReplicaBatch):
+            yield part.read()
         else:
-            end = piece.at + piece.size
-            yield from (old.read(at, min(MIB, end - at)) for at in range(piece.at, end, MIB))
+            end = part.at + part.size
+            yield from (old.read(at, min(MIB, end - at)) for at in range(part.at, end, MIB))

@@ -47,9 +47,9 @@ class QuorumRecovery:
         if len(voter_ids) == len(lost) == 1:
             self.rows.append({"kind": "note", "text": OTHER_ONLY_VOTER.format(*voter_ids)})
         for topic, number, partition in known.image.partitions():
-            whole = (*partition.isr, *partition.elr)
-            if lost.issuperset(whole or partition.last_known_elr or partition.replicas):
-                row: Row = {"kind": "at_risk", "topic": topic.name, "partition": number, "in_sync": list(whole)}
+            in_sync = (*partition.isr, *partition.elr)
+            if lost.issuperset(in_sync or partition.last_known_elr or partition.replicas):
+                row: Row = {"kind": "at_risk", "topic": topic.name, "partition": number, "in_sync": list(in_sync)}
                 self.rows.append(row | {"replicas": list(partition.replicas)})
 
     def _voters(self, config: BrokerConfig | None) -> tuple[Voter, VoterSet]:

@@ -57,7 +57,7 @@ from odradek.core.types import NO_EPOCH, FileName, NodeId, Offset
 
 INTERRUPTED = "a repair was interrupted: run `odradek log repair` again"
 
-EFFECTS = {
+CONSEQUENCES = {
     "__consumer_offsets": "groups may go back to older offsets, or have none: check `odradek group list`",
     "__transaction_state": "transactions may be forgotten or hang: check `odradek txn find-hanging`",
 }
@@ -97,7 +97,7 @@ JOURNAL_REPLACED = (
     "the repair also replaces the damaged commit journal: in any log, records that DeleteRecords deleted may be"
     " readable again"
 )
-NO_WAY_BACK = "the first release cannot read a log with lost offsets: do not start it on this directory again"
+NO_WAY_BACK = "release 0.1 cannot read a log with lost offsets: do not start it on this directory again"
 
 NOT_COMPARED = (
     "the replicas on the nodes {} are not in sync, but may have the lost records: name copies of their data"
@@ -315,19 +315,19 @@ class Repair:
         if not self._metadata.complete:
             return self._remedy_for_lost_metadata()
         # A node cannot start without its metadata log, so the cluster could never be upgraded before that repair.
-        if self._excludes_first_release(patch) and name != METADATA_LOG:
+        if self._excludes_release_0_1(patch) and name != METADATA_LOG:
             return (
-                "the first release cannot read a log with lost offsets: run `odradek cluster upgrade` first, "
+                "release 0.1 cannot read a log with lost offsets: run `odradek cluster upgrade` first, "
                 "which ends the way back to the earlier release"
             )
         return ""
 
-    def _excludes_first_release(self, patch: LogPatch) -> bool:
-        """Whether the feature level still allows a return to the first release, which cannot read the repaired log."""
+    def _excludes_release_0_1(self, patch: LogPatch) -> bool:
+        """Whether the feature level still allows a return to release 0.1, which cannot read the repaired log."""
         return bool(patch.fills) and not level.reached(self._metadata.image, level.COMPACTION)
 
     def _warnings(self, owner: _LogOwner, patch: LogPatch) -> Iterator[str]:
-        if self._excludes_first_release(patch):
+        if self._excludes_release_0_1(patch):
             yield NO_WAY_BACK
         if self._journal_lost:
             yield JOURNAL_LOST
@@ -335,8 +335,8 @@ class Repair:
             yield JOURNAL_REPLACED  # The node will not find that damage any more, and so cannot report it.
         if not any(row["kind"] == "lost" for row in patch.rows) or owner.topic is None:
             return
-        if owner.topic in EFFECTS:
-            yield EFFECTS[owner.topic]
+        if owner.topic in CONSEQUENCES:
+            yield CONSEQUENCES[owner.topic]
         elif "compact" in self._metadata.image.settings(TOPIC_RESOURCE, owner.topic).get("cleanup.policy", ""):
             yield COMPACTED
         if owner.tier and any(row["kind"] == "lost" and row["first_offset"] < owner.tier.end for row in patch.rows):
@@ -434,15 +434,15 @@ def _journals(names: Iterable[FileName]) -> list[FileName]:
     return sorted(filter(journal.JOURNAL_NAME.fullmatch, names))
 
 
-def _checkpoint(files: WritableDisk, node: StoppedNode, held: Iterable[str]) -> None:
+def _checkpoint(files: WritableDisk, node: StoppedNode, to_quarantine: Iterable[str]) -> None:
     """Run the node's storage recovery on the data directory, replace its journals by a new one, and shut the storage
-    down. The new journal marks the logs in `held` as quarantined, so that they are not served if the repair is
+    down. The new journal marks the logs in `to_quarantine` as quarantined, so that they are not served if the repair is
     interrupted."""
     now = node.now
     store, out = recovered(files, node), Out()
     assert store.directory is not None
     has_all_acknowledged = store.directory.has_all_acknowledged
-    for name in held:
+    for name in to_quarantine:
         store.logs[name].quarantine(INTERRUPTED, out)
         store.logs[name].quarantined = INTERRUPTED
     store.serve(now, out)

@@ -1,7 +1,7 @@
 """This module finds the intact batches in the files of a damaged log, and the offsets that are lost between them.
 `patching.py` decides what takes the place of lost offsets.
 
-Invariant: the batches and gaps of a log follow one another without a hole, and every batch has the right CRC.
+Invariant: the batches and lost ranges of a log follow one another without a hole, and every batch has the right CRC.
 """
 
 from collections.abc import Iterable, Iterator
@@ -19,8 +19,8 @@ from odradek.core.offline.ports import disk_fault
 from odradek.core.records.batch import ATTRIBUTES_AT, HEADER_BYTES, LENGTH_MIN, MAGIC, Header, parse
 from odradek.core.types import FileName, Offset
 
-CRC_PIECE_BYTES = 16 * MIB
-"""A CRC is computed in pieces of this size, because a damaged length may claim the rest of a large file."""
+CRC_CHUNK_BYTES = 16 * MIB
+"""A CRC is computed in chunks of this size, because a damaged length may claim the rest of a large file."""
 RECORD_BYTES_MIN = 7
 SKIP_MAX = 1 << 40
 """The largest plausible jump in offsets. If a batch is further ahead of the last intact one, its base offset is taken
@@ -63,8 +63,8 @@ class SegmentBytes:
         end, crc = at + header.size, 0
         if header.length < LENGTH_MIN or end > self.size:
             return None
-        for start in range(at + ATTRIBUTES_AT, end, CRC_PIECE_BYTES):
-            crc = crc32c(self.read(start, min(CRC_PIECE_BYTES, end - start)), crc)
+        for start in range(at + ATTRIBUTES_AT, end, CRC_CHUNK_BYTES):
+            crc = crc32c(self.read(start, min(CRC_CHUNK_BYTES, end - start)), crc)
         return header if crc == header.crc else None
 
     def _from_disk(self, at: int, size: int) -> bytes:
@@ -158,20 +158,22 @@ def _last(rest: DamagedRange, known_end: Offset) -> DamagedRange:
     return rest._replace(end=max(end, known_end))
 
 
-def intact_batches(source: SegmentBytes, offset: Offset, limit: Offset, gaps: bool = False) -> Iterator[IntactBatch]:
-    """The intact batches of a file that holds offsets from `offset` to before `limit`.  With `gaps` the file may leave
-    out offsets between its batches, as that of a backup does."""
+def intact_batches(
+    source: SegmentBytes, offset: Offset, limit: Offset, may_skip_offsets: bool = False
+) -> Iterator[IntactBatch]:
+    """The intact batches of a file that holds offsets from `offset` to before `limit`.  With `may_skip_offsets` the
+    file may leave out offsets between its batches, as that of a backup does."""
     at = 0
     while at < source.size:
         header = source.intact(at)
         found: IntactBatch | None
         fits = header is not None and (
-            header.base_offset == offset or (gaps and _follows_gap(source, at, offset, limit))
+            header.base_offset == offset or (may_skip_offsets and _follows_skipped_offsets(source, at, offset, limit))
         )
         if header is not None and fits and header.next_offset <= limit:
             found = IntactBatch(source, at, header)
         else:
-            candidates = _after_damage(source, at, offset, gaps)
+            candidates = _after_damage(source, at, offset, may_skip_offsets)
             found = next((batch for batch in candidates if batch.header.next_offset <= limit), None)
         if found is None:
             return
@@ -179,7 +181,7 @@ def intact_batches(source: SegmentBytes, offset: Offset, limit: Offset, gaps: bo
         at, offset = found.at + found.header.size, found.header.next_offset
 
 
-def _follows_gap(source: SegmentBytes, at: int, offset: Offset, limit: Offset) -> bool:
+def _follows_skipped_offsets(source: SegmentBytes, at: int, offset: Offset, limit: Offset) -> bool:
     """Whether the base offset of the batch at `at` is plausible: it is after `offset`, and the batch does not reach
     into the next one."""
     header = source.header(at)
@@ -189,7 +191,7 @@ def _follows_gap(source: SegmentBytes, at: int, offset: Offset, limit: Offset) -
     return following is None or not offset < following.base_offset < min(header.next_offset, limit)
 
 
-def _after_damage(source: SegmentBytes, damaged: int, offset: Offset, gaps: bool) -> Iterable[IntactBatch]:
+def _after_damage(source: SegmentBytes, damaged: int, offset: Offset, may_skip_offsets: bool) -> Iterable[IntactBatch]:
     """Yield the candidates for the first intact batch after the damaged position.
 
     The value of a record may look like a batch, and the CRC does not cover the base offset. So a batch is a candidate
@@ -198,7 +200,7 @@ def _after_damage(source: SegmentBytes, damaged: int, offset: Offset, gaps: bool
     for began, claimed in claimed_batches(source, damaged, offset):
         header = source.intact(began + claimed.size)
         skipped = -1 if header is None else header.base_offset - claimed.next_offset
-        if header is not None and (skipped == 0 or (gaps and skipped > 0)):
+        if header is not None and (skipped == 0 or (may_skip_offsets and skipped > 0)):
             yield IntactBatch(source, began + claimed.size, header)
         if header is not None:
             break
@@ -210,7 +212,7 @@ def _after_damage(source: SegmentBytes, damaged: int, offset: Offset, gaps: bool
                 continue
             following = source.header(at + header.size)
             last = at + header.size == source.size
-            gap = -1 if following is None else following.base_offset - header.next_offset
-            goes_on = gap == 0 or (gaps and gap > 0 and source.intact(at + header.size) is not None)
+            skipped = -1 if following is None else following.base_offset - header.next_offset
+            goes_on = skipped == 0 or (may_skip_offsets and skipped > 0 and source.intact(at + header.size) is not None)
             if (last or goes_on) and source.intact(at):
                 yield IntactBatch(source, at, header)

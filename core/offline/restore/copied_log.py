@@ -13,7 +13,7 @@ from odradek.core.features.tiering.layout.description import COPY, PIECE, Copied
 from odradek.core.features.tiering.layout.formats import DamagedObject
 from odradek.core.log.segments.epochs import AFTER_ALL_OFFSETS
 from odradek.core.offline.restore.damage import PartitionDamage
-from odradek.core.offline.restore.holes import BatchRun, JoinedLog, salvaged, whole_run
+from odradek.core.offline.restore.holes import BatchRun, JoinedLog, intact_run, salvaged
 from odradek.core.offline.restore.remains import Gone, Missing, Remains
 from odradek.core.types import Buffer, TopicPartition
 
@@ -89,7 +89,7 @@ class CopyReader:
         """Read one object with batches (a piece), and return its entry for a rebuilt list of pieces: its size, and the
         offsets that its intact batches span. Returns None if no batch is intact."""
         try:
-            runs = [self._remains.read(name, whole_run)]
+            runs = [self._remains.read(name, intact_run)]
         except Gone as gone:
             self._damage.add_bad_object(name.text, gone.problem)
             runs = [run for run in salvaged(gone.data, 0, AFTER_ALL_OFFSETS) if run.data]
@@ -106,7 +106,7 @@ class CopyReader:
         that is reported."""
 
         def decode(data: bytes) -> BatchRun:
-            run = whole_run(data)
+            run = intact_run(data)
             if len(data) != piece.size or not run.first <= piece.base < run.end == piece.next:
                 raise DamagedObject(f"it does not hold the offsets {piece.base} to {piece.next - 1}")
             return run

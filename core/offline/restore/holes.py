@@ -1,6 +1,6 @@
 """Joins the intact batches of a log in a bucket, and ends the transactions whose markers may lie in its holes.
 
-The batches of a stored log follow one another without a gap, so every offset that no intact batch covers is lost: a
+The batches of a stored log have contiguous offsets, so every offset that no intact batch covers is lost: a
 hole.  A transaction that is open before a hole may have had its marker there.  Without a marker it would end as the
 next transaction of its producer does, which could show aborted records or hide committed ones.  So it gets a marker at
 one of the lost offsets:
@@ -67,7 +67,7 @@ class _BytesInMemory(NamedTuple):
         return bytes(self.data[at : at + size])
 
 
-def whole_run(data: bytes) -> BatchRun:
+def intact_run(data: bytes) -> BatchRun:
     """Check an object that consists only of record batches, and return them as one `BatchRun`. Raises `Damage` if it is
     empty or any batch is damaged."""
     epochs = check_all(data)
@@ -97,8 +97,8 @@ def salvaged(data: Buffer, first: int, end: int, aborted: tuple[Aborted, ...] | 
 
 
 class JoinedLog:
-    """A `JoinedLog` joins the intact batches of a stored log, from offset `start` to before `end`. It reports the gaps
-    between them as lost, and puts markers into these gaps for the transactions that may have ended there.
+    """A `JoinedLog` joins the intact batches of a stored log, from offset `start` to before `end`. It reports the holes
+    between them as lost, and puts markers into these holes for the transactions that may have ended there.
     `read_runs(offset)` yields the runs of batches that reach beyond an offset, ordered by their first offsets; they may
     overlap. `end_markers` are the markers that the caller appends from `end` on, if it knows them."""
 

@@ -16,7 +16,7 @@ from odradek.core.log.partition.tier import Tier
 from odradek.core.log.producers import producer_table
 from odradek.core.log.producers.producer_txns import TxnMarker, marker_batch
 from odradek.core.offline.restore.damage import PartitionDamage
-from odradek.core.offline.restore.holes import BatchRun, JoinedLog, salvaged, whole_run
+from odradek.core.offline.restore.holes import BatchRun, JoinedLog, intact_run, salvaged
 from odradek.core.offline.restore.remains import Gone, Remains
 from odradek.core.records.batch import place
 from odradek.core.types import Buffer, TopicPartition
@@ -206,7 +206,7 @@ class RemoteLog:
         """Read a whole object with batches of a segment that has no usable index, and return its intact batches. Damage
         is reported."""
         try:
-            return [self._bucket.read(name, max(1, size), whole_run)]
+            return [self._bucket.read(name, max(1, size), intact_run)]
         except Gone as gone:
             self._damage.add_bad_object(name, gone.problem, segment.index_name.offset, segment.end)
             return list(salvaged(gone.data, segment.index_name.offset, segment.end))

@@ -124,7 +124,7 @@ class BackupLog:
             begins_inside = head is not None and head.base_offset < part.start < head.next_offset
             offset = head.base_offset if head is not None and begins_inside else part.start
             position = 0
-            for _, at, header in intact_batches(source, offset, part.end, gaps=True):
+            for _, at, header in intact_batches(source, offset, part.end, may_skip_offsets=True):
                 if at > position:
                     self.damage.add_lost(max(offset, self.saved.start), header.base_offset)
                 yield header, bytearray(source.read(at, header.size))

@@ -27,7 +27,7 @@ def test_a_file_of_a_backup_may_have_gaps_but_no_batch_out_of_order(stored, kept
     data = batches_at(*stored)
     source = SegmentBytes(SimpleNamespace(read=lambda file, at, size: data[at : at + size]), "file", len(data))
 
-    assert [batch.header.base_offset for batch in intact_batches(source, 0, 30, gaps=True)] == kept
+    assert [batch.header.base_offset for batch in intact_batches(source, 0, 30, may_skip_offsets=True)] == kept
 
 
 @pytest.mark.parametrize(("first_offset", "kept"), [(4, [4, 5, 6]), (6, [5, 6])])

@@ -11,7 +11,7 @@ from odradek.core.events import DENIED, MISSING, TIMED_OUT
 from odradek.core.features.tiering.layout.formats import decode_manifest, encode_manifest
 from odradek.core.log.producers.producer_txns import read_marker
 from odradek.core.offline.restore.damage import DamageReport, PartitionDamage
-from odradek.core.offline.restore.holes import JoinedLog, whole_run
+from odradek.core.offline.restore.holes import JoinedLog, intact_run
 from odradek.core.records.batch import scan
 from odradek.core.records.build import Record, build
 from odradek.core.security.acl import AclFilter
@@ -349,7 +349,7 @@ def test_a_transaction_is_reported_if_the_next_commit_takes_the_place_of_its_los
     header = {"producer_epoch": 0, "base_sequence": 0, "transactional": True}
     opening = [build([Record(n, 0, None, b"v")], base_offset=n, producer_id=n, **header) for n in (0, 1)]
     commits = [marker_at(3 + n, n, 0, commit=True) for n in (0, 1)]
-    runs = [whole_run(b"".join(batches)) for batches in (opening, commits)]
+    runs = [intact_run(b"".join(batches)) for batches in (opening, commits)]
     damage = DamageReport()
 
     list(JoinedLog(lambda offset: runs, 0, 5, PartitionDamage(damage, "t", 0)).batches(0))
@@ -361,7 +361,7 @@ def test_a_transaction_is_reported_if_the_next_commit_takes_the_place_of_its_los
 def test_a_lost_commit_is_replaced_although_another_transaction_is_open_at_the_end_of_the_uploads():
     header = {"producer_epoch": 0, "base_sequence": 0, "transactional": True}
     opening = [build([Record(n, 0, None, b"v")], base_offset=n, producer_id=n, **header) for n in (0, 1)]
-    runs = [whole_run(b"".join(opening))._replace(aborted=())]
+    runs = [intact_run(b"".join(opening))._replace(aborted=())]
     end_markers = [marker_at(3, 0, 0, commit=True)]
 
     *_, marker = JoinedLog(lambda offset: runs, 0, 3, PartitionDamage(DamageReport(), "t", 0), end_markers).batches(0)
