@@ -1,0 +1,1 @@
+"""The checks of a node's disk, network and clock, by which an impaired node gives way to its peers."""

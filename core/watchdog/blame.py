@@ -95,7 +95,7 @@ class ObservedLink(NamedTuple):
         return self.state in (LinkState.PENDING, LinkState.SILENT_FETCH) or self.state in FAILURES
 
 
-class LinkVerdict(NamedTuple):
+class LinkJudgement(NamedTuple):
     """The result of `judge`."""
 
     blamed: dict[NodeId, list[ObservedLink]]
@@ -113,13 +113,13 @@ def judge(
     sites: Mapping[NodeId, Site],
     bytes_per_s: Mapping[NodeId, int],
     blamed: Collection[NodeId],
-) -> LinkVerdict:
+) -> LinkJudgement:
     """Blame the smallest node, machine or rack that is an end of every failed link, if two witnesses agree, and if the
     fault does harm (`_Evidence.shows_harm`).
 
     `links` connect running nodes, `bytes_per_s` is the traffic of each node, and `blamed` are the nodes that earlier
-    verdicts have blamed. A *witness* is a failure domain (`controller.sites`) with a node whose link to the suspect has
-    failed, which has since passed a test with another domain, and whose other links are not in doubt.
+    judgements have blamed. A *witness* is a failure domain (`controller.sites`) with a node whose link to the suspect
+    has failed, which has since passed a test with another domain, and whose other links are not in doubt.
 
     In this table, A, B, C and D are machines, and the links that are not named pass their tests. A "rack of three" is
     one rack in a cluster that has three racks.
@@ -151,8 +151,10 @@ def judge(
     for suspects in evidence.explanations():
         if len(evidence.witnesses_against(suspects)) >= WITNESSES_MIN and evidence.shows_harm(suspects):
             failures = {node: evidence.failures_of_machine(node) for node in sorted(suspects)}
-            return LinkVerdict({node: failed for node, failed in failures.items() if failed}, cleared, [], slow_leaders)
-    return LinkVerdict({}, cleared, evidence.failed, slow_leaders)
+            return LinkJudgement(
+                {node: failed for node, failed in failures.items() if failed}, cleared, [], slow_leaders
+            )
+    return LinkJudgement({}, cleared, evidence.failed, slow_leaders)
 
 
 class _Evidence:

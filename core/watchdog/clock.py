@@ -236,20 +236,22 @@ class WallClock:
         if self.state is ClockState.DISPUTED and peer_offsets_ms:
             errors_ms = {node: self._own_offset_ms - offset_ms for node, offset_ms in peer_offsets_ms.items()}
             farthest = max(errors_ms, key=lambda node: abs(errors_ms[node]))
-            return {own_id: _described(errors_ms[farthest], f"that of node {farthest}, and no majority decides")}
+            return {
+                own_id: _wrong_clock_detail(errors_ms[farthest], f"that of node {farthest}, and no majority decides")
+            }
         if majority_ms is None:
             return {}
         if self.state is ClockState.WRONG:
-            return {own_id: _described(self._own_offset_ms - majority_ms, "the majority")}
+            return {own_id: _wrong_clock_detail(self._own_offset_ms - majority_ms, "the majority")}
         agreed = self._with_majority([majority_ms, *peer_offsets_ms.values()])
         return {
-            node: _described(offset_ms - majority_ms, "the majority")
+            node: _wrong_clock_detail(offset_ms - majority_ms, "the majority")
             for node, offset_ms in peer_offsets_ms.items()
             if offset_ms not in agreed and abs(offset_ms - majority_ms) > self._skew_ms_max
         }
 
 
-def _described(error_ms: int, reference: str) -> str:
+def _wrong_clock_detail(error_ms: int, reference: str) -> str:
     return f"has a clock that is {_duration(error_ms)} {'ahead of' if error_ms > 0 else 'behind'} {reference}"
 
 

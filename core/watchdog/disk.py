@@ -47,7 +47,7 @@ class DiskCheck(NamedTuple):
     """How long after its time the check was made."""
 
 
-def described(wait: DiskMeasured, is_hung: bool) -> str:
+def slow_disk_detail(wait: DiskMeasured, is_hung: bool) -> str:
     """Return the detail of the fault `slow-disk`, for the operator."""
     operation = f"{wait.operation} of {wait.file}" if wait.file else wait.operation
     return f"has a disk that {'hangs' if is_hung else 'is slow'}: a {operation} waited {wait.waited_ms // 1000} s"

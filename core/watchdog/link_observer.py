@@ -25,7 +25,7 @@ from odradek.core.watchdog.blame import BUSY_FAILED_CHECKS, FAILED_CHECKS, FAILU
 from odradek.core.watchdog.link_tests import LANE, LARGE_BYTES, SPEED_LANE, LinkTest, SpeedTest
 from odradek.core.watchdog.partners import Partners, partners_of
 from odradek.core.watchdog.peers import LANE as STATUS_LANE
-from odradek.core.watchdog.peers import PeerChecks, Target
+from odradek.core.watchdog.peers import PeerChecks, PeerListener
 
 PERIOD_CHECKS: Final = 5
 """The interval of the periodic tests."""
@@ -46,7 +46,7 @@ DIAGNOSTIC_LANES: Final = (LANE, SPEED_LANE, STATUS_LANE, CONNECT_ONLY_LANE, PRO
 other lanes between brokers, a request that fails lets a client wait."""
 
 
-class Members(NamedTuple):
+class RunningNodes(NamedTuple):
     """The nodes that this one takes to be running, including itself."""
 
     brokers: frozenset[NodeId]
@@ -63,18 +63,18 @@ class LinkObserver:
         self._id = NodeId(peers.broker.config.node_id)
         self._check = 0
         """The number of the current check."""
-        self._members = Members(frozenset(), frozenset(), {})
+        self._members = RunningNodes(frozenset(), frozenset(), {})
         self._domains: Groups = {}
         self._broker_partners = Partners([], [])
         self._voter_partners = Partners([], [])
-        self._tests: dict[Target, LinkTest] = {}
+        self._tests: dict[PeerListener, LinkTest] = {}
         self._speed_tests: dict[NodeId, SpeedTest] = {}
         self._reconnected_at: dict[NodeId, int] = {}
         """For each stalled leader that passes its tests: the check at which the fetches got a new connection."""
         self._blocked_at: dict[NodeId, int] = {}
         """For each broker to which a request has recently got no connection: the last check that found this."""
 
-    def observe(self, members: Members, now: Now, out: Out) -> list[ObservedLink]:
+    def observe(self, members: RunningNodes, now: Now, out: Out) -> list[ObservedLink]:
         """Begin a check: evaluate the tests and the fetches, and return the links to report."""
         self._check += 1
         if members != self._members:
@@ -159,7 +159,7 @@ class LinkObserver:
             if target.listener:
                 self._broker.replicas.context.left_isr.discard(target.node)
 
-    def _periods(self, suspects: Collection[NodeId], now: Now) -> dict[Target, int]:
+    def _periods(self, suspects: Collection[NodeId], now: Now) -> dict[PeerListener, int]:
         """Return the listeners to test, each with the number of checks between two of its tests."""
         replicas, members = self._broker.replicas, self._members
         replicas.context.left_isr &= members.brokers - {self._id}
@@ -195,12 +195,12 @@ class LinkObserver:
                     self._speed_tests[node] = SpeedTest(self._broker.links, leader, other, self._check, was_too_slow)
                     self._speed_tests[node].begin(now, out)
 
-    def _broker_target(self, node: NodeId) -> Target | None:
+    def _broker_target(self, node: NodeId) -> PeerListener | None:
         """Return the inter-broker listener of a node, if it is a running broker."""
         address = Neighbour(self._broker, node, LANE).address if node in self._members.brokers else None
-        return None if address is None else Target(node, address.host, address.port, address.name)
+        return None if address is None else PeerListener(node, address.host, address.port, address.name)
 
-    def _voter_target(self, node: NodeId) -> Target | None:
+    def _voter_target(self, node: NodeId) -> PeerListener | None:
         """Return the controller listener of a node, if it is another running voter."""
         if node not in self._members.voters:
             return None

@@ -12,7 +12,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.limits import KIB
 from odradek.core.types import Now
 from odradek.core.watchdog.blame import FLOOR_BYTES_PER_S, LinkState
-from odradek.core.watchdog.peers import Target
+from odradek.core.watchdog.peers import PeerListener
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.registry import APIS
 
@@ -38,7 +38,7 @@ SLOW_MS: Final = 7900
 class Exchange:
     """One request and its response, on a connection of their own (a `links.Requester`)."""
 
-    def __init__(self, links: Links, lane: str, target: Target) -> None:
+    def __init__(self, links: Links, lane: str, target: PeerListener) -> None:
         self._links = links
         self._lane = lane
         self._target = target
@@ -73,7 +73,7 @@ class Exchange:
 class PatientExchange(Exchange):
     """An exchange that does not time out while the bytes of its response keep arriving."""
 
-    def __init__(self, links: Links, lane: str, target: Target) -> None:
+    def __init__(self, links: Links, lane: str, target: PeerListener) -> None:
         super().__init__(links, lane, target)
         self.has_progressed = False
 
@@ -85,7 +85,7 @@ class PatientExchange(Exchange):
 class LinkTest:
     """The repeated test of one listener of a peer: does it accept a connection, and carry large messages both ways?"""
 
-    def __init__(self, target: Target) -> None:
+    def __init__(self, target: PeerListener) -> None:
         self._target = target
         self._exchange: PatientExchange | None = None
         """The attempt that has not been evaluated yet."""
@@ -127,7 +127,7 @@ class LinkTest:
 class SpeedTest:
     """A comparison of a slow leader with a third node, which shows whether the tester or the whole network is slow."""
 
-    def __init__(self, links: Links, leader: Target, other: Target, check: int, was_too_slow: bool) -> None:
+    def __init__(self, links: Links, leader: PeerListener, other: PeerListener, check: int, was_too_slow: bool) -> None:
         self._leader = Exchange(links, SPEED_LANE, leader)
         self._other = Exchange(links, SPEED_LANE, other)
         self._was_too_slow = was_too_slow

@@ -2,10 +2,10 @@
 
 Each node reports what it observes of its links (`link_observer`) in the status that it exchanges with every voter
 (`peers`). That status is small and uses open connections, so it survives the faults that it reports. Every voter judges
-all reports (`blame`), so a new controller knows the verdict at once. Only the active controller deposes other nodes.
+all reports (`blame`), so a new controller knows the judgement at once. Only the active controller deposes other nodes.
 
-Invariant: a link counts only if the reports of both its ends have arrived without a gap for `SETTLED_CHECKS`. So a node
-that is stopped or paused is neither a witness nor a suspect. Broker sessions deal with such nodes. The
+Invariant: a link counts only if the reports of both its ends have arrived without interruption for `SETTLED_CHECKS`. So
+a node that is stopped or paused is neither a witness nor a suspect. Broker sessions deal with such nodes. The
 exception is a node whose reports stall and resume again and again (`RESUMPTIONS_MIN`), and show failed links of its
 own, as on a link that carries only a trickle. Its heartbeats keep its session alive, so it would never be judged.
 
@@ -34,12 +34,12 @@ from odradek.core.watchdog.blame import (
     FAILURES,
     FAULTS_OF_TARGET,
     NOT_CONNECTED,
+    LinkJudgement,
     LinkState,
-    LinkVerdict,
     ObservedLink,
     judge,
 )
-from odradek.core.watchdog.link_observer import REPORTED_MAX, LinkObserver, Members
+from odradek.core.watchdog.link_observer import REPORTED_MAX, LinkObserver, RunningNodes
 from odradek.core.watchdog.link_tests import LANE
 from odradek.core.watchdog.network_faults import (
     BROKEN_LINK,
@@ -47,19 +47,19 @@ from odradek.core.watchdog.network_faults import (
     CUT_OFF,
     LOGIN_REFUSED,
     UNREACHABLE,
-    Fault,
+    NodeFault,
     named_nodes,
 )
 from odradek.core.watchdog.peers import PeerChecks
 from odradek.core.wire.peers import LinkReport, ReportedLink
 
 FRESH_CHECKS: Final = 2
-"""A report is used for this many checks. If the next one comes later, that is a gap."""
+"""A report is used for this many checks. If the next one comes later, that is an interruption."""
 SETTLED_CHECKS: Final = 9
 """In this time, a test that began while its target did not run has timed out, and the next one is reported."""
 RESUMPTIONS_MIN: Final = 3
-"""A process also counts once its reports have resumed after this many gaps, if they never arrived for `SETTLED_CHECKS`
-in between, and no gap was so long that its status was forgotten."""
+"""A process also counts once its reports have resumed after this many interruptions, if they never arrived for
+`SETTLED_CHECKS` in between, and none was so long that its status was forgotten."""
 TRAFFIC_CHECKS: Final = 5
 """A node's traffic is averaged over this many checks."""
 FULL_CHECKS: Final = 7
@@ -104,7 +104,7 @@ def _has_lasting_failure(report: LinkReport) -> bool:
 
 
 class NetworkWatch:
-    """One node's report of its links and, if it is a voter, its verdict on all links."""
+    """One node's report of its links and, if it is a voter, its judgement on all links."""
 
     def __init__(self, peers: PeerChecks) -> None:
         self._peers = peers
@@ -118,16 +118,16 @@ class NetworkWatch:
         self._turned_away: deque[int] = deque(maxlen=FULL_CHECKS + 1)
         """For each recent check, how many connections this node had turned away by then."""
         self._running_checks: dict[tuple[NodeId, int], int] = {}
-        """By node id and broker epoch: for how many checks that process has reported without a gap."""
+        """By node id and broker epoch: for how many checks that process has reported without interruption."""
         self._sites: dict[NodeId, Site] = {}
-        self._verdict = LinkVerdict({}, [], [], [])
+        self._judgement = LinkJudgement({}, [], [], [])
         self._suspects: list[NodeId] = []
         """The blamed nodes, and the ends of the links that are in doubt."""
         self._doublings: dict[NodeId, int] = {}
         self.blamed: dict[NodeId, Blame] = {}
         self._resumptions: dict[tuple[NodeId, int], int] = {}
-        """By node id and broker epoch: how often the reports of a process have resumed after a gap."""
-        self.settled: frozenset[NodeId] = frozenset()
+        """By node id and broker epoch: how often the reports of a process have resumed after an interruption."""
+        self.judged_nodes: frozenset[NodeId] = frozenset()
         """The nodes whose links count."""
 
     def forget_observations(self) -> None:
@@ -142,7 +142,7 @@ class NetworkWatch:
         self._turned_away.append(self._broker.connections_turned_away)
         if not takes_part:
             self._own_links = None
-            self.settled = frozenset()
+            self.judged_nodes = frozenset()
             self.forget_observations()
             return
         reports = self._fresh_reports()
@@ -153,12 +153,12 @@ class NetworkWatch:
             self._judge(links, reports, now)
         else:
             self.blamed = {}
-            self._verdict = LinkVerdict({}, [], [], [])
+            self._judgement = LinkJudgement({}, [], [], [])
         in_doubt = [end for link in links if link.is_in_doubt for end in (link.source, link.target)]
         self._suspects = list(dict.fromkeys([*self.blamed, *in_doubt]))
 
         suspects = set(self._suspects)
-        slow_leaders = set(self._verdict.slow_leaders)
+        slow_leaders = set(self._judgement.slow_leaders)
         for report in reports.values():
             suspects.update(map(NodeId, report.suspects[:NAMED_MAX]))
             slow_leaders.update(map(NodeId, report.slow_leaders[:NAMED_MAX]))
@@ -184,7 +184,7 @@ class NetworkWatch:
                 for link in self._own_links
             ),
             suspects=tuple(self._suspects[:NAMED_MAX]) if self._id in self._peers.voters else (),
-            slow_leaders=tuple(self._verdict.slow_leaders[:NAMED_MAX]),
+            slow_leaders=tuple(self._judgement.slow_leaders[:NAMED_MAX]),
             receiver_fault="" if blame is None else blame.kind.name,
             is_full=self._is_full,
             needs_witness=self._needs_witness(receiver),
@@ -242,7 +242,7 @@ class NetworkWatch:
             if self._resumptions[node, epochs[node]] >= RESUMPTIONS_MIN and _has_lasting_failure(report)
         }
         steady = {node for (node, _), checks in self._running_checks.items() if checks >= SETTLED_CHECKS}
-        self.settled = frozenset(steady | stuttering)
+        self.judged_nodes = frozenset(steady | stuttering)
 
     def _count_resumptions(self) -> None:
         resumptions = {}
@@ -255,7 +255,7 @@ class NetworkWatch:
                 resumptions[process] = self._resumptions[process] + (checks == 1)
         self._resumptions = resumptions
 
-    def _members(self, reports: Mapping[NodeId, LinkReport]) -> Members:
+    def _members(self, reports: Mapping[NodeId, LinkReport]) -> RunningNodes:
         """Update the sites, and return the running nodes. The metadata lacks the site of a dedicated controller."""
         config, image = self._broker.config, self._broker.metadata.image
         sites = {node: self._sites[node] for node in self._peers.voters if node in self._sites}
@@ -272,34 +272,36 @@ class NetworkWatch:
         serves[self._id] = self._broker.ready
         running = (*image.live_brokers(), *sorted(voters), self._id)
         brokers = frozenset(node for node in running if serves.get(node, True))
-        return Members(brokers, voters, self._sites)
+        return RunningNodes(brokers, voters, self._sites)
 
-    # The verdict -------------------------------------------------------------------------------------------------
+    # The judgement -----------------------------------------------------------------------------------------------
 
     def _judge(self, links: list[ObservedLink], reports: Mapping[NodeId, LinkReport], now: Now) -> None:
         self.blamed = {node: blame for node, blame in self.blamed.items() if node in self._sites}
-        self._doublings = {node: count for node, count in self._doublings.items() if node in self.settled}
+        self._doublings = {node: count for node, count in self._doublings.items() if node in self.judged_nodes}
         # A restart may be the repair, so it ends a doubled wait.
-        for node in sorted(self.blamed.keys() - self.settled):
+        for node in sorted(self.blamed.keys() - self.judged_nodes):
             self.blamed[node] = self.blamed[node]._replace(until=now.mono)
         if not self.blamed and all(link.state is LinkState.PASSED for link in links):
-            self._verdict = LinkVerdict({}, [], [], [])
+            self._judgement = LinkJudgement({}, [], [], [])
             return
 
         traffic = {node: report.bytes_per_s for node, report in reports.items()} | {self._id: self._bytes_per_s()}
-        self._verdict = judge([link for link in links if link.ends <= self.settled], self._sites, traffic, self.blamed)
-        for node in self._verdict.cleared:
+        self._judgement = judge(
+            [link for link in links if link.ends <= self.judged_nodes], self._sites, traffic, self.blamed
+        )
+        for node in self._judgement.cleared:
             if self.blamed[node].until <= now.mono:
                 del self.blamed[node]
-        for node, failed in self._verdict.blamed.items():
+        for node, failed in self._judgement.blamed.items():
             doublings = 0
             if all(link.state in FAULTS_OF_TARGET for link in failed):
                 doublings = self._doublings[node] = min(self._doublings.get(node, 0) + 1, DOUBLINGS_MAX)
             self.blamed[node] = Blame(*self._diagnose(node, failed), now.mono + (BLAMED_MS_MIN << doublings) * MS)
 
     def _diagnose(self, node: NodeId, failed: list[ObservedLink]) -> tuple[FaultKind, str]:
-        """Return the kind and the description of the fault of a node that the current verdict blames."""
-        blamed = self._verdict.blamed
+        """Return the kind and the detail of the fault of a node that the current judgement blames."""
+        blamed = self._judgement.blamed
         peers = named_nodes(end for link in failed for end in link.ends if end not in blamed)
         if any(link.state not in NOT_CONNECTED for link in failed):
             causes = (NOT_OF_THE_NETWORK[link.state] for link in failed if link.state in NOT_OF_THE_NETWORK)
@@ -318,14 +320,14 @@ class NetworkWatch:
         named = [report.receiver_fault for node, report in self._fresh_reports().items() if node in self._peers.voters]
         return next((kind.name for kind in (UNREACHABLE, CUT_OFF, STALLED_LEADER) if kind.name in named), "")
 
-    def faults(self) -> Iterator[Fault]:
+    def faults(self) -> Iterator[NodeFault]:
         """Yield the blamed nodes that run, and the links that have failed for long without an explanation."""
         for node, blame in self.blamed.items():
             if node in self._peers.known or node == self._id:
                 yield node, blame.kind, blame.detail
-        unexplained = self._verdict.unexplained
-        if self.settled.isdisjoint(self._peers.voters):  # No voter gets this node's report.
-            unexplained = [link for link in self._own_links or () if link.has_failed and link.ends <= self.settled]
+        unexplained = self._judgement.unexplained
+        if self.judged_nodes.isdisjoint(self._peers.voters):  # No voter gets this node's report.
+            unexplained = [link for link in self._own_links or () if link.has_failed and link.ends <= self.judged_nodes]
         by_fault: dict[tuple[NodeId, FaultKind], list[ObservedLink]] = {}
         for link in sorted(link for link in unexplained if link.age_checks >= BUSY_FAILED_CHECKS)[:BROKEN_LINKS_MAX]:
             kind = NOT_OF_THE_NETWORK.get(link.state, BROKEN_LINK)

@@ -25,7 +25,7 @@ CONNECTIONS_FULL: Final = FaultKind(
     "max.connections. A listener that only nodes use keeps their connections apart from those of clients.",
 )
 
-Fault = tuple[int, FaultKind, str]
+NodeFault = tuple[int, FaultKind, str]
 """A node, the kind of its fault, and the rest of a sentence that begins with "node 3"."""
 
 

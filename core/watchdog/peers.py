@@ -38,7 +38,7 @@ than `PATIENCE_CHECKS`, so that all nodes have met a common fault before any of 
 feature level `LINK_JUDGEMENT` on, the connection stays, because it must carry the reports of such a fault."""
 
 
-class Target(NamedTuple):
+class PeerListener(NamedTuple):
     """One listener of a peer. `listener` is empty for the controller listener."""
 
     node: NodeId
@@ -50,15 +50,15 @@ class Target(NamedTuple):
 class Peer:
     """What is known of another node."""
 
-    __slots__ = ("calling_checks", "checks_since_call", "checks_since_status", "status")
+    __slots__ = ("checks_since_request", "checks_since_status", "requesting_checks", "status")
 
     def __init__(self, status: PeerStatus) -> None:
         self.status = status
         self.checks_since_status = 0
-        self.checks_since_call = PATIENCE_CHECKS
+        self.checks_since_request = PATIENCE_CHECKS
         """The number of checks since the peer's last request arrived."""
-        self.calling_checks = 0
-        """For how many checks the peer's requests have arrived without a gap."""
+        self.requesting_checks = 0
+        """For how many checks the peer's requests have arrived without interruption."""
 
 
 class PeerProbe:
@@ -69,14 +69,14 @@ class PeerProbe:
         "_uses",
         "clock_offset_ms",
         "impaired_nodes",
-        "is_older",
+        "lacks_check_peer",
         "may_retry",
         "misses",
         "sent_at",
         "target",
     )
 
-    def __init__(self, peers: PeerChecks, target: Target) -> None:
+    def __init__(self, peers: PeerChecks, target: PeerListener) -> None:
         self._peers = peers
         self._uses = 0
         self.target = target
@@ -87,7 +87,7 @@ class PeerProbe:
         self.clock_offset_ms: int | None = None
         """The peer's wall-clock time minus this node's monotonic time; None unless the last request succeeded."""
         self.impaired_nodes: tuple[int, ...] = ()
-        self.is_older = False
+        self.lacks_check_peer = False
         """Whether the peer responds, and runs a release that has no CheckPeer."""
         self.may_retry = True
         """Whether a failed request may be repeated before the next check. That is allowed once."""
@@ -98,7 +98,7 @@ class PeerProbe:
         self._uses += 1
         has_link_tests = level.reached(self._peers.broker.metadata.image, level.LINK_JUDGEMENT)
         is_connection_old = not has_link_tests and self._uses % RECONNECT_CHECKS == 0
-        if is_connection_old or (self.clock_offset_ms is None and not self.is_older):
+        if is_connection_old or (self.clock_offset_ms is None and not self.lacks_check_peer):
             links.disconnect(LANE, host, port, out)
         self.sent_at = now.mono
         links.send_request(LANE, host, port, request, TIMEOUT_MS, self, now, out, listener)
@@ -128,7 +128,7 @@ class PeerProbe:
         self._reset()
         if why is RequestFailure.UNSUPPORTED:
             self.misses = 0
-            self.is_older = True
+            self.lacks_check_peer = True
         elif why is RequestFailure.LOGIN_REFUSED:
             self.misses = 0  # The network works.
         self._peers.on_result(now, out)
@@ -137,7 +137,7 @@ class PeerProbe:
         self.sent_at = None
         self.clock_offset_ms = None
         self.impaired_nodes = ()
-        self.is_older = False
+        self.lacks_check_peer = False
 
 
 class PeerChecks:
@@ -164,21 +164,21 @@ class PeerChecks:
         existing = {probe.target: probe for probe in self.probes}
         self.probes = [existing.get(target) or PeerProbe(self, target) for target in self._targets()]
 
-    def _targets(self) -> Iterator[Target]:
+    def _targets(self) -> Iterator[PeerListener]:
         config, metadata = self.broker.config, self.broker.metadata
         assert metadata.raft is not None
         voters = metadata.raft.voters
         for voter in voters.voters:
             if voter.key.id != config.node_id and voter.endpoints:
                 endpoint = address_of(voter.key.id, voter.endpoints, voters, config)
-                yield Target(voter.key.id, endpoint.host, endpoint.port, "")
+                yield PeerListener(voter.key.id, endpoint.host, endpoint.port, "")
         if BROKER_ROLE not in config.process_roles:
             return
         others = [node for node in metadata.image.brokers if node != config.node_id]
         ring = sorted(others, key=lambda node: (node < config.node_id, node))
         for node in dict.fromkeys(ring[:NEIGHBOURS_PER_SIDE] + ring[-NEIGHBOURS_PER_SIDE:]):
             if (address := Neighbour(self.broker, node, LANE).address) is not None:
-                yield Target(node, address.host, address.port, address.name)
+                yield PeerListener(node, address.host, address.port, address.name)
 
     def begin_check(self) -> None:
         """Let everything that is known of the peers age by one check."""
@@ -186,8 +186,8 @@ class PeerChecks:
             probe.misses += 1
             probe.may_retry = True
         for node, peer in list(self.known.items()):
-            peer.calling_checks = peer.calling_checks + 1 if peer.checks_since_call <= 1 else 0
-            peer.checks_since_call += 1
+            peer.requesting_checks = peer.requesting_checks + 1 if peer.checks_since_request <= 1 else 0
+            peer.checks_since_request += 1
             peer.checks_since_status += 1
             if peer.checks_since_status > PATIENCE_CHECKS:
                 del self.known[node]
@@ -201,7 +201,7 @@ class PeerChecks:
         peer.checks_since_status = 0
         return peer
 
-    def record_call(self, status: PeerStatus) -> None:
+    def record_request(self, status: PeerStatus) -> None:
         """Store the status in a request, if its sender is a member of the cluster."""
         registration = self.broker.metadata.image.brokers.get(NodeId(status.node_id))
         if registration is None:
@@ -209,7 +209,7 @@ class PeerChecks:
         else:
             is_member = status.broker_epoch == registration.epoch
         if is_member and status.cluster_id == self.broker.cluster_id and status.node_id != self.broker.config.node_id:
-            self.record(status).checks_since_call = 0
+            self.record(status).checks_since_request = 0
 
     # Conclusions -------------------------------------------------------------------------------------------------
 
@@ -230,36 +230,36 @@ class PeerChecks:
         nodes = {probe.target.node for probe in self.probes if probe.target.listener}
         if not nodes or self.broker.config.node_id in self.voters:
             nodes.update(self.voters)
-        return nodes & (self.known.keys() | self.older())
+        return nodes & (self.known.keys() | self.without_check_peer())
 
     def responding_voters(self) -> list[NodeId]:
         """Return the voters that have responded to the last check at their controller listeners."""
         return [probe.target.node for probe in self.probes if not probe.target.listener and probe.misses <= 1]
 
-    def silent(self, checks: int = PATIENCE_CHECKS) -> dict[NodeId, Target]:
+    def silent(self, checks: int = PATIENCE_CHECKS) -> dict[NodeId, PeerListener]:
         """Return the peers with a listener that has not responded for this many checks."""
         return {probe.target.node: probe.target for probe in self.probes if probe.misses > checks}
 
-    def one_way(self) -> dict[NodeId, Target]:
+    def silent_but_running(self) -> dict[NodeId, PeerListener]:
         """Return the silent peers whose own requests have arrived all that time."""
         return {
             node: target
             for node, target in self.silent().items()
-            if node in self.known and self.known[node].calling_checks >= PATIENCE_CHECKS
+            if node in self.known and self.known[node].requesting_checks >= PATIENCE_CHECKS
         }
 
-    def sound(self) -> dict[NodeId, PeerStatus]:
+    def unimpaired(self) -> dict[NodeId, PeerStatus]:
         """Return the status of each peer that is not impaired."""
         return {node: peer.status for node, peer in self.known.items() if not peer.status.is_impaired}
 
-    def older(self) -> set[NodeId]:
+    def without_check_peer(self) -> set[NodeId]:
         """Return the peers that run an earlier release. They never give way, and report no time."""
-        return {probe.target.node for probe in self.probes if probe.is_older}
+        return {probe.target.node for probe in self.probes if probe.lacks_check_peer}
 
     def impaired(self) -> set[NodeId]:
         """Return the other nodes that are impaired, by their own report or by that of a peer which has heard them."""
         reported = {NodeId(node) for probe in self.probes for node in probe.impaired_nodes}
-        return (reported | self.known.keys()) - self.sound().keys() - {NodeId(self.broker.config.node_id)}
+        return (reported | self.known.keys()) - self.unimpaired().keys() - {NodeId(self.broker.config.node_id)}
 
     def clock_offsets_ms(self) -> dict[NodeId, int]:
         return {probe.target.node: probe.clock_offset_ms for probe in self.probes if probe.clock_offset_ms is not None}

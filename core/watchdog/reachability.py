@@ -7,11 +7,11 @@ from collections.abc import Iterator
 
 from odradek.core.config.address import Address
 from odradek.core.types import NodeId
-from odradek.core.watchdog.network_faults import CUT_OFF, UNREACHABLE, Fault, named_nodes
+from odradek.core.watchdog.network_faults import CUT_OFF, UNREACHABLE, NodeFault, named_nodes
 from odradek.core.watchdog.peers import PATIENCE_CHECKS, PeerChecks
 
 
-def faults(peers: PeerChecks, quorum_checks: int, interval_ms: int) -> Iterator[Fault]:
+def faults(peers: PeerChecks, quorum_checks: int, interval_ms: int) -> Iterator[NodeFault]:
     """Yield the faults of this node's network, and the peers that it cannot reach. `quorum_checks` says for how many
     checks it has been in contact with the same active controller."""
     own_id = peers.broker.config.node_id
@@ -20,15 +20,15 @@ def faults(peers: PeerChecks, quorum_checks: int, interval_ms: int) -> Iterator[
     if _is_cut_off(peers, quorum_checks, interval_ms):
         yield own_id, CUT_OFF, f"cannot connect to {named_nodes(peers.witnesses())}, although they run"
     else:
-        for node, target in peers.one_way().items():
+        for node, target in peers.silent_but_running().items():
             yield node, UNREACHABLE, f"runs, but cannot be reached at {Address(target.host, target.port)}"
 
 
 def _accusers(peers: PeerChecks) -> list[NodeId]:
     """Return the witnesses that this node reaches and that cannot reach it, if they are the majority."""
-    witnesses, sound = peers.witnesses(), peers.sound()
-    reached = sound.keys() - peers.silent(checks=1).keys()
-    accusers = [node for node in witnesses if node in reached and sound[node].cannot_reach_receiver]
+    witnesses, unimpaired = peers.witnesses(), peers.unimpaired()
+    reached = unimpaired.keys() - peers.silent(checks=1).keys()
+    accusers = [node for node in witnesses if node in reached and unimpaired[node].cannot_reach_receiver]
     return accusers if 2 * len(accusers) > len(witnesses) else []
 
 
@@ -38,7 +38,7 @@ def _is_cut_off(peers: PeerChecks, quorum_checks: int, interval_ms: int) -> bool
     They run if their requests arrive, or if one controller has not fenced them for longer than a session. A node
     that exchanges no status with any peer cannot know whether the others are better off.
     """
-    running = peers.one_way()
+    running = peers.silent_but_running()
     session_checks = max(PATIENCE_CHECKS, peers.broker.config.broker_session_timeout_ms // interval_ms + 2)
     if quorum_checks > session_checks and peers.known:
         running |= {node: target for node, target in peers.silent(session_checks).items() if target.listener}

@@ -33,8 +33,8 @@ from odradek.core.replica.context import NO_BROKER_EPOCH
 from odradek.core.types import MS, Instant, NodeId, Now, Offset
 from odradek.core.watchdog import reachability, superseded
 from odradek.core.watchdog.clock import ClockState, WallClock
-from odradek.core.watchdog.disk import HUNG_MS, DiskWatch, described
-from odradek.core.watchdog.network_faults import CUT_OFF, LOGIN_REFUSED, UNREACHABLE, Fault
+from odradek.core.watchdog.disk import HUNG_MS, DiskWatch, slow_disk_detail
+from odradek.core.watchdog.network_faults import CUT_OFF, LOGIN_REFUSED, UNREACHABLE, NodeFault
 from odradek.core.watchdog.peers import PATIENCE_CHECKS, PeerChecks, PeerProbe
 from odradek.core.watchdog.ports import WatchdogServices
 from odradek.core.wire.keys import ApiKey
@@ -199,7 +199,7 @@ class Watchdog:
         if not self._is_running:
             return
         is_new = status.node_id not in self.peers.known
-        self.peers.record_call(status)
+        self.peers.record_request(status)
         if self._due is None:
             self.find_peers(now, out)
         elif is_new and self.clock.state in (ClockState.UNCONFIRMED, ClockState.DISPUTED):
@@ -215,7 +215,7 @@ class Watchdog:
         """Keep the driver's report for the next check. A node without peers makes no checks, so it reports a hung disk
         here. That takes two reports in a row, because a pause of the process explains one."""
         if self._due is None and event.waited_ms >= HUNG_MS and self.disk.measured.waited_ms:
-            out.emit(Observed(self._broker.config.node_id, SLOW_DISK, described(event, is_hung=True), HUNG_MS))
+            out.emit(Observed(self._broker.config.node_id, SLOW_DISK, slow_disk_detail(event, is_hung=True), HUNG_MS))
         self.disk.measured = event
 
     def _probe_ended(self, now: Now, out: Out) -> None:
@@ -254,7 +254,7 @@ class Watchdog:
             slow_checks=self.disk.slow_checks,
             silent_nodes=tuple(silent),
             reached_voters=tuple(node for node in self.peers.responding_voters() if node in silent),
-            cannot_reach_receiver=receiver in self.peers.one_way(),
+            cannot_reach_receiver=receiver in self.peers.silent_but_running(),
             metadata_offset=broker.metadata.applied,
             fenced_receiver_epoch=registration.epoch if registration and registration.fenced else NO_BROKER_EPOCH,
             link_report=None if self.network is None else self.network.report_for(receiver),
@@ -266,16 +266,16 @@ class Watchdog:
         """Judge the clock, if most of the nodes that should be running have responded."""
         peers, own_id = self.peers, NodeId(self._broker.config.node_id)
         offsets_ms = peers.clock_offsets_ms()
-        responding = {own_id, *offsets_ms, *peers.older()}
+        responding = {own_id, *offsets_ms, *peers.without_check_peer()}
         expected = responding.union(peers.voters, peers.witnesses())
         if not peers.voters or 2 * len(responding) <= len(expected):
             self.clock.await_peers()
         elif offsets_ms:
             self.clock.compare(list(offsets_ms.values()))
         else:
-            self.clock.stand_alone(bool(peers.probes) and not peers.older(), now)
+            self.clock.stand_alone(bool(peers.probes) and not peers.without_check_peer(), now)
 
-    def _check_network(self, was_paused: bool, now: Now, out: Out) -> tuple[str, list[Fault]]:
+    def _check_network(self, was_paused: bool, now: Now, out: Out) -> tuple[str, list[NodeFault]]:
         """Return the name of the fault of this node's network, which is empty if it has none, and all faults of the
         network that this node knows."""
         broker, registration = self._broker, self._registration
@@ -309,7 +309,7 @@ class Watchdog:
             self._level_in_log = level.current(metadata.expected(elections=False))
         return max(self._level_in_log, level.current(metadata.image)) >= level.STARTING_WITNESSES
 
-    def _refused_logins(self, now: Now) -> list[Fault]:
+    def _refused_logins(self, now: Now) -> list[NodeFault]:
         """Return a fault if other nodes keep refusing the logins of this one. It may then exchange no reports with
         them, so the judgement over all links would not show it."""
         links = self._broker.links.refusing_logins(PATIENCE_CHECKS * self._interval_ms, now.mono)
@@ -321,8 +321,8 @@ class Watchdog:
         if not self.disk.is_slow:
             return False
         most = self.disk.slow_checks // FASTER_FACTOR
-        faster = self.peers.older() | {
-            node for node, status in self.peers.sound().items() if status.slow_checks <= most
+        faster = self.peers.without_check_peer() | {
+            node for node, status in self.peers.unimpaired().items() if status.slow_checks <= most
         }
         comparable = self.peers.comparable()
         count = len(faster & comparable)
@@ -345,7 +345,7 @@ class Watchdog:
             out.note(GIVES_WAY if impairment else RECOVERED, level="warning", fault=impairment or self.impairment)
         self.impairment = impairment
 
-    def _report_faults(self, network_faults: list[Fault], out: Out) -> None:
+    def _report_faults(self, network_faults: list[NodeFault], out: Out) -> None:
         """Renew the observations for the operator, and end those that this check has not made again."""
         own_id, peers = self._broker.config.node_id, self.peers
         earlier = self._observed
@@ -358,7 +358,7 @@ class Watchdog:
         if self.disk.is_slow and self.disk.stands_still:
             observe(own_id, PAUSED, f"stands still again and again, for up to {self.disk.longest_pause_ms} ms")
         elif self.disk.is_slow:
-            observe(own_id, SLOW_DISK, described(self.disk.longest_wait, self.disk.is_hung))
+            observe(own_id, SLOW_DISK, slow_disk_detail(self.disk.longest_wait, self.disk.is_hung))
         for fault in network_faults:
             observe(*fault)
         for faulty_node, detail in self.clock.wrong_clocks(peers.clock_offsets_ms()).items():
@@ -390,7 +390,7 @@ class Watchdog:
         network, tasks = self.network, self._broker.metadata.controller_tasks
         if network is not None and network.blamed and tasks is not None:
             tasks.depose(
-                dict.fromkeys(network.blamed, tuple(sorted(network.settled - network.blamed.keys()))), now, out
+                dict.fromkeys(network.blamed, tuple(sorted(network.judged_nodes - network.blamed.keys()))), now, out
             )
 
     def _publish_impaired(self, now: Now, out: Out) -> None:
@@ -416,10 +416,10 @@ class Watchdog:
         voters = self.peers.voters
         unreached = {
             node: set(status.silent_nodes).difference(status.reached_voters)
-            for node, status in self.peers.sound().items()
+            for node, status in self.peers.unimpaired().items()
             if node in voters
         }
-        unreached |= {node: set() for node in self.peers.older() if node in voters}
+        unreached |= {node: set() for node in self.peers.without_check_peer() if node in voters}
 
         def votes_for(candidate: NodeId) -> int:
             return sum(node not in unreached[candidate] and candidate not in unreached[node] for node in unreached)

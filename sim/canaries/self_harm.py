@@ -7,7 +7,7 @@ import attrs
 
 from odradek.core.types import NodeId
 from odradek.core.watchdog import network
-from odradek.core.watchdog.blame import LinkVerdict, ObservedLink, judge
+from odradek.core.watchdog.blame import LinkJudgement, ObservedLink, judge
 from odradek.sim.canaries.edits import Edit
 from odradek.sim.canaries.planted import Canary, Patch
 from odradek.sim.canaries.scene_builder import Scene
@@ -41,7 +41,7 @@ def _network_day(plan: Plan) -> Plan:
 
 
 def _any_two_reporters() -> list[Patch]:
-    def count_reporters(links: Sequence[ObservedLink], *others: Any) -> LinkVerdict:
+    def count_reporters(links: Sequence[ObservedLink], *others: Any) -> LinkJudgement:
         reports: dict[NodeId, dict[NodeId, ObservedLink]] = {}
         for link in links:
             if link.has_failed:

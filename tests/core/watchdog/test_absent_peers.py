@@ -262,5 +262,5 @@ def test_a_voter_that_takes_long_to_start_is_not_blamed_for_its_closed_listener(
     cluster.run(2 * PROMISED_MS)
 
     assert not cluster.labs[starting].noted("ready")
-    assert starting in cluster.labs[cluster.controller].node.broker.watchdog.network.settled
+    assert starting in cluster.labs[cluster.controller].node.broker.watchdog.network.judged_nodes
     assert not cluster.faults(*cluster.labs.keys() - {starting})
