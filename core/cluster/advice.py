@@ -31,8 +31,8 @@ NOT_READ: Final = "a setting has no effect on a node with this role"
 INVALID_DEFAULTS: Final = "the node's file has defaults that a topic or a group could not have: correct them"
 WEAKENED: Final = "the cluster has a weaker value than this broker's file, and the cluster's is in force"
 
-Finding = tuple[str, tuple[tuple[str, Any], ...]]
-"""A finding is the text of a warning together with its fields."""
+LoggedWarning = tuple[str, tuple[tuple[str, Any], ...]]
+"""The text of a warning together with its fields."""
 
 
 class Advice:
@@ -43,37 +43,37 @@ class Advice:
     def __init__(self, broker: NodeServices) -> None:
         self._broker = broker
         self._of_file = list(_misplaced(broker.config))
-        """The findings about this node's file. They never change."""
-        self._of_file += [_finding(INVALID_DEFAULTS, why=violation.message) for violation in violations(broker.config)]
-        self._logged: list[Finding] = []
-        """The findings of the last review, which have been logged already."""
+        """The warnings about this node's file. They never change."""
+        self._of_file += [_warning(INVALID_DEFAULTS, why=violation.message) for violation in violations(broker.config)]
+        self._logged: list[LoggedWarning] = []
+        """The warnings of the last review, which have been logged already."""
         self.shortfalls: list[ReplicaShortfall] = []
         """The internal topics that had too few replicas at the last review."""
 
     def review(self, image: Image, out: Out) -> None:
-        """Check a changed image, and log the new findings. The work does not grow with the number of topics."""
+        """Check a changed image, and log the new warnings. The work does not grow with the number of topics."""
         config = self._broker.config
-        findings = self._of_file.copy()
+        warnings = self._of_file.copy()
         if BROKER_ROLE in config.process_roles:
             self.shortfalls = _shortfalls(image, config)
-            findings += [
-                _finding(TOO_FEW_REPLICAS, **shortfall._asdict(), run=shortfall.command)
+            warnings += [
+                _warning(TOO_FEW_REPLICAS, **shortfall._asdict(), run=shortfall.command)
                 for shortfall in self.shortfalls
             ]
-        findings += _weakened(image, config)
+        warnings += _weakened(image, config)
         if CONTROLLER_ROLE in config.process_roles:
             totals = of_cluster(image, self._broker.limits)
-            findings += [
-                _finding(NEARLY_FULL, setting=total.setting, bound=total.bound) for total in totals if total.nearly_full
+            warnings += [
+                _warning(NEARLY_FULL, setting=total.setting, bound=total.bound) for total in totals if total.nearly_full
             ]
 
-        for text, fields in findings:
+        for text, fields in warnings:
             if (text, fields) not in self._logged:
                 out.note(text, level="warning", **dict(fields))
-        self._logged = findings
+        self._logged = warnings
 
 
-def _finding(text: str, **fields: Any) -> Finding:
+def _warning(text: str, **fields: Any) -> LoggedWarning:
     return text, tuple(fields.items())
 
 
@@ -84,7 +84,7 @@ def _shortfalls(image: Image, config: BrokerConfig) -> list[ReplicaShortfall]:
     return shortfalls(replicas, config.properties, machine_count(image)) if replicas else []
 
 
-def _misplaced(config: BrokerConfig) -> Iterator[Finding]:
+def _misplaced(config: BrokerConfig) -> Iterator[LoggedWarning]:
     """Yield a warning for each setting in this node's file that only nodes of another role (broker or controller) read.
 
     The nodes of `odradek cluster serve` get no such warning, because they share one file, whatever their roles.
@@ -95,14 +95,14 @@ def _misplaced(config: BrokerConfig) -> Iterator[Finding]:
         if name not in BROKER or text.strip().lower() == BROKER[name].default:
             continue
         if not _is_read(BROKER[name], config):
-            yield _finding(NOT_READ, name=name, read_by=BROKER[name].read_by.name.lower())
+            yield _warning(NOT_READ, name=name, read_by=BROKER[name].read_by.name.lower())
 
 
 def _is_read(setting: Setting, config: BrokerConfig) -> bool:
     return setting.read_by is ReadBy.ANY_ROLE or setting.read_by.value in config.process_roles
 
 
-def _weakened(image: Image, config: BrokerConfig) -> Iterator[Finding]:
+def _weakened(image: Image, config: BrokerConfig) -> Iterator[LoggedWarning]:
     """Yield a warning for each setting in this node's file that a less safe default of the cluster overrides.
 
     No client need have set that default: the first value of an agreed setting comes from the file of the active
@@ -115,4 +115,4 @@ def _weakened(image: Image, config: BrokerConfig) -> Iterator[Finding]:
             continue
         if safest(BROKER[name], [in_force, own]) != in_force:
             command = f"odradek broker alter --defaults -c {name}={quote(str(own))}"
-            yield _finding(WEAKENED, name=name, in_force=in_force.strip(), run=command)
+            yield _warning(WEAKENED, name=name, in_force=in_force.strip(), run=command)

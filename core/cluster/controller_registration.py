@@ -71,7 +71,7 @@ class ControllerRegistration:
         registered = self._broker.metadata.image.controllers.get(NodeId(self._request.controller_id))
         return registered is not None and registered.incarnation == self._request.incarnation_id
 
-    def poke(self, now: Now, out: Out) -> None:
+    def send_now(self, now: Now, out: Out) -> None:
         """Send the registration, unless a request is in flight or has succeeded. It is called when an active controller
         is known."""
         if not self.done and not self._requested:
@@ -81,7 +81,7 @@ class ControllerRegistration:
 
     def expire(self, now: Now, out: Out) -> None:
         """Send the request again, now that the retry backoff is over."""
-        self.poke(now, out)
+        self.send_now(now, out)
 
     def on_response(self, body: ControllerRegistrationResponse, now: Now, out: Out) -> None:
         """Handle the active controller's response."""

@@ -35,8 +35,10 @@ from odradek.core.wire.log_dirs import (
     AssignReplicasToDirsResponse,
 )
 
-COPIED: Final = "a replica is damaged: it serves nothing until it is copied again from another broker; check this disk"
-ALONE: Final = (
+DAMAGED_WITH_A_COPY: Final = (
+    "a replica is damaged: it serves nothing until it is copied again from another broker; check this disk"
+)
+DAMAGED_WITHOUT_A_COPY: Final = (
     "a partition is damaged and no other broker has it: its records are not served; check this disk, stop the node,"
     " and run `odradek log repair` on its data directory"
 )
@@ -102,9 +104,9 @@ class DamagedReplicas:
         self._noted = {noted: generation for noted, generation in self._noted.items() if log_name(noted) in logs}
         self._noted[partition] = log.generation
         me, topic = self._broker.config.node_id, image.topics_by_id[partition.topic_id].name
-        text = COPIED if any(node != me for node in (*state.isr, *state.elr)) else ALONE
+        text = DAMAGED_WITH_A_COPY if any(node != me for node in (*state.isr, *state.elr)) else DAMAGED_WITHOUT_A_COPY
         out.note(text, level="error", topic=topic, partition=partition.partition, log=log.name, why=log.quarantined)
-        if text is COPIED:  # Otherwise the partition itself is reported until it is repaired.
+        if text is DAMAGED_WITH_A_COPY:  # Otherwise the partition itself is reported until it is repaired.
             out.emit(Observed(me, DAMAGED_DISK, "has found a damaged log on its disk", HEALED_FAULT_MS))
 
     def _needs_report(self, partition: TopicPartition) -> bool:

@@ -15,7 +15,7 @@ from odradek.core.wire.structs import decode_struct
 INTRODUCTION_BYTES_MAX = 4096
 
 
-class NodeVerdict(IntEnum):
+class AdmissionResult(IntEnum):
     """What a node has decided about the node that has connected to it."""
 
     ADMITTED = 0
@@ -43,7 +43,7 @@ class Introduction:
     is_probe: bool = boolean()
     """In a request: the sender only wants the receiver's introduction, and will send nothing else."""
     verdict: int = int8()
-    """In a response: the `NodeVerdict` on the sender of the request."""
+    """In a response: the `AdmissionResult` on the sender of the request."""
     dialled_address: str = string(tag=0, default="")
     """In a request: the address to which the sender has connected, as HOST:PORT. Releases before 0.10.0 send it only
     in a probe."""
@@ -66,7 +66,7 @@ def read_introduction(data: Buffer) -> Introduction | None:
     return introduction
 
 
-def may_meet(first: Introduction, second: Introduction) -> bool:
+def may_share_cluster(first: Introduction, second: Introduction) -> bool:
     """Whether two nodes belong to one history of one cluster."""
     if first.cluster_id != second.cluster_id:
         return False

@@ -5,7 +5,7 @@ connection, a link, for each lane and address.  A lane is a name for a class of 
 "control".  Lanes separate requests that may take long from others: the responses of one connection arrive in the order
 of its requests (Kafka's guarantee), so a long poll would delay everything behind it.
 
-    AWAY ─send──▶ DIALLING ──opened──▶ GREETING ──versions known──▶ READY
+    CLOSED ─send▶ DIALLING ──opened──▶ GREETING ──versions known──▶ READY
       ▲               │                    │                          │
       └──── lost ─────┴─────── lost ───────┴───── lost, or unused ────┘
 
@@ -62,21 +62,21 @@ class RequestFailure(Enum):
     UNREACHABLE = "the other node cannot be reached"
     REFUSED = "the address of the other node refuses connections"
     LOGIN_REFUSED = "the other node refuses the login of this one"
-    CROWDED = "too many requests wait before it"
+    QUEUE_FULL = "too many requests wait before it"
     UNSUPPORTED = "the nodes have no version of it in common"
-    LATE = "no response arrived in time"
-    BROKEN = "the connection closed before the response"
-    GARBLED = "the response cannot be decoded"
+    TIMED_OUT = "no response arrived in time"
+    DISCONNECTED = "the connection closed before the response"
+    MALFORMED_RESPONSE = "the response cannot be decoded"
 
     @property
-    def sent(self) -> bool:
+    def may_have_arrived(self) -> bool:
         """Whether the other node may have received the request and carried it out."""
-        return self in (RequestFailure.LATE, RequestFailure.BROKEN, RequestFailure.GARBLED)
+        return self in (RequestFailure.TIMED_OUT, RequestFailure.DISCONNECTED, RequestFailure.MALFORMED_RESPONSE)
 
     @property
     def is_disconnection(self) -> bool:
         """Whether the connection closed, or could not be opened."""
-        return self in (RequestFailure.BROKEN, RequestFailure.UNREACHABLE) or self in REFUSALS
+        return self in (RequestFailure.DISCONNECTED, RequestFailure.UNREACHABLE) or self in REFUSALS
 
 
 REFUSALS: Final = (RequestFailure.REFUSED, RequestFailure.LOGIN_REFUSED)
@@ -120,7 +120,7 @@ def versions_request(introduction: bytes) -> ApiVersionsRequest:
 class LinkStage(Enum):
     """The state of a lane's connection."""
 
-    AWAY = "not connected"
+    CLOSED = "not connected"
     DIALLING = "being connected"
     GREETING = "waiting for its versions"
     READY = "ready"
@@ -185,6 +185,7 @@ class Link:
 
     __slots__ = (
         "address",
+        "api_versions",
         "api_versions_version",
         "conn",
         "correlation_id",
@@ -195,7 +196,6 @@ class Link:
         "login_at",
         "login_refused_since",
         "queued",
-        "ranges",
         "retry_at",
         "sent",
         "stage",
@@ -212,13 +212,13 @@ class Link:
         expires."""
         self.login_refused_since: Instant | None = None
         """Since when every connection of this link has ended with a refused login; None if the last one has not."""
-        self.stage = LinkStage.AWAY
+        self.stage = LinkStage.CLOSED
         self.conn = ConnId(0)
         self.queued: deque[LinkRequest] = deque()
         """The requests that wait to be sent, in order."""
         self.sent: deque[LinkRequest] = deque()
         """The requests that wait for their responses, in order."""
-        self.ranges: dict[int, tuple[int, int]] = {}
+        self.api_versions: dict[int, tuple[int, int]] = {}
         """The lowest and highest version of each API that the other node supports."""
         self.takes_plain_fetches = False
         """Whether the highest version of Fetch that both nodes support is the one of `wire/plain_fetch.py`."""
@@ -293,23 +293,23 @@ class Links:
         requester: Requester,
         now: Now,
         out: Out,
-        at: str = "",
+        listener: str = "",
     ) -> None:
         """Send one request, in the highest version that both nodes support, and report the result to `requester`.
 
         `lane` is a constant of the code.  The requests of a lane are sent and answered in order.  `timeout_ms` counts
-        from now, and includes connecting.  `at` is the name of the listener at the other node; the default is the first
+        from now, and includes connecting.  `listener` names the listener at the other node; the default is the first
         controller listener.
 
         As in Kafka, the connection is closed when a request has been in flight for its whole timeout. If it were closed
         earlier, every attempt on a slow network would spend its time on connecting and logging in again.
         """
         request = LinkRequest(type(body).__wire__.key, body, requester, timeout_ms)
-        link = self._link_to(made(LinkKey, (lane, host, port)), at or self._controller_listener, out)
+        link = self._link_to(made(LinkKey, (lane, host, port)), listener or self._controller_listener, out)
         if link is None or len(link.queued) >= self.limits.link_requests_waiting:
-            self._refuse(request, RequestFailure.CROWDED, now)
+            self._refuse(request, RequestFailure.QUEUE_FULL, now)
             return
-        if now.mono < link.retry_at and link.stage is LinkStage.AWAY:
+        if now.mono < link.retry_at and link.stage is LinkStage.CLOSED:
             self._refuse(request, RequestFailure.UNREACHABLE, now)
             return
 
@@ -319,7 +319,7 @@ class Links:
 
         if link.stage is LinkStage.READY:
             self._send(link, now, out)
-        elif link.stage is LinkStage.AWAY:
+        elif link.stage is LinkStage.CLOSED:
             self._dial(link, out)
 
     def send_plain_fetch(
@@ -358,11 +358,11 @@ class Links:
         self.disconnect(CONNECT_ONLY_LANE, host, port, out)
         self.send_request(CONNECT_ONLY_LANE, host, port, ApiVersionsRequest(), timeout_ms, requester, now, out)
 
-    def ranges(self, lane: str, host: str, port: int) -> Mapping[int, tuple[int, int]]:
+    def api_versions(self, lane: str, host: str, port: int) -> Mapping[int, tuple[int, int]]:
         """Return the lowest and highest version of each API, as the other node last reported them on this lane. The
         result is empty before its first ApiVersions response."""
         link = self.links.get(LinkKey(lane, host, port))
-        return {} if link is None else link.ranges
+        return {} if link is None else link.api_versions
 
     def is_connected(self, host: str, port: int) -> bool:
         """Return whether any lane has a connection to this address on which the other node has responded."""
@@ -425,7 +425,7 @@ class Links:
         sent = link.sent
         while queued and len(sent) < self.limits.link_requests_in_flight:
             request = queued.popleft()
-            version = APIS[request.key].agreed(*link.ranges.get(request.key, (0, -1)))
+            version = APIS[request.key].agreed(*link.api_versions.get(request.key, (0, -1)))
             if version is None:
                 out.note("another node does not know a request", conn=link.conn, key=request.key)
                 self._refuse(request, RequestFailure.UNSUPPORTED, now)
@@ -549,7 +549,7 @@ class Links:
             if body.error_code and not older:
                 raise WireError(f"no API versions, but error {body.error_code}")
         except WireError as error:
-            self._garbled(link, error, now, out)
+            self._malformed_response(link, error, now, out)
             return
         ranges = {api.api_key: (api.min_version, api.max_version) for api in body.api_keys}
         if older:
@@ -561,10 +561,10 @@ class Links:
             self._greet(link, now, out)
             return
         if self.greeter is not None and not self.greeter.accepts(link.address, body.introduction, out):
-            self._drop(link, None, RequestFailure.BROKEN, now, out)
+            self._drop(link, None, RequestFailure.DISCONNECTED, now, out)
             return
 
-        link.ranges = ranges
+        link.api_versions = ranges
         link.takes_plain_fetches = APIS[FETCH].agreed(*ranges.get(FETCH, (0, -1))) == PLAIN_VERSION
         link.stage = LinkStage.READY
         link.used_at = now.mono
@@ -581,7 +581,7 @@ class Links:
             if correlation_id != request.correlation_id:
                 raise WireError(f"a response to request {correlation_id}, not {request.correlation_id}")
         except WireError as error:
-            self._garbled(link, error, now, out)
+            self._malformed_response(link, error, now, out)
             return
 
         link.sent.popleft()
@@ -599,7 +599,7 @@ class Links:
         ignored."""
         link = self._by_conn.get(conn)
         if link is not None:
-            self._lost(link, None, RequestFailure.REFUSED if was_refused else RequestFailure.BROKEN, now, out)
+            self._lost(link, None, RequestFailure.REFUSED if was_refused else RequestFailure.DISCONNECTED, now, out)
 
     # Giving up ---------------------------------------------------------------------------------------------------
 
@@ -607,18 +607,18 @@ class Links:
         """Close a link on which requests wait for their responses, because the process that received them has ended.
 
         A machine that loses power does not close its connections. Its requests would otherwise end only at their
-        timeouts. They fail with BROKEN before this returns.
+        timeouts. They fail with DISCONNECTED before this returns.
         """
         link = self.links.get(LinkKey(lane, host, port))
         if link is not None and link.sent:
-            self._drop(link, None, RequestFailure.BROKEN, now, out)
+            self._drop(link, None, RequestFailure.DISCONNECTED, now, out)
 
     def abandon_lane(self, lane: str, now: Now, out: Out) -> None:
         """Close every link of a lane on which requests wait, whether they were sent or not. They fail before this
         returns, and may be sent again without a backoff."""
         for link in [link for key, link in self.links.items() if key.lane == lane]:
             if link.sent or link.queued:
-                self._drop(link, None, RequestFailure.BROKEN, now, out)
+                self._drop(link, None, RequestFailure.DISCONNECTED, now, out)
                 link.retry_at = 0
 
     def forget(self, lane: str, host: str, port: int, out: Out) -> None:
@@ -630,7 +630,7 @@ class Links:
         self._cancel(link)
         for login_request in link.sent:
             self._cancel(login_request)
-        if link.stage is not LinkStage.AWAY:
+        if link.stage is not LinkStage.CLOSED:
             out.do(Close(link.conn))
             self._leave(link)
 
@@ -653,9 +653,9 @@ class Links:
         out.do(Close(link.conn))
         self._lost(link, request, why, now, out)
 
-    def _garbled(self, link: Link, error: WireError, now: Now, out: Out) -> None:
+    def _malformed_response(self, link: Link, error: WireError, now: Now, out: Out) -> None:
         out.note("another node sent a response that cannot be decoded", level="warning", conn=link.conn, why=str(error))
-        self._drop(link, link.sent[0] if link.sent else None, RequestFailure.GARBLED, now, out)
+        self._drop(link, link.sent[0] if link.sent else None, RequestFailure.MALFORMED_RESPONSE, now, out)
 
     def _lost(self, link: Link, cause: LinkRequest | None, why: RequestFailure, now: Now, out: Out) -> None:
         """Handle a lost connection: fail all its requests, and set the backoff before the next attempt to connect."""
@@ -675,14 +675,14 @@ class Links:
         self._leave(link)
 
         for request in sent:
-            self._end(request, why if request is cause else RequestFailure.BROKEN, now, out)
+            self._end(request, why if request is cause else RequestFailure.DISCONNECTED, now, out)
         for request in queued:
             self._end(request, why if why in REFUSALS else RequestFailure.UNREACHABLE, now, out)
 
     def _leave(self, link: Link) -> None:
         del self._by_conn[link.conn]
-        link.stage = LinkStage.AWAY
-        link.ranges = {}
+        link.stage = LinkStage.CLOSED
+        link.api_versions = {}
 
     def _backoff_ns(self, failures: int) -> int:
         """Return the reconnect backoff in nanoseconds. It doubles with each failure up to a limit, with 20% of
@@ -728,21 +728,21 @@ class Links:
             link.queued.remove(request)
             link.has_failed_to_send |= link.stage is not LinkStage.READY
             request.requester.on_no_response(
-                RequestFailure.CROWDED if link.stage is LinkStage.READY else RequestFailure.UNREACHABLE, now, out
+                RequestFailure.QUEUE_FULL if link.stage is LinkStage.READY else RequestFailure.UNREACHABLE, now, out
             )
         elif now.mono < request.close_at:
             requester, request.requester = request.requester, FormerRequester()
             self._wake_at(request, request.close_at)
-            requester.on_no_response(RequestFailure.LATE, now, out)
+            requester.on_no_response(RequestFailure.TIMED_OUT, now, out)
         else:
             out.note("another node did not answer in time", conn=link.conn, key=request.key)
-            self._drop(link, request, RequestFailure.LATE, now, out)
+            self._drop(link, request, RequestFailure.TIMED_OUT, now, out)
 
     def _unused(self, link: Link, now: Now, out: Out) -> None:
         """Handle the timer of a link: either the ApiVersions response is overdue, or the link may have become idle."""
         if link.stage is LinkStage.GREETING:
             out.note("another node did not report its versions", conn=link.conn)
-            self._drop(link, None, RequestFailure.LATE, now, out)
+            self._drop(link, None, RequestFailure.TIMED_OUT, now, out)
             return
         if link.sent:
             link.used_at = now.mono

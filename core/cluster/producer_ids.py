@@ -23,10 +23,10 @@ ALLOCATE_MS = 5_000
 class ProducerIdWaiter(Protocol):
     """A waiter has requested a producer id, and receives the result."""
 
-    def given(self, producer_id: int, out: Out) -> None:
+    def on_producer_id(self, producer_id: int, out: Out) -> None:
         """Receive the producer id that was allocated for this waiter."""
 
-    def denied(self, out: Out) -> None:
+    def on_no_producer_id(self, out: Out) -> None:
         """Handle a failed allocation: no producer id is available now."""
 
 
@@ -59,7 +59,7 @@ class ProducerIds:
     def _give(self, waiter: ProducerIdWaiter, out: Out) -> None:
         first, size = self._block
         self._block = ProducerIdBlock(first + 1, size - 1)
-        waiter.given(first, out)
+        waiter.on_producer_id(first, out)
 
     def on_response(self, body: AllocateProducerIdsResponse, now: Now, out: Out) -> None:
         """Hand out ids from the block that the controller has committed, or fail all waiters if it rejected the
@@ -81,4 +81,4 @@ class ProducerIds:
 
     def _deny(self, out: Out) -> None:
         while self._waiting:
-            self._waiting.popleft().denied(out)
+            self._waiting.popleft().on_no_producer_id(out)

@@ -4,7 +4,7 @@ It corresponds to Kafka's `BrokerLifecycleManager`.  A broker registers and gets
 its heartbeats show that it has caught up with the metadata.  To shut down, it says so in its heartbeats, hands its
 partitions over (`replica.hand_over`), and waits until the controller has moved those that are left.
 
-    AWAY ──registered──▶ FENCED ──caught up──▶ IN ──leave──▶ LEAVING ──▶ GONE
+    UNREGISTERED ──registered──▶ FENCED ──caught up──▶ RUNNING ──leave──▶ SHUTTING_DOWN ──▶ STOPPED
 
 Invariant: `broker.epoch` is the epoch of the last registration that the controller confirmed.  A broker whose
 registration was removed or replaced registers again, and keeps trying if the controller refuses that.
@@ -67,11 +67,11 @@ REPORTED_ATTEMPTS: Final = 3
 class RegistrationState(Enum):
     """The state of this broker in the cluster."""
 
-    AWAY = "not registered"
+    UNREGISTERED = "not registered"
     FENCED = "registered, not serving yet"
-    IN = "serving"
-    LEAVING = "handing over"
-    GONE = "stopped"
+    RUNNING = "serving"
+    SHUTTING_DOWN = "handing over"
+    STOPPED = "stopped"
 
 
 class BrokerHost(Protocol):
@@ -128,8 +128,8 @@ class BrokerRegistration:
         self._deposed: frozenset[NodeId] = frozenset()
         """The stalled leaders that the controller has named in its last response."""
         self.request = request
-        """The registration request of this process (see the function `registration`)."""
-        self.state = RegistrationState.AWAY
+        """The registration request of this process (see `registration_request`)."""
+        self.state = RegistrationState.UNREGISTERED
         """The current state of the membership."""
         self.wants_fence = False
         """Whether the heartbeats request that this broker be fenced, because it is impaired (see `watchdog/`)."""
@@ -156,7 +156,7 @@ class BrokerRegistration:
         heard, raft = self._confirmed_at, self._broker.metadata.raft
         if self._broker.metadata.controller is not None and raft is not None and isinstance(raft.role, RaftLeader):
             heard = raft.role.majority_fetched_at(raft.voters, raft.key, now.mono) or now.mono
-        return heard is not None and heard >= since and self.state is RegistrationState.IN
+        return heard is not None and heard >= since and self.state is RegistrationState.RUNNING
 
     def expire(self, now: Now, out: Out) -> None:
         """Handle the timer: send the heartbeat or retry that is due, or stop if the controlled shutdown has timed
@@ -164,52 +164,52 @@ class BrokerRegistration:
         if self._is_refused:
             self._halt_for_defaults(out)
         elif (
-            self.state is RegistrationState.LEAVING
+            self.state is RegistrationState.SHUTTING_DOWN
             and min(self._leave_by, self._no_response_since + NO_CONTROLLER_MS * MS) <= now.mono
         ):
             out.note("stopped without the controller's permission", level="warning")
             self._stop(now, out)
-        elif self.state is RegistrationState.LEAVING and self._in_flight:
+        elif self.state is RegistrationState.SHUTTING_DOWN and self._in_flight:
             self._schedule(RETRY_MS, now)
-        elif self.state is not RegistrationState.GONE and not self._in_flight:
+        elif self.state is not RegistrationState.STOPPED and not self._in_flight:
             self._send_next(now, out)
 
-    def poke(self, now: Now, out: Out) -> None:
+    def send_now(self, now: Now, out: Out) -> None:
         """Send the next request now, without waiting for the heartbeat interval.
 
         This is called when there is a new controller, when this broker was fenced, or when a request waits for
         `in_session`.
         """
-        if self.state is not RegistrationState.GONE and not self._in_flight:
+        if self.state is not RegistrationState.STOPPED and not self._in_flight:
             self._send_next(now, out)
 
     def report_logs(self, now: Now) -> None:
         """Send the next heartbeat early if the controller needs the report of a log."""
-        if self.state is RegistrationState.IN and not self._in_flight and self.log_reports.are_urgent():
+        if self.state is RegistrationState.RUNNING and not self._in_flight and self.log_reports.are_urgent():
             self._schedule(0, now)
 
     def report_stalled_leaders(self, now: Now, out: Out) -> None:
         """Look for leaders from which this broker cannot replicate, and send a heartbeat if the result has changed."""
-        if self.state is RegistrationState.IN:
+        if self.state is RegistrationState.RUNNING:
             self._stalled_leaders.check(now, out)
             if self._stalled_leaders.has_news:
-                self.poke(now, out)
+                self.send_now(now, out)
 
     def leave(self, within_ms: int, now: Now, out: Out) -> None:
         """Hand over the partitions that this broker leads, and stop: when the controller allows it, or after
         `within_ms`. The hand-overs get two thirds of that time."""
-        if self.state not in (RegistrationState.IN, RegistrationState.FENCED):
+        if self.state not in (RegistrationState.RUNNING, RegistrationState.FENCED):
             self._stop(now, out)
             return
-        self.state = RegistrationState.LEAVING
+        self.state = RegistrationState.SHUTTING_DOWN
         self._leave_by = now.mono + within_ms * MS
         self._no_response_since = now.mono
         replicas = self._broker.replicas
         replicas.context.hand_overs.stop(replicas.leaders, now.mono + within_ms * MS * 2 // 3, now, out)
-        self.poke(now, out)
+        self.send_now(now, out)
 
     def _stop(self, now: Now, out: Out) -> None:
-        self.state = RegistrationState.GONE
+        self.state = RegistrationState.STOPPED
         self._broker.replicas.context.hand_overs.force_all(now, out)
         self._broker.timers.cancel(self)
         self._host.left(now, out)
@@ -219,38 +219,40 @@ class BrokerRegistration:
         config, metadata = self._broker.config, self._broker.metadata
         self._in_flight, self._sent_at = True, now.mono
         body: Any = self.request
-        if self.state is not RegistrationState.AWAY:
+        if self.state is not RegistrationState.UNREGISTERED:
             body = BrokerHeartbeatRequest(
                 broker_id=config.node_id,
                 broker_epoch=self._broker.epoch,
                 current_metadata_offset=metadata.applied - 1,
                 want_fence=self.wants_fence and metadata.controller is None,
-                want_shut_down=self.state is RegistrationState.LEAVING,
+                want_shut_down=self.state is RegistrationState.SHUTTING_DOWN,
                 log_ends=self.log_reports.take(),
                 stalled_leaders=self._stalled_leaders.take(),
             )
-        if self.state is RegistrationState.LEAVING:
+        if self.state is RegistrationState.SHUTTING_DOWN:
             hand_overs = self._broker.replicas.context.hand_overs
             body.is_handing_over = hand_overs.are_pending
             body.offsets_at_risk = 0 if body.is_handing_over else hand_overs.offsets_at_risk()
         self._broker.controllers.send_request(body, config.broker_session_timeout_ms // 2, self, now, out)
-        if self.state is RegistrationState.LEAVING:
+        if self.state is RegistrationState.SHUTTING_DOWN:
             self._schedule(RETRY_MS, now)  # A response may never arrive: the broker must stop anyway.
 
     def _schedule(self, ms: int, now: Now) -> None:
         when = now.mono + ms * MS
-        self._broker.timers.set(self, min(when, self._leave_by) if self.state is RegistrationState.LEAVING else when)
+        self._broker.timers.set(
+            self, min(when, self._leave_by) if self.state is RegistrationState.SHUTTING_DOWN else when
+        )
 
     def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
         """Schedule a retry, because the controller did not respond."""
         self._in_flight = False
-        if self.state is not RegistrationState.GONE:
+        if self.state is not RegistrationState.STOPPED:
             self._schedule(RETRY_MS, now)
 
     def on_response(self, body: Any, now: Now, out: Out) -> None:
         """Handle the controller's response to a registration or a heartbeat."""
         self._in_flight = False
-        if self.state is RegistrationState.GONE:
+        if self.state is RegistrationState.STOPPED:
             return
         code = received_code(body.error_code)
         if code != ErrorCode.NONE:
@@ -270,9 +272,9 @@ class BrokerRegistration:
             self._host.refused(rejection_message("broker", code), out)
         elif code is ErrorCode.INVALID_CONFIG:
             self._defaults_refused(now, out)
-        elif code in NOT_REGISTERED_ERRORS and self.state is not RegistrationState.LEAVING:
+        elif code in NOT_REGISTERED_ERRORS and self.state is not RegistrationState.SHUTTING_DOWN:
             out.note("this broker is no longer registered, and registers again", code=code.name)
-            self.state = RegistrationState.AWAY
+            self.state = RegistrationState.UNREGISTERED
             self._send_next(now, out)
         else:
             self._schedule(RETRY_MS, now)
@@ -290,7 +292,7 @@ class BrokerRegistration:
         """Halt because a new cluster has refused the defaults in this broker's file. One of several voters waits."""
         raft = self._broker.metadata.raft
         assert raft is not None
-        self.state = RegistrationState.GONE
+        self.state = RegistrationState.STOPPED
         if len(raft.voters.ids) > 1 and raft.voters.has(raft.key):
             self._is_refused = True
             self._schedule(REFUSED_VOTER_MS, now)
@@ -316,7 +318,7 @@ class BrokerRegistration:
     def _on_heartbeat_response(self, body: BrokerHeartbeatResponse, now: Now, out: Out) -> None:
         self._confirmed_at = self._sent_at if body.is_caught_up and not body.is_fenced else None
         self._deposed = frozenset(map(NodeId, body.stalled_leaders))
-        if self.state is RegistrationState.LEAVING:
+        if self.state is RegistrationState.SHUTTING_DOWN:
             if body.should_shut_down:
                 self._stop(now, out)
             else:
@@ -340,24 +342,26 @@ class BrokerRegistration:
             self._schedule(self._broker.config.broker_heartbeat_interval_ms, now)
 
     def _join(self, now: Now, out: Out) -> None:
-        self.state = RegistrationState.IN
+        self.state = RegistrationState.RUNNING
         self._has_joined = True
         self._schedule_heartbeat(now)
         self._host.joined(now, out)
 
 
-def registration(broker: ClusterServices, directory_id: bytes, whole: bool, rng: Random) -> BrokerRegistrationRequest:
+def registration(
+    broker: ClusterServices, directory_id: bytes, has_all_acknowledged: bool, rng: Random
+) -> BrokerRegistrationRequest:
     """Build the BrokerRegistration request of this process.
 
-    If `whole` is true, the request contains the previous broker epoch, which asserts that the logs still have every
-    record that they acknowledged (KIP-966).  That holds after a clean shutdown, and after a kill that the page cache
-    has survived.  If this directory was never registered, the previous epoch belongs to a directory that it replaced,
-    and is left out.
+    If `has_all_acknowledged` is true, the request contains the previous broker epoch, which asserts that the logs still
+    have every record that they acknowledged (KIP-966).  That holds after a clean shutdown, and after a kill that the
+    page cache has survived.  If this directory was never registered, the previous epoch belongs to a directory that it
+    replaced, and is left out.
     """
     config = broker.config
     advertised = {listener.name: listener for listener in config.advertised_listeners}
     previous = broker.metadata.expected(elections=False).brokers.get(NodeId(config.node_id))
-    kept = previous is not None and whole and previous.log_dirs in ((), (directory_id,))
+    kept = previous is not None and has_all_acknowledged and previous.log_dirs in ((), (directory_id,))
     previous_epoch = previous.epoch if previous is not None and kept else NO_OFFSET
     directory = broker.store.directory
     if (

@@ -23,8 +23,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
+from odradek.core.cluster.inter_broker import REPLICATION_LANE, InterBrokerClient
 from odradek.core.cluster.links import RequestFailure
-from odradek.core.cluster.neighbours import REPLICATION_LANE, Neighbour
 from odradek.core.cluster.ports import ClusterServices
 from odradek.core.controller.partitions.sites import broker_sites, failure_domains
 from odradek.core.controller.state import level
@@ -59,7 +59,7 @@ class TransferTest:
         self.has_ended = False
         self.has_passed = False
         request = APIS[ApiKey.CHECK_PEER].request(wants_padding=True)
-        Neighbour(broker, node, LANE).send_request(request, TEST_TIMEOUT_MS, self, now, out)
+        InterBrokerClient(broker, node, LANE).send_request(request, TEST_TIMEOUT_MS, self, now, out)
 
     def on_response(self, body: CheckPeerResponse, now: Now, out: Out) -> None:
         self.has_ended = True
@@ -154,7 +154,7 @@ class StalledLeaders:
                 self._report(node, suspect, REPORT_MS_MIN << self._doublings[node], now, out)
                 return
             suspect.has_reconnected = True
-            if (address := Neighbour(broker, node, REPLICATION_LANE).address) is not None:
+            if (address := InterBrokerClient(broker, node, REPLICATION_LANE).address) is not None:
                 broker.links.abandon(REPLICATION_LANE, address.host, address.port, now, out)
 
         domains = failure_domains(broker_sites(broker.metadata.image))

@@ -14,7 +14,7 @@ from odradek.core.base.facts import ReplicaDamaged
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import ISR_SHRUNK
 from odradek.core.base.work import Sweep
-from odradek.core.cluster.neighbours import REPLICATION_LANE, Neighbour
+from odradek.core.cluster.inter_broker import REPLICATION_LANE, InterBrokerClient
 from odradek.core.config.values import TopicConfig, apply_dynamic, topic_config
 from odradek.core.controller.partitions.partitions import awaited_successors, can_finish_reassignment
 from odradek.core.controller.state import level
@@ -107,7 +107,9 @@ class Catalog:
         self.compacts = False
         """Whether any topic has had the cleanup policy `compact` since the start."""
         self.discards = Discards(broker, image)
-        replication, leadership = (partial(Neighbour, broker, lane=lane) for lane in (REPLICATION_LANE, LEADERSHIP))
+        replication, leadership = (
+            partial(InterBrokerClient, broker, lane=lane) for lane in (REPLICATION_LANE, LEADERSHIP)
+        )
         broker.replicas = Replicas(self._context, replication, leadership, broker)
 
     # The disk ----------------------------------------------------------------------------------------------------

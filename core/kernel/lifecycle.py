@@ -22,7 +22,7 @@ from odradek.core.base.observations import Observed
 from odradek.core.cluster.catch_up import CatchUp
 from odradek.core.cluster.controller_registration import ControllerRegistration
 from odradek.core.cluster.log_reports import leaves_no_leader
-from odradek.core.cluster.registration import BrokerRegistration, registration
+from odradek.core.cluster.registration import BrokerRegistration, registration_request
 from odradek.core.config.node import BROKER_ROLE, WILDCARD_HOSTS
 from odradek.core.controller.state import level
 from odradek.core.controller.state.identity import Identity
@@ -205,7 +205,7 @@ class Life:
         assert broker.store.directory is not None
         self.logs_intact = broker.store.directory.has_all_acknowledged
         if BROKER_ROLE in broker.config.process_roles:
-            request = registration(broker, self._identity.directory_id, self.logs_intact, self._rng)
+            request = registration_request(broker, self._identity.directory_id, self.logs_intact, self._rng)
             self._broker_registration = BrokerRegistration(broker, request, self)
             incarnation = request.incarnation_id
         else:
@@ -232,9 +232,9 @@ class Life:
         self._broker.watchdog.find_peers(now, out)
         self._poke_trash(now)
         if self._controller_registration is not None:
-            self._controller_registration.poke(now, out)
+            self._controller_registration.send_now(now, out)
         if self._broker_registration is not None:
-            self._broker_registration.poke(now, out)
+            self._broker_registration.send_now(now, out)
         elif self.stage is Stage.JOINING:
             self._ready(out)
 
@@ -311,7 +311,7 @@ class Life:
             own = broker.metadata.image.brokers.get(NodeId(broker.config.node_id))
             if own is None or own.fenced:
                 # The cluster has fenced this broker, or removed its registration.
-                self._broker_registration.poke(now, out)
+                self._broker_registration.send_now(now, out)
             elif leaves_no_leader(records):
                 self._broker_registration.report_logs(now)
         elif self.stage is Stage.STOPPING and list(broker.metadata.image.brokers) == [broker.config.node_id]:

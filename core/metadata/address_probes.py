@@ -8,7 +8,7 @@ from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.base.observations import FaultKind, Observed
-from odradek.core.cluster.introduction import Introduction, NodeVerdict
+from odradek.core.cluster.introduction import AdmissionResult, Introduction
 from odradek.core.config.values import BrokerConfig
 from odradek.core.metadata.addresses import address_of, address_text
 from odradek.core.metadata.admission import MOVE_PROBE_MS, NodeAdmission
@@ -85,4 +85,4 @@ def _responder(found: Introduction | None, voter: Voter) -> str:
 def is_voter(found: Introduction, voter: Voter) -> bool:
     """Return whether this response to an introduction has come from a controller listener of that very voter."""
     replica = ReplicaKey(NodeId(found.node_id), bytes(found.directory_id))
-    return matches(voter.key, replica) and found.verdict == NodeVerdict.ADMITTED and not found.is_broker_listener
+    return matches(voter.key, replica) and found.verdict == AdmissionResult.ADMITTED and not found.is_broker_listener

@@ -25,16 +25,16 @@ from typing import TYPE_CHECKING, Final, Protocol
 from odradek.core.base.machine import Out
 from odradek.core.base.observations import FaultKind, Observed
 from odradek.core.cluster.identity_probe import IdentityProbe, ProbeDone
+from odradek.core.cluster.inter_broker import InterBrokerClient
 from odradek.core.cluster.introduction import (
     INTRODUCTION_BYTES_MAX,
+    AdmissionResult,
     Introduction,
-    NodeVerdict,
-    may_meet,
+    may_share_cluster,
     read_introduction,
     shown_address,
 )
 from odradek.core.cluster.links import LinkKey, versions_request
-from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.connections.session import Session
 from odradek.core.controller.state import records as r
 from odradek.core.controller.state.era import Era, EraRecord, Origin, era_in, era_record
@@ -181,7 +181,7 @@ class NodeAdmission:
         own.era = era_record(image.era)
         own.has_history = True
         self.generation += 1
-        self._disconnect(lambda peer: not may_meet(own, peer), out)
+        self._disconnect(lambda peer: not may_share_cluster(own, peer), out)
 
     def look_for_original(self, now: Now, out: Out) -> None:
         """If this broker was last registered at another address, find out whether it still runs there. Copies of all
@@ -198,7 +198,7 @@ class NodeAdmission:
                 self.probe(address, MOVE_PROBE_MS, self._previous_address_probed, now, out)
 
     def _previous_address_probed(self, found: Introduction | None, now: Now, out: Out) -> None:
-        if found is not None and found.verdict == NodeVerdict.CLONE:
+        if found is not None and found.verdict == AdmissionResult.CLONE:
             self._refused_as_second_process(found, out)
 
     def probe(self, address: Endpoint, timeout_ms: int, done: ProbeDone, now: Now, out: Out) -> None:
@@ -221,11 +221,11 @@ class NodeAdmission:
             return True
         if peer.cluster_id != self._own.cluster_id:
             return False
-        if peer.verdict == NodeVerdict.OTHER_HISTORY or not may_meet(self._own, peer):
+        if peer.verdict == AdmissionResult.OTHER_HISTORY or not may_share_cluster(self._own, peer):
             self._refused_by_other_history(peer, out)
             return False
         self._foreign_voters.discard(peer.node_id)
-        if peer.verdict != NodeVerdict.ADMITTED:
+        if peer.verdict != AdmissionResult.ADMITTED:
             self._refused_as_second_process(peer, out)
             return False
         self._remember_voter(link, peer)
@@ -253,7 +253,7 @@ class NodeAdmission:
         directory of its own goes on trying, as in Kafka, because it may be meant as a replacement."""
         detail = f"already runs in another process, so node {peer.node_id} at {shown_address(peer)} refuses this one"
         out.emit(Observed(self._own.node_id, SECOND_PROCESS, detail, REPORTED_MS))
-        if peer.verdict == NodeVerdict.CLONE:
+        if peer.verdict == AdmissionResult.CLONE:
             self._host.not_admitted(f"node {self._own.node_id} {detail}. {SECOND_PROCESS.advice}", out)
 
     def _report_other_history(self, peer: Introduction, out: Out) -> str:
@@ -269,7 +269,7 @@ class NodeAdmission:
         if peer.cluster_id != self._own.cluster_id:
             # The quorum's requests have Kafka's error for this. A stranger gets no information about this node.
             is_quorum = self._is_at_controller_listener(session)
-            refusal = Introduction(era=EraRecord(), verdict=int(NodeVerdict.OTHER_HISTORY))
+            refusal = Introduction(era=EraRecord(), verdict=int(AdmissionResult.OTHER_HISTORY))
             respond(b"" if is_quorum or peer.is_probe else encode_struct(refusal, 0), out)
             return
         if self._is_at_controller_listener(session):
@@ -293,7 +293,9 @@ class NodeAdmission:
         reaches itself proves nothing, and counts only if it is the sole voter."""
         raft = self._metadata.raft
         assert raft is not None
-        is_witness = may_meet(self._own, peer) and (peer.node_id != raft.key.id or len(raft.voters.voters) == 1)
+        is_witness = may_share_cluster(self._own, peer) and (
+            peer.node_id != raft.key.id or len(raft.voters.voters) == 1
+        )
         is_listed = peer.dialled_address in map(address_text, raft.voters.endpoints_of(raft.key.id))
         if is_witness and peer.dialled_address in map(address_text, raft.me.endpoints) and not is_listed:
             raft.address_confirmed(raft.me, now, out)
@@ -319,7 +321,7 @@ class NodeAdmission:
     def _address_to_probe(self, peer: Introduction) -> Endpoint | None:
         """Return the known address of the peer's node, if there is a sign that another process may run there."""
         node, image = NodeId(peer.node_id), self._metadata.image
-        if peer.is_probe or node == self._own.node_id or not may_meet(self._own, peer):
+        if peer.is_probe or node == self._own.node_id or not may_share_cluster(self._own, peer):
             return None
         connected = [other.incarnation_id for other in self._admitted.values() if other.node_id == node]
         address = self.known_address(node)
@@ -337,28 +339,30 @@ class NodeAdmission:
         voters = self._metadata.raft.voters
         if endpoints := voters.endpoints_of(node):
             return address_of(node, endpoints, voters, self._broker.config)._replace(name="")
-        listener = Neighbour(self._broker, node, PROBE_LANE).address
+        listener = InterBrokerClient(self._broker, node, PROBE_LANE).address
         return None if listener is None else Endpoint(listener.name, listener.host, listener.port)
 
     def _probed(
         self, session: Session, peer: Introduction, respond: Respond, found: Introduction | None, now: Now, out: Out
     ) -> None:
         self._waiting -= 1
-        if not session.closing and self._decide(session, peer, found, respond, out) is NodeVerdict.ADMITTED:
+        if not session.closing and self._decide(session, peer, found, respond, out) is AdmissionResult.ADMITTED:
             # If the former process was only paused, it must be admitted anew.
             self._disconnect(partial(_are_rivals, peer), out)
 
     def _decide(
         self, session: Session, peer: Introduction, running: Introduction | None, respond: Respond, out: Out
-    ) -> NodeVerdict:
+    ) -> AdmissionResult:
         """Send the verdict on `peer`. `running` is a process that is known to run: this one, or one that was probed."""
-        verdict = NodeVerdict.ADMITTED
-        if not may_meet(self._own, peer):
-            verdict = NodeVerdict.OTHER_HISTORY
+        verdict = AdmissionResult.ADMITTED
+        if not may_share_cluster(self._own, peer):
+            verdict = AdmissionResult.OTHER_HISTORY
             if not peer.is_probe:
                 self._report_other_history(peer, out)
         elif running is not None and _are_rivals(peer, running):
-            verdict = NodeVerdict.CLONE if peer.directory_id == running.directory_id else NodeVerdict.SECOND_PROCESS
+            verdict = (
+                AdmissionResult.CLONE if peer.directory_id == running.directory_id else AdmissionResult.SECOND_PROCESS
+            )
             first, second = shown_address(running), shown_address(peer)
             detail = f"runs at {first}, and a second process with its id, at {second}, was refused"
             out.emit(Observed(peer.node_id, SECOND_PROCESS, f"{detail} (from {session.peer[0]})", REPORTED_MS))
@@ -399,7 +403,7 @@ class NodeAdmission:
             text = address_text(Endpoint(listener.name, listener.host, listener.port))
             if len(listeners) == 1 or text in self._last_addresses.get(node, ()):
                 return listener
-        return Neighbour(self._broker, node, PROBE_LANE).address
+        return InterBrokerClient(self._broker, node, PROBE_LANE).address
 
     def closed(self, conn: ConnId) -> None:
         """Forget a connection that has closed."""
@@ -423,4 +427,8 @@ def _is_new_sole_voter(metadata: MetadataLog) -> bool:
 
 def _are_rivals(first: Introduction, second: Introduction) -> bool:
     """Whether these are two processes of one node."""
-    return first.node_id == second.node_id and first.incarnation_id != second.incarnation_id and may_meet(first, second)
+    return (
+        first.node_id == second.node_id
+        and first.incarnation_id != second.incarnation_id
+        and may_share_cluster(first, second)
+    )

@@ -17,7 +17,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
-from odradek.core.cluster.introduction import Introduction, NodeVerdict
+from odradek.core.cluster.introduction import AdmissionResult, Introduction
 from odradek.core.controller.state.era import era_in
 from odradek.core.metadata.addresses import address_of
 from odradek.core.metadata.ports import MetadataServices
@@ -90,7 +90,7 @@ class FirstElection:
 
     def _probed(self, node: NodeId, found: Introduction | None, now: Now, out: Out) -> None:
         era = self._metadata.image.era
-        if found is None or found.node_id != node or found.verdict != NodeVerdict.ADMITTED:
+        if found is None or found.node_id != node or found.verdict != AdmissionResult.ADMITTED:
             self._is_ahead.pop(node, None)
         elif era.is_proposed_copy:
             self._is_ahead[node] = era_in(found.era).parent_end > era.parent_end

@@ -47,7 +47,7 @@ class ControllerSession(Protocol):
     def in_session(self, since: Instant, now: Now) -> bool:
         """Whether the controller had not fenced this broker at the time `since`."""
 
-    def poke(self, now: Now, out: Out) -> None:
+    def send_now(self, now: Now, out: Out) -> None:
         """Send a heartbeat now."""
 
 
@@ -237,7 +237,7 @@ class Leadership:
 
     def _renew(self, check: LeadershipCheck, now: Now, out: Out) -> None:
         if check.open and self.session is not None and check.session_suffices:
-            self.session.poke(now, out)
+            self.session.send_now(now, out)
 
     def _send_requests(self, check: LeadershipCheck, now: Now, out: Out) -> None:
         self._renew(check, now, out)

@@ -32,11 +32,11 @@ class InitProducerIdCall:
         self.broker = broker
         self.call = call
 
-    def given(self, producer_id: int, out: Out) -> None:
+    def on_producer_id(self, producer_id: int, out: Out) -> None:
         """Respond with the new producer id, and epoch 0."""
         self.broker.reply(self.call, InitProducerIdResponse(producer_id=producer_id, producer_epoch=0), out)
 
-    def denied(self, out: Out) -> None:
+    def on_no_producer_id(self, out: Out) -> None:
         """Respond with COORDINATOR_LOAD_IN_PROGRESS when no producer id can be reserved now, whatever the reason.
 
         Kafka uses this error too, and it is the only one that all clients retry. After COORDINATOR_NOT_AVAILABLE, some

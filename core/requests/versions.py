@@ -134,7 +134,9 @@ def _as_the_controller(broker: Broker, handlers: Handlers, ranges: tuple[ApiVers
     """Yield the version ranges, with those of forwarded APIs narrowed to what the active controller supports too. In a
     rolling upgrade it may be older than this node, or newer."""
     controller = broker.metadata.controller_address
-    controller_ranges = {} if controller is None else broker.links.ranges(CONTROL, controller.host, controller.port)
+    controller_ranges = (
+        {} if controller is None else broker.links.api_versions(CONTROL, controller.host, controller.port)
+    )
     for api in ranges:
         if not controller_ranges or not handlers[api.api_key, api.max_version].forwarded:
             yield api

@@ -15,8 +15,8 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Final, NamedTuple
 
 from odradek.core.base.machine import Out
+from odradek.core.cluster.inter_broker import REPLICATION_LANE, InterBrokerClient
 from odradek.core.cluster.links import CONNECT_ONLY_LANE
-from odradek.core.cluster.neighbours import REPLICATION_LANE, Neighbour
 from odradek.core.controller.partitions.sites import Groups, Site, failure_domains
 from odradek.core.metadata.admission import PROBE_LANE
 from odradek.core.replica.config import STALL_MS
@@ -197,7 +197,7 @@ class LinkObserver:
 
     def _broker_target(self, node: NodeId) -> PeerListener | None:
         """Return the inter-broker listener of a node, if it is a running broker."""
-        address = Neighbour(self._broker, node, LANE).address if node in self._members.brokers else None
+        address = InterBrokerClient(self._broker, node, LANE).address if node in self._members.brokers else None
         return None if address is None else PeerListener(node, address.host, address.port, address.name)
 
     def _voter_target(self, node: NodeId) -> PeerListener | None:

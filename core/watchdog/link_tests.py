@@ -67,7 +67,7 @@ class Exchange:
         if why is RequestFailure.LOGIN_REFUSED:
             self.state = LinkState.DENIED
         else:
-            self.state = LinkState.NO_RESPONSE if why.sent else LinkState.NO_CONNECTION
+            self.state = LinkState.NO_RESPONSE if why.may_have_arrived else LinkState.NO_CONNECTION
 
 
 class PatientExchange(Exchange):

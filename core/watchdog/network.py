@@ -21,7 +21,7 @@ from typing import Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.base.observations import FaultKind
-from odradek.core.cluster.neighbours import Neighbour
+from odradek.core.cluster.inter_broker import InterBrokerClient
 from odradek.core.config.address import Address
 from odradek.core.controller.partitions.sites import Site, broker_sites
 from odradek.core.controller.state import level
@@ -309,7 +309,7 @@ class NetworkWatch:
             return kind, f"runs, but its links with {peers} fail: {_symptoms(failed)}"
         if any(link.target not in blamed for link in failed):
             return CUT_OFF, f"cannot connect to {peers}, although they run"
-        address = Neighbour(self._broker, node, LANE).address
+        address = InterBrokerClient(self._broker, node, LANE).address
         advertised = "" if address is None else f"; it advertises {Address(address.host, address.port)}"
         return UNREACHABLE, f"runs, but cannot be reached by {peers}{advertised}"
 

@@ -14,8 +14,8 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.core.base.machine import Out
+from odradek.core.cluster.inter_broker import InterBrokerClient
 from odradek.core.cluster.links import RequestFailure
-from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.config.node import BROKER_ROLE
 from odradek.core.controller.state import level
 from odradek.core.metadata.addresses import address_of
@@ -177,7 +177,7 @@ class PeerChecks:
         others = [node for node in metadata.image.brokers if node != config.node_id]
         ring = sorted(others, key=lambda node: (node < config.node_id, node))
         for node in dict.fromkeys(ring[:NEIGHBOURS_PER_SIDE] + ring[-NEIGHBOURS_PER_SIDE:]):
-            if (address := Neighbour(self.broker, node, LANE).address) is not None:
+            if (address := InterBrokerClient(self.broker, node, LANE).address) is not None:
                 yield PeerListener(node, address.host, address.port, address.name)
 
     def begin_check(self) -> None:

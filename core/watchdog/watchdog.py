@@ -281,7 +281,7 @@ class Watchdog:
         broker, registration = self._broker, self._registration
         if was_paused:
             broker.replicas.following.resumed_at = now.mono
-        is_serving = registration is None or (broker.ready and registration.state is RegistrationState.IN)
+        is_serving = registration is None or (broker.ready and registration.state is RegistrationState.RUNNING)
         is_witness = not broker.ready and self._is_witness_as_voter()
         if not (is_witness or level.reached(broker.metadata.image, level.LINK_JUDGEMENT)):
             quorum_checks = 0 if self._quorum_epoch is None else self._quorum_checks

@@ -19,7 +19,7 @@ from odradek.io.base.system_support import UNIX
 _MODULES_BY_PACKAGE: Final = {
     "core": "node types",
     "core.base": "machine timers traffic work",
-    "core.cluster": "controllers links neighbours",
+    "core.cluster": "controllers inter_broker links",
     "core.connections": "backlog fetch_positions fetch_sessions served session",
     "core.kernel": "broker",
     "core.log": "store",

@@ -48,7 +48,7 @@ def moves_leaders_unannounced(routine):
 def ends_the_heartbeats(routine):
     routine.checker.expect_new_leaders()
     host = next(host for host in routine.operator.hosts if host.node.broker.metadata.controller is None)
-    host.node.life._broker_registration.state = RegistrationState.GONE
+    host.node.life._broker_registration.state = RegistrationState.STOPPED
     yield Sleep(20_000)
 
 

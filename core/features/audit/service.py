@@ -261,7 +261,7 @@ class AutomaticCreation:
 
     def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
         """Log the topics with the outcome `unknown` if the request may have reached the controller."""
-        if why.sent:
+        if why.may_have_arrived:
             for change in self._changes:
                 self._log.changed(self._line, change._replace(routine=True), now.mono, out)
         self._requester.on_no_response(why, now, out)

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.controllers import InternalSession
+from odradek.core.cluster.inter_broker import InterBrokerClient
 from odradek.core.cluster.links import Requester
-from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.cluster.new_topics import CREATE_MS, auto_created_topic
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, received_code
@@ -48,7 +48,7 @@ class SharePeers:
             call = Call(session, key, APIS[key].settled, 0, None, body, 0, now.mono)
             broker.serve_own(call, now, out)
         else:
-            Neighbour(broker, node, f"shares-{key}").send_request(body, REQUEST_TIMEOUT_MS, requester, now, out)
+            InterBrokerClient(broker, node, f"shares-{key}").send_request(body, REQUEST_TIMEOUT_MS, requester, now, out)
 
     def create(self, name: str, settings: Mapping[str, str], now: Now, out: Out) -> None:
         """Send CreateTopics to the controller, unless that was done for this topic within CREATE_AGAIN_MS."""

@@ -11,8 +11,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar
 
 from odradek.core.base.machine import Out
+from odradek.core.cluster.inter_broker import InterBrokerClient
 from odradek.core.cluster.links import RequestFailure
-from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.types import NodeId, Now
 
 if TYPE_CHECKING:
@@ -67,7 +67,9 @@ class Batcher(Generic[T]):
                 del queue[:ITEMS_MAX]
                 self._in_flight[node] += 1
                 request = self._owner.request_for(sent.items)
-                Neighbour(self._broker, node, self._lane).send_request(request, REQUEST_TIMEOUT_MS, sent, now, out)
+                InterBrokerClient(self._broker, node, self._lane).send_request(
+                    request, REQUEST_TIMEOUT_MS, sent, now, out
+                )
 
     def ended(self, sent: SentBatch[T], response: Any | None, now: Now, out: Out) -> None:
         """Complete a request; `response` is None if it failed. The items queued for the same broker then fail too,

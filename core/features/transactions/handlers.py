@@ -103,14 +103,14 @@ class TxnCall:
     def _want_id(self, broker: Broker, call: Call, now: Now, out: Out) -> None:
         broker.producer_ids.request_id(self, now, out)
 
-    def given(self, producer_id: int, out: Out) -> None:
+    def on_producer_id(self, producer_id: int, out: Out) -> None:
         """Send the request again with the new producer id (see `ProducerIdWaiter`). Id 0 is not used, because some
         clients send it for "none"."""
         assert not isinstance(self.request, TxnAddRequest)
         self.request = self.request._replace(fresh_id=producer_id or NO_PRODUCER)
         out.emit(CallUnblocked(self.call, self.send))
 
-    def denied(self, out: Out) -> None:
+    def on_no_producer_id(self, out: Out) -> None:
         """Respond with a retriable error, because no producer id is available now (see `ProducerIdWaiter`)."""
         self.on_shard_response(TxnResponse(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS), out)
 

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.backoff import ExponentialBackoff
 from odradek.core.base.machine import Out
+from odradek.core.cluster.inter_broker import InterBrokerClient
 from odradek.core.cluster.links import RequestFailure
-from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.connections.session import Call, CallUnblocked
 from odradek.core.controller.state.names import TRANSACTIONS_TOPIC
 from odradek.core.coordinator.routing import txn_shard_of
@@ -130,7 +130,7 @@ class MarkerWait:
             if node != self.broker.config.node_id:
                 self._in_flight += 1
                 request = DescribeTransactionsRequest(transactional_ids=tuple(txn_ids))
-                Neighbour(self.broker, node, LANE).send_request(request, 2 * COMMIT_WAIT_MS, self, now, out)
+                InterBrokerClient(self.broker, node, LANE).send_request(request, 2 * COMMIT_WAIT_MS, self, now, out)
 
     def on_response(self, body: DescribeTransactionsResponse, now: Now, out: Out) -> None:
         """Stop waiting for the transactions that a remote coordinator reports as not ending."""

@@ -7,7 +7,7 @@ import pytest
 from odradek.core.base.facts import ReplicaDamaged
 from odradek.core.base.machine import Out
 from odradek.core.base.timers import Timers
-from odradek.core.cluster.damaged_replicas import ALONE, COPIED, RETRY_MS, DamagedReplicas
+from odradek.core.cluster.damaged_replicas import DAMAGED_WITH_A_COPY, DAMAGED_WITHOUT_A_COPY, RETRY_MS, DamagedReplicas
 from odradek.core.cluster.links import RequestFailure
 from odradek.core.effects import Note
 from odradek.core.errors import ErrorCode
@@ -132,5 +132,5 @@ def test_the_operator_is_told_once_and_what_to_do() -> None:
         partition = TopicPartition(desk.broker.topics["t"].id, number)
         desk.damaged.found(ReplicaDamaged(partition), desk.now, out)
     told = [(effect.text, effect.fields["partition"]) for effect in out.effects if isinstance(effect, Note)]
-    assert told == [(COPIED, 0), (ALONE, 1)]
+    assert told == [(DAMAGED_WITH_A_COPY, 0), (DAMAGED_WITHOUT_A_COPY, 1)]
     assert all(effect.fields["level"] == "error" for effect in out.effects if isinstance(effect, Note))

@@ -146,7 +146,7 @@ def test_a_leader_that_insists_is_not_asked_for_without_a_pause(desk: Desk) -> N
 
 
 def lost(desk: Desk) -> None:
-    desk.wishes.on_no_response(RequestFailure.BROKEN, desk.now, desk.out)
+    desk.wishes.on_no_response(RequestFailure.DISCONNECTED, desk.now, desk.out)
 
 
 def stale(desk: Desk) -> None:

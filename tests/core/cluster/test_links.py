@@ -258,7 +258,7 @@ def late_after_slow_connecting():
     bench.sleep(700)
     conn = bench.connect()
     bench.sleep(300)
-    assert first.ends == [RequestFailure.LATE]
+    assert first.ends == [RequestFailure.TIMED_OUT]
     return bench, first, conn
 
 
@@ -269,7 +269,7 @@ def test_a_retry_uses_the_connection_on_which_the_first_attempt_has_spent_its_ti
     for _ in range(2):
         bench.do("received", conn, bench.peers[conn].answer(EVERYTHING))
 
-    assert first.ends == [RequestFailure.LATE]
+    assert first.ends == [RequestFailure.TIMED_OUT]
     assert [type(end) for end in retry.ends] == [HeartbeatResponse]
     assert list(bench.peers) == [conn]
 
@@ -282,7 +282,7 @@ def test_that_connection_is_closed_when_the_request_has_been_in_flight_for_its_w
     bench.sleep(1)
 
     assert not bench.peers[conn].open
-    assert first.ends == [RequestFailure.LATE]
+    assert first.ends == [RequestFailure.TIMED_OUT]
 
 
 def test_a_request_that_has_ended_does_not_keep_its_link_from_being_disconnected():
@@ -293,7 +293,7 @@ def test_a_request_that_has_ended_does_not_keep_its_link_from_being_disconnected
     bench.sleep(1000)
 
     assert out.effects == [Close(conn)]
-    assert first.ends == [RequestFailure.LATE]
+    assert first.ends == [RequestFailure.TIMED_OUT]
 
 
 def test_a_late_answer_ends_the_connection_and_all_that_waited_for_it() -> None:
@@ -304,11 +304,11 @@ def test_a_late_answer_ends_the_connection_and_all_that_waited_for_it() -> None:
     bench.sleep(1000)
 
     assert [one.ends for one in (slow, quick, waiting)] == [
-        [RequestFailure.BROKEN],
-        [RequestFailure.LATE],
+        [RequestFailure.DISCONNECTED],
+        [RequestFailure.TIMED_OUT],
         [RequestFailure.UNREACHABLE],
     ]
-    assert [one.ends[0].sent for one in (slow, quick, waiting)] == [True, True, False]
+    assert [one.ends[0].may_have_arrived for one in (slow, quick, waiting)] == [True, True, False]
     assert not bench.peers[conn].open
     bench.do("closed", conn)
     assert "another node did not answer in time" in bench.notes
@@ -324,7 +324,7 @@ def test_a_request_that_was_never_sent_ends_alone_when_its_time_is_over() -> Non
     conn = bench.connect()
     behind = bench.ask(timeout_ms=10)
     bench.sleep(10)
-    assert behind.ends == [RequestFailure.CROWDED]
+    assert behind.ends == [RequestFailure.QUEUE_FULL]
     assert bench.peers[conn].open and not any(one.ends for one in sent)
 
 
@@ -335,7 +335,7 @@ def test_at_most_so_many_requests_are_in_flight_and_so_many_wait() -> None:
     more = [bench.ask() for _ in range(5)]
     assert len(bench.peers[conn].requests) == 2
     bench.sleep(0)
-    assert [one.ends for one in more] == [[], [], [], [], [RequestFailure.CROWDED]]
+    assert [one.ends for one in more] == [[], [], [], [], [RequestFailure.QUEUE_FULL]]
     for _ in range(5):
         bench.answer(conn)
     assert all(len(one.ends) == 1 for one in (first, *more))
@@ -345,7 +345,7 @@ def test_only_so_many_lanes_are_opened() -> None:
     bench = Bench()
     asked = [bench.ask(port=port) for port in range(5)]
     bench.sleep(0)
-    assert [one.ends for one in asked] == [[], [], [], [], [RequestFailure.CROWDED]]
+    assert [one.ends for one in asked] == [[], [], [], [], [RequestFailure.QUEUE_FULL]]
     assert "too many lanes to other nodes" in bench.notes
 
 
@@ -409,7 +409,7 @@ def test_an_abandoned_link_fails_its_waiting_request_and_is_closed() -> None:
 
     bench.do("abandon", "a", "there", 1)
 
-    assert requester.ends == [RequestFailure.BROKEN]
+    assert requester.ends == [RequestFailure.DISCONNECTED]
     assert not bench.peers[conn].open
 
 
@@ -448,7 +448,7 @@ def test_an_answer_to_another_request_ends_the_connection() -> None:
     conn = bench.connect()
     bench.peers[conn].requests.popleft()
     bench.answer(conn)
-    assert [one.ends for one in asked] == [[RequestFailure.GARBLED], [RequestFailure.BROKEN]]
+    assert [one.ends for one in asked] == [[RequestFailure.MALFORMED_RESPONSE], [RequestFailure.DISCONNECTED]]
     assert "another node sent a response that cannot be decoded" in bench.notes
 
 
@@ -540,7 +540,7 @@ class Network(RuleBasedStateMachine):
         for link in links.values():
             assert len(link.sent) <= limits.link_requests_in_flight
             assert len(link.queued) <= limits.link_requests_waiting
-            assert link.stage is not LinkStage.AWAY or not (link.sent or link.queued)
+            assert link.stage is not LinkStage.CLOSED or not (link.sent or link.queued)
 
     @invariant()
     def the_node_knows_which_connections_it_has(self) -> None:

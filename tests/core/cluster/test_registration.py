@@ -12,7 +12,7 @@ from odradek.core.cluster.registration import (
     RETRY_MS,
     BrokerRegistration,
     RegistrationState,
-    registration,
+    registration_request,
 )
 from odradek.core.controller.brokers.brokers import FATAL_REGISTRATION_ERRORS
 from odradek.core.errors import ErrorCode
@@ -42,7 +42,7 @@ class Desk:
         self.out = Out()
         self.asked: list[Any] = []
         self.told: list[str] = []
-        request = registration(self.broker, DIRECTORY, True, self.broker.rng)
+        request = registration_request(self.broker, DIRECTORY, True, self.broker.rng)
         self.membership = BrokerRegistration(self.broker, request, self)
 
     def send_request(self, body: Any, timeout_ms: int, requester: Any, now: Now, out: Out) -> None:
@@ -90,7 +90,7 @@ class Desk:
 @pytest.fixture
 def desk() -> Desk:
     desk = Desk()
-    desk.membership.poke(desk.now, desk.out)
+    desk.membership.send_now(desk.now, desk.out)
     return desk
 
 
@@ -125,12 +125,12 @@ def test_a_heartbeat_proves_nothing_about_a_later_time(joined: Desk) -> None:
 
 
 def test_one_question_is_under_way_at_a_time(desk: Desk) -> None:
-    desk.membership.poke(desk.now, desk.out)
+    desk.membership.send_now(desk.now, desk.out)
     desk.registers()
 
 
 def test_it_registers_with_a_new_controller_at_once(joined: Desk) -> None:
-    joined.membership.poke(joined.now, joined.out)
+    joined.membership.send_now(joined.now, joined.out)
     joined.heartbeat()
 
 
@@ -166,17 +166,17 @@ def test_a_broker_that_is_refused_for_good_gives_the_reason_and_stops_asking(des
 # What it reports -----------------------------------------------------------------------------------------------------
 
 
-def test_only_after_a_clean_stop_does_it_claim_that_its_logs_are_whole() -> None:
+def test_only_after_a_clean_stop_does_it_claim_that_its_logs_are_complete() -> None:
     broker = Lab().boot().node.broker
     (own,) = broker.metadata.image.brokers[broker.config.node_id].log_dirs
-    epochs = [registration(broker, own, clean, broker.rng).previous_broker_epoch for clean in (True, False)]
+    epochs = [registration_request(broker, own, clean, broker.rng).previous_broker_epoch for clean in (True, False)]
     assert epochs == [broker.epoch, -1]
 
 
 def test_an_empty_directory_does_not_claim_the_logs_of_the_one_that_it_replaced() -> None:
     """A process was killed there after it had read the metadata, and before it could register."""
     broker = Lab().boot().node.broker
-    assert registration(broker, b"another id", True, broker.rng).previous_broker_epoch == -1
+    assert registration_request(broker, b"another id", True, broker.rng).previous_broker_epoch == -1
 
 
 def test_it_registers_with_the_addresses_that_it_advertises() -> None:
@@ -210,7 +210,7 @@ def test_without_a_controller_it_stops_soon(joined: Desk, broken: bool) -> None:
         assert joined.told == ["joined"]
         if broken and joined.asked:
             joined.takes()
-            joined.membership.on_no_response(RequestFailure.BROKEN, joined.now, joined.out)
+            joined.membership.on_no_response(RequestFailure.DISCONNECTED, joined.now, joined.out)
         joined.waits(RETRY_MS)
     assert joined.told == ["joined", "left"]
     assert "stopped without the controller's permission" in [effect.text for effect in joined.out.effects]  # type: ignore[union-attr]
@@ -219,7 +219,7 @@ def test_without_a_controller_it_stops_soon(joined: Desk, broken: bool) -> None:
 def test_a_broker_that_has_left_ignores_answers_and_sends_nothing(desk: Desk) -> None:
     desk.membership.leave(10_000, desk.now, desk.out)
     desk.registers()
-    desk.membership.on_no_response(RequestFailure.LATE, desk.now, desk.out)
-    desk.membership.poke(desk.now, desk.out)
+    desk.membership.on_no_response(RequestFailure.TIMED_OUT, desk.now, desk.out)
+    desk.membership.send_now(desk.now, desk.out)
     desk.waits(HEARTBEAT_MS)
-    assert (desk.told, desk.asked, desk.membership.state) == (["left"], [], RegistrationState.GONE)
+    assert (desk.told, desk.asked, desk.membership.state) == (["left"], [], RegistrationState.STOPPED)

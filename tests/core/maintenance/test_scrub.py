@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from odradek.core import effects as ef
-from odradek.core.cluster.damaged_replicas import ALONE, COPIED
+from odradek.core.cluster.damaged_replicas import DAMAGED_WITH_A_COPY, DAMAGED_WITHOUT_A_COPY
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.log.partition.log import Log
@@ -50,7 +50,7 @@ def test_damage_of_the_only_replica_is_told_and_never_served(segment: int) -> No
 
     lab.sleep(PERIOD_MS)
 
-    (told,) = [note for note in lab.notes if note.text == ALONE]
+    (told,) = [note for note in lab.notes if note.text == DAMAGED_WITHOUT_A_COPY]
     assert log.segments[segment].file in told.fields["why"]
     assert passes(lab) == 1
     assert fetch(lab.connect(), "t", 0).error_code == ErrorCode.KAFKA_STORAGE_ERROR
@@ -68,7 +68,7 @@ def test_a_flip_in_any_field_of_a_header_is_found_by_a_process_that_knows_no_bou
             copy[log.segments[1].file][number * log.size // 7 + at] ^= 1 << rng.randrange(8)
             lab = Lab(copy, CONFIG, limits).boot()
             lab.sleep(PERIOD_MS)
-            assert lab.noted(ALONE), (number, at)
+            assert lab.noted(DAMAGED_WITHOUT_A_COPY), (number, at)
 
 
 def test_a_node_that_restarts_more_often_than_a_pass_takes_ends_the_pass_and_then_waits() -> None:
@@ -138,7 +138,7 @@ def test_a_damaged_replica_is_copied_again(leads: bool) -> None:
     lab.files[file][100] ^= 1
 
     assert cluster.run(60_000, lambda: lab.files.get(file) == intact and len(topics["t"].partitions[0].isr) == 3)
-    assert lab.noted(COPIED)
+    assert lab.noted(DAMAGED_WITH_A_COPY)
 
 
 def test_a_segment_without_an_index_is_checked_at_about_the_same_rate() -> None:

@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from odradek.core.cluster.introduction import Introduction, NodeVerdict, read_introduction
+from odradek.core.cluster.introduction import AdmissionResult, Introduction, read_introduction
 from odradek.core.cluster.links import versions_request
 from odradek.core.controller.state.era import LINEAGE_MAX, Era, Origin, era_record, have_one_history
 from odradek.core.metadata.first_election import FOUNDING_WAITS
@@ -151,6 +151,6 @@ def test_requests_of_other_histories_stop_no_node():
     for node in (1, 2, 3):
         stranger = Introduction(cluster_id="town", node_id=node, has_history=True, era=era_record(recovered(OTHER)))
         response = cluster.request(1, versions_request(encode_struct(stranger, 0)), 4)
-        assert read_introduction(response.introduction).verdict == NodeVerdict.OTHER_HISTORY
+        assert read_introduction(response.introduction).verdict == AdmissionResult.OTHER_HISTORY
     cluster.write()
     assert cluster.is_in_sync(1, 2, 3)

@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core.base.notes import NOT_ALONE
-from odradek.core.cluster.introduction import Introduction, NodeVerdict, read_introduction
+from odradek.core.cluster.introduction import AdmissionResult, Introduction, read_introduction
 from odradek.core.cluster.links import versions_request
 from odradek.core.controller.state.era import Era, Origin, era_record
 from odradek.core.errors import ErrorCode
@@ -211,7 +211,7 @@ def test_the_introduction_of_a_larger_quorum_of_release_0_9_stops_no_sole_voter(
 
     response = cluster.request(1, request, 4, among_nodes=among_nodes)
 
-    assert read_introduction(response.introduction).verdict == NodeVerdict.OTHER_HISTORY
+    assert read_introduction(response.introduction).verdict == AdmissionResult.OTHER_HISTORY
     assert keeps_serving(cluster, 1)
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.cluster.introduction import Introduction, NodeVerdict
+from odradek.core.cluster.introduction import AdmissionResult, Introduction
 from odradek.core.cluster.links import LinkKey
 from odradek.core.controller.state.era import EraRecord
 from odradek.core.errors import ErrorCode
@@ -65,7 +65,7 @@ def test_a_controller_whose_registration_has_gone_is_not_taken_for_a_starting_on
     standby = next(node for node in (1, 2, 3) if node != cluster.controller)
     metadata = node_of(cluster, standby).broker.metadata
     del metadata.image.controllers[standby]
-    refusal = Introduction(cluster_id="town", node_id=BROKER, era=EraRecord(), verdict=int(NodeVerdict.CLONE))
+    refusal = Introduction(cluster_id="town", node_id=BROKER, era=EraRecord(), verdict=int(AdmissionResult.CLONE))
 
     link = LinkKey("quorum", "127.0.0.1", 1)
 

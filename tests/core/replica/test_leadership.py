@@ -124,7 +124,7 @@ class Session:
     def in_session(self, since, now):
         return self.heard >= since
 
-    def poke(self, now, out):
+    def send_now(self, now, out):
         self.pokes += 1
 
 

@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from odradek.core.cluster.neighbours import Neighbour
+from odradek.core.cluster.inter_broker import InterBrokerClient
 from odradek.core.errors import ErrorCode
 from odradek.core.requests.fetch import handler, tail
 from odradek.core.requests.fetch.consumer_tail import ConsumerTailFetch
@@ -141,7 +141,7 @@ def test_nodes_send_the_same_bytes_at_the_same_times_on_both_paths(seed, monkeyp
     responses = [count_calls(monkeypatch, reader, "respond") for reader in (FollowerTailFetch, ConsumerTailFetch)]
     fast = live(seed)
     monkeypatch.setattr(handler, "needs_tail_fetch", lambda *_: False)
-    monkeypatch.setattr(Neighbour, "send_plain_fetch", lambda *_: False)
+    monkeypatch.setattr(InterBrokerClient, "send_plain_fetch", lambda *_: False)
 
     general = live(seed)
 

@@ -75,8 +75,8 @@ def test_what_is_passed_on_is_advertised_as_the_controller_has_it() -> None:
     other = next(node for node in cluster.labs if node != cluster.controller)
     where = cluster.labs[other].node.broker.metadata.controller_address
     link = cluster.labs[other].node.broker.links.links[LinkKey(LANE, where.host, where.port)]
-    del link.ranges[57]
-    link.ranges |= {1: (4, 5), 19: (3, 6)}
+    del link.api_versions[57]
+    link.api_versions |= {1: (4, 5), 19: (3, 6)}
 
     told = {
         api.api_key: (api.min_version, api.max_version)

@@ -146,7 +146,7 @@ def test_a_partition_behind_the_request_lets_the_answer_come_late() -> None:
     two.net.block(("n2", "*"), 2000)
     asked = two.ask(timeout_ms=500)
     two.run(1000)
-    assert asked.ends == [RequestFailure.LATE]
+    assert asked.ends == [RequestFailure.TIMED_OUT]
     assert (two.told(Opened), two.told(Closed)) == (1, 1)
 
 
@@ -157,7 +157,7 @@ def test_a_node_that_dies_takes_its_connections_with_it_and_is_reached_again() -
     two.hosts[1].kill()
     asked = two.ask()
     two.run(1000)
-    assert asked.ends in ([RequestFailure.BROKEN], [RequestFailure.UNREACHABLE])
+    assert asked.ends in ([RequestFailure.DISCONNECTED], [RequestFailure.UNREACHABLE])
 
     two.hosts[1].start()
     two.run(2000)
@@ -173,7 +173,7 @@ def test_a_request_is_taken_though_who_sent_it_is_gone() -> None:
     two.net.block(("n1", "n2"), 500)
     asked = two.ask(timeout_ms=200)
     two.run(300)
-    assert asked.ends == [RequestFailure.LATE]
+    assert asked.ends == [RequestFailure.TIMED_OUT]
     heard = len(two.seen.sent)
     two.run(2000)
     assert two.seen.sent[heard:] == [("n2", "n1")]

@@ -3,8 +3,8 @@
 from typing import Any
 
 from odradek.core.base.machine import Out
+from odradek.core.cluster.inter_broker import InterBrokerClient
 from odradek.core.cluster.links import RequestFailure
-from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.types import NodeId, Now
 from odradek.core.wire.metadata import MetadataRequest, MetadataResponse
 from tests.support.lab_cluster import BROKERS, LabCluster
@@ -27,7 +27,7 @@ def asked(cluster: LabCluster, node: int) -> Any:
     """The answer that the first node gets from another."""
     listening = Listening()
     lab = cluster.labs[1]
-    neighbour = Neighbour(lab.node.broker, NodeId(node), "test")
+    neighbour = InterBrokerClient(lab.node.broker, NodeId(node), "test")
     lab.act(lambda now, out: neighbour.send_request(MetadataRequest(), 1_000, listening, now, out))
     assert cluster.run(2_000, lambda: listening.heard)
     return listening.heard[0]
@@ -37,7 +37,7 @@ def test_another_broker_answers_where_it_is_registered() -> None:
     cluster = LabCluster(2)
     assert cluster.run(10_000, lambda: cluster.ready)
     assert isinstance(asked(cluster, 2), MetadataResponse)
-    where = Neighbour(cluster.labs[1].node.broker, NodeId(2), "test").address
+    where = InterBrokerClient(cluster.labs[1].node.broker, NodeId(2), "test").address
     assert where is not None
     assert where.port == BROKERS + 2
 

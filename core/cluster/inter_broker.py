@@ -1,4 +1,4 @@
-"""`Neighbour` sends requests to another broker, at the inter-broker listener that the metadata has for it.
+"""`InterBrokerClient` sends requests to another broker, at the inter-broker listener that the metadata has for it.
 
 Invariant: every request ends exactly once, and never inside `send_request`, as with `links`.
 """
@@ -18,8 +18,8 @@ REPLICATION_LANE: Final = "replica"
 """The lane (see `links`) for the fetches of followers."""
 
 
-class Neighbour:
-    """A neighbour is another broker, reached on one lane (see `links`)."""
+class InterBrokerClient:
+    """The client of one other broker, on one lane (see `links`)."""
 
     __slots__ = ("_broker", "_lane", "_link_key", "_node", "_registration")
 
