@@ -161,7 +161,7 @@ class NodeAdmission:
         introduction = copy(self._own)
         introduction.is_probe = is_probe
         introduction.dialled_address = address_text(address)
-        if self._metadata.raft.history.level == 0 and not is_probe:
+        if self._metadata.raft.history.kraft_version == 0 and not is_probe:
             voters = self._broker.config.controller_quorum_voters
             named = tuple(f"{voter.id}@{address_text(Endpoint('', voter.host, voter.port))}" for voter in voters)
             if sum(map(len, named)) <= FIXED_VOTERS_CHARS_MAX:
@@ -305,7 +305,7 @@ class NodeAdmission:
         their backoff for some seconds, during which a conversion would be refused (see `converted_addresses`)."""
         raft, node = self._metadata.raft, NodeId(peer.node_id)
         assert raft is not None
-        if raft.history.level > 0 or raft.leader != raft.key.id or node == raft.key.id or peer.is_probe:
+        if raft.history.kraft_version > 0 or raft.leader != raft.key.id or node == raft.key.id or peer.is_probe:
             return
         reached = self.reached_voters.get(node)
         is_known = reached is not None and reached.incarnation_id == peer.incarnation_id

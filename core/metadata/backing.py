@@ -39,8 +39,8 @@ class Backing:
         self.log = log
         self.tail = tail
         self.moved: Callable[[Now, Out], None] | None = None
-        """The callback `Raft.moved`. It is called when a disk read that locates or checks batches has finished, so that
-        Raft repeats the operation that needed them."""
+        """The callback `Raft.log_moved`. It is called when a disk read that locates or checks batches has finished, so
+        that Raft repeats the operation that needed them."""
 
     @property
     def start(self) -> Offset:

@@ -334,8 +334,8 @@ class ControllerTasks:
         if not isinstance(role, RaftLeader):
             return False
         high_watermarks: dict[int, Offset] = {self._broker.config.node_id: self._metadata.applied}
-        for key, position in role.positions.items():
-            high_watermarks[key.id] = max(position.high_watermark, high_watermarks.get(key.id, 0))
+        for key, progress in role.replica_progress.items():
+            high_watermarks[key.id] = max(progress.high_watermark, high_watermarks.get(key.id, 0))
         controller = self._metadata.controller
         impaired = () if controller is None else controller.impaired_brokers
         awaited = [node for node in self._metadata.image.live_brokers() if node not in impaired]

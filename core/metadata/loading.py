@@ -21,7 +21,7 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.partition.log import Log
 from odradek.core.metadata.snapshots import SnapshotContent, decode, file_of, snapshot_in
 from odradek.core.metadata.tail import TailBatch, read
-from odradek.core.raft.ballot import ELECTION_FILE, VoteState, decode_election
+from odradek.core.raft.election_store import ELECTION_FILE, ElectionState, decode_election
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.records.batch import Header
@@ -36,7 +36,7 @@ class StoredMetadata:
 
     history: VoterHistory
     """The voter sets from the configuration, the snapshot and the log."""
-    election: VoteState = attrs.field(factory=VoteState)
+    election: ElectionState = attrs.field(factory=ElectionState)
     """The content of the vote file."""
     snapshot: SnapshotId | None = None
     """The id of the newest snapshot, if there is one."""
@@ -51,11 +51,11 @@ class StoredMetadata:
     it. It is not in `batches`, and the log must be truncated there before it is used."""
 
 
-def impossible_epoch(log: Log, election: VoteState) -> str:
+def impossible_epoch(log: Log, election: ElectionState) -> str:
     """Return why the last epoch of the metadata log cannot be true, or "" if it can. `election` is the content of the
     vote file. Without that file, any epoch is possible."""
     epoch = log.epochs.at(log.end - 1) if log.end > log.start else NO_EPOCH
-    if election == VoteState() or epoch <= election.epoch:
+    if election == ElectionState() or epoch <= election.epoch:
         return ""
     return f"a batch has epoch {epoch}, but this node has only reached epoch {election.epoch}"
 
@@ -130,7 +130,7 @@ class Loading:
         snapshot, stored.content = decode(data)
         if snapshot != stored.snapshot:
             raise Refused(ErrorCode.CORRUPT_MESSAGE, f"the metadata snapshot {stored.snapshot} contains {snapshot}")
-        stored.history.begin(snapshot.end, stored.content.voters, stored.content.level)
+        stored.history.begin(snapshot.end, stored.content.voters, stored.content.kraft_version)
 
     # The log (see `Sink`) ----------------------------------------------------------------------------------------
 

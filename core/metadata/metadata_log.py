@@ -51,7 +51,7 @@ from odradek.core.metadata.snapshots import SnapshotRemoved, Snapshots, Snapshot
 from odradek.core.metadata.tail import Tail
 from odradek.core.metadata.waiting import DecisionQueue, DecisionWaiter, ProposedDecision, WrittenDecision
 from odradek.core.raft import ports
-from odradek.core.raft.ballot import ELECTION_FILE, ElectionStored
+from odradek.core.raft.election_store import ELECTION_FILE, ElectionStored
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.labels import QUORUM
 from odradek.core.raft.leader import RaftLeader
@@ -80,7 +80,7 @@ FACTS: Final = (
     ports.LeaderKnown,
     ports.Leading,
     ports.LeadingEnded,
-    ports.LogCut,
+    ports.LogTruncated,
     ports.SnapshotInstalled,
 )
 """The types of the internal messages (facts) from Raft that the node passes to `MetadataLog.on_fact`."""
@@ -129,7 +129,7 @@ class QuorumRequest:
 
     __slots__ = ("_leaderless", "_raft", "_to", "_token")
 
-    def __init__(self, raft: Raft, token: ports.Token, to: Endpoint, leaderless: LeaderlessWarning) -> None:
+    def __init__(self, raft: Raft, token: ports.RequestToken, to: Endpoint, leaderless: LeaderlessWarning) -> None:
         self._raft = raft
         self._token = token
         self._to = to
@@ -233,7 +233,7 @@ class MetadataLog:
             ports.LeaderKnown: self._leader_known,
             ports.Leading: self._leading,
             ports.LeadingEnded: self._leading_ended,
-            ports.LogCut: self._log_cut,
+            ports.LogTruncated: self._log_truncated,
             ports.SnapshotInstalled: self._snapshot_installed,
         }
         """The handler for each type of fact that Raft emits."""
@@ -265,7 +265,7 @@ class MetadataLog:
             self._broker.limits,
             tuple(Endpoint("", host, port) for host, port in self._broker.config.controller_quorum_bootstrap_servers),
         )
-        self.backing.moved = self.raft.moved
+        self.backing.moved = self.raft.log_moved
         self._torn_at = stored.torn_at
         # What earlier processes appended counts as growth, or a node that often restarts would never take a snapshot.
         self.snapshot_at = sum(segment.size for segment in self.log.segments if segment.base < self._snapshot_end)
@@ -380,7 +380,7 @@ class MetadataLog:
     def moved(self, now: Now, out: Out) -> None:
         """Notify Raft that more of the metadata log has been written or has become durable."""
         if self.raft is not None:
-            self.raft.moved(now, out)
+            self.raft.log_moved(now, out)
 
     def undone(self, to: Offset, now: Now, out: Out) -> None:
         """Handle appends to the metadata log that were undone because the disk is full: forget the uncommitted records
@@ -517,16 +517,18 @@ class MetadataLog:
         copy, over several turns (a turn is all steps with the same time, which share a budget of work)."""
         assert self.raft is not None
         snapshot = SnapshotId(self.applied, self.log.epochs.at(self.applied - 1))
-        voters, level = self.raft.history.at(self.applied)
+        voters, kraft_version = self.raft.history.at(self.applied)
         self.snapshot_at = self.log.size
         image, scheduler = self.image, self._broker.scheduler
         partitions = image.partition_count + image.deleted_partition_count
         if partitions + len(image.access.acls) + len(image.access.quotas) <= SMALL_IMAGE:
-            self._encoded(snapshot, encode(snapshot, voters, level, image.records()), now, out)
+            self._encoded(snapshot, encode(snapshot, voters, kraft_version, image.records()), now, out)
             return
         image = image.copy()
         work = Computation(
-            scheduler, lambda: encoding(snapshot, voters, level, image.records()), partial(self._encoded, snapshot)
+            scheduler,
+            lambda: encoding(snapshot, voters, kraft_version, image.records()),
+            partial(self._encoded, snapshot),
         )
         scheduler.add(self, work)
 
@@ -549,7 +551,7 @@ class MetadataLog:
             out.label(QUORUM, "Clean")
             self.log.advance_start(snapshot.end, self.raft.high_watermark, now, out)
         self.snapshot_at = self.log.size
-        self.raft.moved(now, out)
+        self.raft.log_moved(now, out)
 
     def _install(self, snapshot: SnapshotId, now: Now, out: Out) -> None:
         """Have Raft install a fetched snapshot that has become durable. A stopping node does not install it, and leaves
@@ -559,7 +561,7 @@ class MetadataLog:
         if self.log.closed or arrived is None:
             return
         content = arrived[1]
-        self.raft.installed(snapshot, content.voters, content.level, now, out)
+        self.raft.installed(snapshot, content.voters, content.kraft_version, now, out)
 
     def _snapshot_installed(self, fact: ports.SnapshotInstalled, now: Now, out: Out) -> None:
         """Replace the image by the snapshot."""
@@ -606,7 +608,7 @@ class MetadataLog:
         """
         assert self.raft is not None
         assert self.controller is not None
-        if self.is_alone or not self.raft.history.level:
+        if self.is_alone or not self.raft.history.kraft_version:
             return
         records = self.controller.rewrite_levels().records
         if not records and self.snapshots.latest is not None:
@@ -638,7 +640,7 @@ class MetadataLog:
             tasks.close(now, out)
         self.waiting.failed(0, ErrorCode.NOT_CONTROLLER, now, out)
 
-    def _log_cut(self, fact: ports.LogCut, now: Now, out: Out) -> None:
+    def _log_truncated(self, fact: ports.LogTruncated, now: Now, out: Out) -> None:
         """Handle the loss of the uncommitted metadata records from offset `fact.to` onward. The active controller
         rebuilds its metadata without them, and fails the requests that wait for them with KAFKA_STORAGE_ERROR."""
         if self.controller_tasks is not None:

@@ -57,18 +57,18 @@ class SnapshotContent(NamedTuple):
 
     voters: VoterSet
     """The voters at the end of the snapshot."""
-    level: int
+    kraft_version: int
     """The `kraft.version` at the end of the snapshot."""
     records: tuple[Metadata, ...]
     """The records from which the image is rebuilt."""
 
 
-def encode(snapshot: SnapshotId, voters: VoterSet, level: int, image: Iterable[Metadata]) -> bytes:
+def encode(snapshot: SnapshotId, voters: VoterSet, kraft_version: int, image: Iterable[Metadata]) -> bytes:
     """Return the bytes of a snapshot file."""
-    return finished(encoding(snapshot, voters, level, image))
+    return finished(encoding(snapshot, voters, kraft_version, image))
 
 
-def encoding(snapshot: SnapshotId, voters: VoterSet, level: int, image: Iterable[Metadata]) -> Sliced[bytes]:
+def encoding(snapshot: SnapshotId, voters: VoterSet, kraft_version: int, image: Iterable[Metadata]) -> Sliced[bytes]:
     """Encode a snapshot file in slices, so that the work can be interrupted. The image must not change meanwhile."""
     body = bytearray()
     count = 0
@@ -78,7 +78,7 @@ def encoding(snapshot: SnapshotId, voters: VoterSet, level: int, image: Iterable
         count += 1
         if not count % SLICE_RECORDS:
             yield SLICE_RECORDS * RECORD_WORK
-    return _HEAD.pack(_MAGIC, snapshot.end, snapshot.epoch, level, count, crc32c(body)) + body
+    return _HEAD.pack(_MAGIC, snapshot.end, snapshot.epoch, kraft_version, count, crc32c(body)) + body
 
 
 def why_damaged(data: Buffer) -> str:
@@ -95,7 +95,7 @@ def decode(data: Buffer) -> tuple[SnapshotId, SnapshotContent]:
     release."""
     if why := why_damaged(data):
         raise Refused(ErrorCode.CORRUPT_MESSAGE, why)
-    _, end, epoch, level, count, _ = _HEAD.unpack_from(data)
+    _, end, epoch, kraft_version, count, _ = _HEAD.unpack_from(data)
     body = memoryview(data)[_HEAD.size :]
     try:
         parts = _parts(body)
@@ -107,7 +107,7 @@ def decode(data: Buffer) -> tuple[SnapshotId, SnapshotContent]:
         raise Refused(ErrorCode.CORRUPT_MESSAGE, f"the metadata snapshot has {len(records)} records, not {count}")
     if era_number_at(end) and not any(isinstance(record, EraRecord) for record in records):
         records += (era_record(Era(number=era_number_at(end))),)  # An earlier release has recovered this quorum.
-    return SnapshotId(end, epoch), SnapshotContent(voters, level, records)
+    return SnapshotId(end, epoch), SnapshotContent(voters, kraft_version, records)
 
 
 def _put(body: bytearray, part: bytes) -> None:

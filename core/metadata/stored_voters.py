@@ -35,7 +35,7 @@ def contradiction(stored: VoterHistory, era: Era, me: Voter, config: BrokerConfi
     may_grow = config.controller_quorum_auto_join_enable and config.controller_quorum_founding_requires_all_voters
     # A conversion or a recovery makes fixed voters dynamic, and the settings may still name the former ones.
     may_have_changed = (
-        stored.level > 0 and bool(listed.endpoints) and (may_grow or era.number > 0 or len(voters.ids) > 1)
+        stored.kraft_version > 0 and bool(listed.endpoints) and (may_grow or era.number > 0 or len(voters.ids) > 1)
     )
     if static_ids and static_ids != list(voters.ids) and not may_have_changed:
         return (

@@ -162,7 +162,7 @@ def _vote(metadata: MetadataLog) -> int:
     raft = _raft_of(metadata)
     if isinstance(raft.role, RaftLeader | Candidate):
         return raft.key.id
-    voted = raft.ballot.election.voted
+    voted = raft.election_store.election.voted
     return -1 if voted is None else voted.id
 
 

@@ -23,7 +23,7 @@ from odradek.core.metadata import snapshots
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.offline.ports import Row, WritableDisk
 from odradek.core.offline.survey import KnownMetadata, Survey
-from odradek.core.raft.ballot import ELECTION_FILE, decode_election
+from odradek.core.raft.election_store import ELECTION_FILE, decode_election
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.ports import SnapshotId
 
@@ -124,7 +124,7 @@ def first_snapshot(survey: Survey, known: KnownMetadata, origin: Origin) -> Snap
 
 def store(survey: Survey, snapshot: SnapshotId, voters: VoterHistory, image: Image, files: WritableDisk) -> str:
     """Write the snapshot.  Returns the folder with the old metadata files."""
-    data = snapshots.encode(snapshot, voters.current, voters.level, image.records())
+    data = snapshots.encode(snapshot, voters.current, voters.kraft_version, image.records())
     old = survey.snapshots()
     folder = files.set_aside((*old, ELECTION_FILE, *survey.segments(METADATA_LOG)), (), survey.node.now)
 

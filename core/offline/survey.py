@@ -24,7 +24,7 @@ from odradek.core.offline.ports import OfflineDisk, StoppedNode
 from odradek.core.offline.recovering import perform_all
 from odradek.core.offline.salvage import IntactBatch, salvage
 from odradek.core.offline.voter_evidence import VoterEvidence
-from odradek.core.raft.ballot import ELECTION_FILE, VoteState, decode_election
+from odradek.core.raft.election_store import ELECTION_FILE, ElectionState, decode_election
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.types import FileName, Now, Offset
@@ -106,12 +106,12 @@ def segment_sizes(files: Inventory, log: str) -> dict[FileName, int]:
     return {file: files[file] for file in files.of(log) if file.endswith(".log")}
 
 
-def stored_election(disk: OfflineDisk) -> VoteState:
+def stored_election(disk: OfflineDisk) -> ElectionState:
     """Return the content of the vote file, or the initial state if the file is missing or damaged."""
     try:
         return decode_election(disk.read(ELECTION_FILE, 0, 1024))
     except (Refused, OSError):
-        return VoteState()
+        return ElectionState()
 
 
 def extent_of(log: Log) -> tuple[Offset, Offset]:
@@ -174,7 +174,7 @@ class Survey:
         if newest is not None:
             file = snapshots.file_of(newest)
             content = snapshots.decode(self.disk.read(file, 0, self.files[file]))[1]
-            history.begin(newest.end, content.voters, content.level)
+            history.begin(newest.end, content.voters, content.kraft_version)
             for record in content.records:
                 image.apply(record)
         last = newest or SnapshotId(0, 0)

@@ -2,8 +2,8 @@
 
 from odradek.core.controller.state.era import EraRecord, EraStage, Origin
 from odradek.core.metadata import tail
-from odradek.core.raft.ballot import VoteState
 from odradek.core.raft.control import LeaderChangeMessage, VotersRecord, read_control, voters_of
+from odradek.core.raft.election_store import ElectionState
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.voters import NO_NODE, VoterSet
 from odradek.core.types import NodeId
@@ -19,7 +19,7 @@ class VoterEvidence:
         self._me = me
         self.ids: tuple[int, ...] = tuple(of_snapshot.current.ids)
         """The voters that the last intact record about them names; empty if there is none."""
-        self.dynamic: VoterSet | None = of_snapshot.current if of_snapshot.level else None
+        self.dynamic: VoterSet | None = of_snapshot.current if of_snapshot.kraft_version else None
         """The last intact voter set of a dynamic quorum, with its addresses; None if there is none."""
         self._in_vote_file: tuple[int, ...] = ()
         self._founded_by_several = False
@@ -48,7 +48,7 @@ class VoterEvidence:
             if isinstance(record, EraRecord) and record.stage == EraStage.PROPOSED and record.origin != Origin.COPY:
                 self._founded_by_several = True
 
-    def learn_election(self, election: VoteState, epoch_read: int) -> None:
+    def learn_election(self, election: ElectionState, epoch_read: int) -> None:
         """Take the leader and the candidate from the vote file, unless the log has been read up to its epoch."""
         if not self.ids or election.epoch > epoch_read:
             self._in_vote_file = (election.leader, NO_NODE if election.voted is None else election.voted.id)

@@ -35,7 +35,12 @@ if TYPE_CHECKING:
 def needs_update(raft: Raft) -> bool:
     """Whether the voter set lists outdated endpoints or supported versions for this voter (KIP-853)."""
     listed = raft.voters.of(raft.key.id)
-    return raft.history.level > 0 and raft.is_voter and listed is not None and listed._replace(key=raft.key) != raft.me
+    return (
+        raft.history.kraft_version > 0
+        and raft.is_voter
+        and listed is not None
+        and listed._replace(key=raft.key) != raft.me
+    )
 
 
 def on_confirmed(raft: Raft, voter: Voter, now: Now, out: Out) -> None:
@@ -73,7 +78,7 @@ def known_endpoints(raft: Raft, leader: NodeId, epoch: int) -> Endpoints:
 
 def remember_announced(raft: Raft, role: RaftFollower, announced: Endpoints, now: Now) -> None:
     """Remember the endpoints that a message gives for the leader, if they need a probe."""
-    are_voters_fixed = raft.history.level == 0
+    are_voters_fixed = raft.history.kraft_version == 0
     if not has_new_address(announced, role.endpoints) or (are_voters_fixed and role.leader_responded):
         role.announced = ()
         return

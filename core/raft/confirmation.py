@@ -44,13 +44,13 @@ class VoterConfirmation:
 
     def wait_until(self, role: Prospective, voters: VoterSet, now: Instant) -> Instant | None:
         """Return until when a pre-vote that has a majority must wait for the other voters; None if it need not."""
-        poll = role.poll
-        has_confirmed_majority = len(poll.granted.keys() - poll.unconfirmed) >= voters.majority
-        if has_confirmed_majority or len(poll.granted) + len(poll.replaced) >= len(voters.voters):
+        tally = role.tally
+        has_confirmed_majority = len(tally.granted.keys() - tally.unconfirmed) >= voters.majority
+        if has_confirmed_majority or len(tally.granted) + len(tally.replaced) >= len(voters.voters):
             return None
         if self._waiting_since is None:
             self._waiting_since = now
-        self._was_rejected |= len(poll.rejected) > len(poll.replaced)
+        self._was_rejected |= len(tally.rejected) > len(tally.replaced)
         timeouts = OBJECTED_TIMEOUTS if self._was_rejected else ABSENT_TIMEOUTS
         # A voter may have returned since the last pre-vote, so each one leaves some time for its response.
         return max(self._waiting_since + timeouts * self._timeout_ns, role.deadline - self._timeout_ns * 3 // 4)

@@ -39,7 +39,7 @@ def convert(raft: Raft, voters: VoterSet, now: Now, out: Out) -> None:
 def converted_voters(raft: Raft, now: Now) -> VoterSet:
     """Return the fixed voters with their directory ids. Raises `Refused`: NOT_CONTROLLER, or INVALID_UPDATE_VERSION
     if the directory of a voter is not known. The caller must have checked that the voters are still fixed."""
-    assert raft.history.level == 0
+    assert raft.history.kraft_version == 0
     leader = raft.role
     if not isinstance(leader, RaftLeader) or not reconfig.own_epoch_committed(raft, leader):
         raise Refused(ErrorCode.NOT_CONTROLLER, "this node is not the active controller")
@@ -56,7 +56,7 @@ def _running_replica(raft: Raft, leader: RaftLeader, node: NodeId, now: Now) -> 
     since = now.mono - raft.config.fetch_timeout_ms * MS
     fetching = [
         key
-        for key, progress in leader.positions.items()
+        for key, progress in leader.replica_progress.items()
         if key.id == node and progress.last_fetch_at is not None and progress.last_fetch_at >= since
     ]
     if len(fetching) != 1 or fetching[0].directory == NO_DIRECTORY:

@@ -29,7 +29,7 @@ def describe(raft: Raft, request: q.DescribeQuorumRequest, now: Now) -> q.Descri
     if isinstance(leader, RaftLeader):
         own_key = raft.key
         voters = [(own_key if voter.key.id == own_key.id else voter.key) for voter in raft.voters.voters]
-        observers = [key for key in leader.positions if not raft.voters.has(key) and key != own_key]
+        observers = [key for key in leader.replica_progress if not raft.voters.has(key) and key != own_key]
         if not raft.is_voter:
             observers.append(own_key)
         part.high_watermark = raft.high_watermark
@@ -71,10 +71,10 @@ def _state(raft: Raft, leader: RaftLeader, key: ReplicaKey, now: Now) -> q.Repli
     if key == raft.key:
         end, fetched, caught_up = raft.log.end, now.wall, now.wall
     else:
-        position = leader.position_of(key)
-        end = NO_OFFSET if position is None else position.end
-        fetched = NO_TIMESTAMP if position is None else position.last_fetch_wall
-        caught_up = NO_TIMESTAMP if position is None else position.caught_up_wall
+        progress = leader.progress_of(key)
+        end = NO_OFFSET if progress is None else progress.end
+        fetched = NO_TIMESTAMP if progress is None else progress.last_fetch_wall
+        caught_up = NO_TIMESTAMP if progress is None else progress.caught_up_wall
     return q.ReplicaState(
         replica_id=key.id,
         replica_directory_id=key.directory,

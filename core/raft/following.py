@@ -20,7 +20,7 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.raft import addresses
 from odradek.core.raft import messages as m
 from odradek.core.raft.labels import QUORUM
-from odradek.core.raft.ports import LeaderKnown, LogCut, RaftLog, SnapshotId, Token
+from odradek.core.raft.ports import LeaderKnown, LogTruncated, RaftLog, RequestToken, SnapshotId
 from odradek.core.raft.roles import Download, Prospective, RaftFollower, Unattached
 from odradek.core.raft.voters import NO_NODE, Endpoint, Endpoints
 from odradek.core.raft.voting import Due, apply_leader_info
@@ -45,7 +45,7 @@ def act(raft: Raft, role: RaftFollower, now: Now, out: Out) -> Due:
     _commit(raft, role, out)
     if role.deadline <= now.mono:
         if raft.may_campaign:
-            raft.prospect(now, out)
+            raft.become_prospective(now, out)
         else:
             raft.give_up(now, out)
         return ()
@@ -54,7 +54,7 @@ def act(raft: Raft, role: RaftFollower, now: Now, out: Out) -> Due:
         if role.update_at <= now.mono:
             role.update_at = now.mono + raft.config.update_voter_ms * MS
             if addresses.needs_update(raft):
-                body = m.update_voter_request(raft.cluster, raft.epoch, raft.me)
+                body = m.update_voter_request(raft.cluster_id, raft.epoch, raft.me)
                 raft.send_request(role.leader, role.endpoints, body, now, out)
                 return (role.deadline, probe_at)
             if needs_to_join(raft) and not raft.is_voter and raft.log.last_epoch == raft.epoch:
@@ -66,7 +66,7 @@ def act(raft: Raft, role: RaftFollower, now: Now, out: Out) -> Due:
 
 def needs_to_join(raft: Raft) -> bool:
     """Whether this node is a controller that makes itself a voter, and no committed record has made it one yet."""
-    if not raft.config.auto_join or not raft.me.endpoints or raft.history.level == 0:
+    if not raft.config.auto_join or not raft.me.endpoints or raft.history.kraft_version == 0:
         return False
     return not all(voters.has(raft.key) for voters in raft.history.possibly_in_force(raft.high_watermark))
 
@@ -79,10 +79,10 @@ def _join_request(raft: Raft) -> q.AddRaftVoterRequest | q.RemoveRaftVoterReques
     """
     if (earlier := raft.voters.of(raft.key.id)) is not None:
         return q.RemoveRaftVoterRequest(
-            cluster_id=raft.cluster, voter_id=earlier.key.id, voter_directory_id=earlier.key.directory
+            cluster_id=raft.cluster_id, voter_id=earlier.key.id, voter_directory_id=earlier.key.directory
         )
     return q.AddRaftVoterRequest(
-        cluster_id=raft.cluster,
+        cluster_id=raft.cluster_id,
         timeout_ms=raft.config.request_timeout_ms,
         voter_id=raft.key.id,
         voter_directory_id=raft.key.directory,
@@ -101,13 +101,13 @@ def _continue_fetching(raft: Raft, role: RaftFollower, now: Now, out: Out) -> No
         if not download.installing:
             size = config.snapshot_chunk_bytes
             position = download.position
-            body = m.snapshot_request(raft.cluster, raft.key, raft.epoch, download.id, position, size)
+            body = m.snapshot_request(raft.cluster_id, raft.key, raft.epoch, download.id, position, size)
             raft.send_request(role.leader, role.endpoints, body, now, out)
     elif flushed(raft.log):
         at = (raft.log.end, raft.log.last_epoch)
         wait = config.fetch_wait_ms
         size = config.fetch_bytes_max
-        fetch = m.fetch_request(raft.cluster, raft.key, raft.epoch, at, raft.high_watermark, wait, size)
+        fetch = m.fetch_request(raft.cluster_id, raft.key, raft.epoch, at, raft.high_watermark, wait, size)
         raft.send_request(role.leader, role.endpoints, fetch, now, out)
 
 
@@ -120,7 +120,7 @@ def flushed(log: RaftLog) -> bool:
     return log.durable == log.end
 
 
-def connection_lost(raft: Raft, token: Token, now: Now, out: Out) -> None:
+def connection_lost(raft: Raft, token: RequestToken, now: Now, out: Out) -> None:
     """Handle a connection to a peer that closed or could not be opened.
 
     If the peer is the leader and this repeats, its process is dead, and there is no need to wait for the fetch timeout.
@@ -144,7 +144,7 @@ def connection_lost(raft: Raft, token: Token, now: Now, out: Out) -> None:
 # Responses to Fetch ---------------------------------------------------------------------------------------------------
 
 
-def on_fetch_response(raft: Raft, token: Token, response: f.FetchResponse, now: Now, out: Out) -> None:
+def on_fetch_response(raft: Raft, token: RequestToken, response: f.FetchResponse, now: Now, out: Out) -> None:
     """Handle a Fetch response, from the leader or from a node that may know the leader."""
     part = m.only_partition(response) if response.error_code == ErrorCode.NONE else None
     if part is None:
@@ -203,7 +203,7 @@ def _commit(raft: Raft, role: RaftFollower, out: Out) -> None:
 
 
 def _following(
-    raft: Raft, token: Token, leader: NodeId, endpoints: Endpoints, now: Now, out: Out
+    raft: Raft, token: RequestToken, leader: NodeId, endpoints: Endpoints, now: Now, out: Out
 ) -> RaftFollower | None:
     """Return this node's follower role if the response came from its leader; otherwise None."""
     if leader == NO_NODE or leader != raft.leader:
@@ -236,7 +236,7 @@ def truncate(raft: Raft, epoch: int, end: Offset, now: Now, out: Out) -> bool:
         return False
     out.label(QUORUM, "Diverge", raft.log.end)
     raft.history.cut(raft.log.end)
-    out.emit(LogCut(raft.log.end))
+    out.emit(LogTruncated(raft.log.end))
     out.note(METADATA_LOG_CUT, to=raft.log.end, epoch=epoch)
     return True
 
@@ -254,7 +254,7 @@ def _replicate(raft: Raft, data: object, now: Now, out: Out) -> None:
         return
     assert isinstance(data, bytes | bytearray | memoryview), type(data)
     view = memoryview(data)
-    headers = whole_batches(view, raft.log.end, raft.log.last_epoch, raft.epoch)
+    headers = complete_batches(view, raft.log.end, raft.log.last_epoch, raft.epoch)
     if not headers:
         return
     size = sum(header.size for header in headers)
@@ -267,7 +267,7 @@ def _replicate(raft: Raft, data: object, now: Now, out: Out) -> None:
         at += header.size
 
 
-def whole_batches(view: memoryview, offset: Offset, epoch: int, newest: int) -> list[Header]:
+def complete_batches(view: memoryview, offset: Offset, epoch: int, newest: int) -> list[Header]:
     """The headers of the whole batches at the beginning of `view`.  Raises `Refused(CORRUPT_MESSAGE)` unless they
     continue a log that ends at `offset` in `epoch`, and belong to epochs up to `newest`."""
     headers = []
@@ -298,7 +298,9 @@ def whole_batches(view: memoryview, offset: Offset, epoch: int, newest: int) -> 
 # Snapshots ------------------------------------------------------------------------------------------------------------
 
 
-def _begin_download(raft: Raft, role: RaftFollower, snapshot_id: SnapshotId, token: Token, now: Now, out: Out) -> None:
+def _begin_download(
+    raft: Raft, role: RaftFollower, snapshot_id: SnapshotId, token: RequestToken, now: Now, out: Out
+) -> None:
     if (
         snapshot_id.end < 0
         or snapshot_id.epoch < 0
@@ -313,7 +315,9 @@ def _begin_download(raft: Raft, role: RaftFollower, snapshot_id: SnapshotId, tok
     out.note("fetching a metadata snapshot", end=snapshot_id.end, epoch=snapshot_id.epoch)
 
 
-def on_snapshot_response(raft: Raft, token: Token, response: s.FetchSnapshotResponse, now: Now, out: Out) -> None:
+def on_snapshot_response(
+    raft: Raft, token: RequestToken, response: s.FetchSnapshotResponse, now: Now, out: Out
+) -> None:
     """Handle a FetchSnapshot response, which has the next bytes of the snapshot or an error."""
     part = m.only_partition(response) if response.error_code == ErrorCode.NONE else None
     if part is None:
@@ -364,7 +368,9 @@ def abandon_download(raft: Raft, role: RaftFollower, now: Now) -> None:
     raft.peers.back_off_until(role.leader, now.mono + raft.config.fetch_timeout_ms * MS // 2)
 
 
-def on_update_voter_response(raft: Raft, token: Token, response: q.UpdateRaftVoterResponse, now: Now, out: Out) -> None:
+def on_update_voter_response(
+    raft: Raft, token: RequestToken, response: q.UpdateRaftVoterResponse, now: Now, out: Out
+) -> None:
     """Handle an UpdateRaftVoter response. The request is sent again later if the voter set is still outdated."""
     leader = response.current_leader
     if leader is not None:

@@ -1,6 +1,6 @@
 """The voter history records which voters are in force at each offset of the metadata log.
 
-It has every voter set in the log, committed or not, and likewise every `kraft.version` (called the level).
+It has every voter set in the log, committed or not, and likewise every `kraft.version`.
 
 Invariant: the last voter set in the log is in force, from the moment at which it is appended (KIP-853).  When the log
 is truncated, so is this history.
@@ -23,12 +23,12 @@ class VoterHistory:
     """This class lists every voter set and every `kraft.version` in the metadata log, each with the offset of the
     record that set it."""
 
-    __slots__ = ("entries", "levels")
+    __slots__ = ("entries", "kraft_versions")
 
-    def __init__(self, voters: VoterSet | None = None, level: int = 0) -> None:
+    def __init__(self, voters: VoterSet | None = None, kraft_version: int = 0) -> None:
         self.entries: list[tuple[Offset, VoterSet]] = [(BEFORE_THE_LOG, voters or VoterSet())]
         """The (offset, voter set) pairs, in ascending order. There is always at least one."""
-        self.levels: list[tuple[Offset, int]] = [(BEFORE_THE_LOG, level)]
+        self.kraft_versions: list[tuple[Offset, int]] = [(BEFORE_THE_LOG, kraft_version)]
         """The (offset, `kraft.version`) pairs, in ascending order. There is always at least one."""
 
     @property
@@ -42,9 +42,9 @@ class VoterHistory:
         return self.entries[-1][0]
 
     @property
-    def level(self) -> int:
+    def kraft_version(self) -> int:
         """The current `kraft.version`. The voters can be changed from version 1 on."""
-        return self.levels[-1][1]
+        return self.kraft_versions[-1][1]
 
     def possibly_in_force(self, high_watermark: Offset) -> tuple[VoterSet, ...]:
         """Return the voter sets that may be in force, given the high watermark that this replica knows.
@@ -60,8 +60,8 @@ class VoterHistory:
         """Return the voter set and the `kraft.version` that result from the records below `end`, for a snapshot that
         ends there."""
         voters = [value for offset, value in self.entries if offset < end] or [self.entries[0][1]]
-        levels = [value for offset, value in self.levels if offset < end] or [self.levels[0][1]]
-        return voters[-1], levels[-1]
+        kraft_versions = [value for offset, value in self.kraft_versions if offset < end] or [self.kraft_versions[0][1]]
+        return voters[-1], kraft_versions[-1]
 
     def learn_batch(self, batch: Buffer, header: Header) -> None:
         """Apply the voter records of a batch that was just appended or is being replayed."""
@@ -74,27 +74,27 @@ class VoterHistory:
         if isinstance(record.body, VotersRecord):
             if record.offset > self.current_at:
                 self.entries.append((record.offset, voters_of(record.body)))
-        elif isinstance(record.body, KRaftVersionRecord) and record.offset > self.levels[-1][0]:
-            self.levels.append((record.offset, record.body.k_raft_version))
+        elif isinstance(record.body, KRaftVersionRecord) and record.offset > self.kraft_versions[-1][0]:
+            self.kraft_versions.append((record.offset, record.body.k_raft_version))
 
     def cut(self, end: Offset) -> None:
         """Drop the entries from offset `end` on, because the log was truncated there."""
         while len(self.entries) > 1 and self.entries[-1][0] >= end:
             self.entries.pop()
-        while len(self.levels) > 1 and self.levels[-1][0] >= end:
-            self.levels.pop()
+        while len(self.kraft_versions) > 1 and self.kraft_versions[-1][0] >= end:
+            self.kraft_versions.pop()
 
     def trim(self, start: Offset) -> None:
         """Drop the entries that were superseded before `start`, the new start of the log."""
         while len(self.entries) > 1 and self.entries[1][0] < start:
             del self.entries[0]
-        while len(self.levels) > 1 and self.levels[1][0] < start:
-            del self.levels[0]
+        while len(self.kraft_versions) > 1 and self.kraft_versions[1][0] < start:
+            del self.kraft_versions[0]
 
-    def begin(self, end: Offset, voters: VoterSet, level: int) -> None:
+    def begin(self, end: Offset, voters: VoterSet, kraft_version: int) -> None:
         """Restart the history from a snapshot that ends at `end`, and has replaced the log. Fixed voters keep the
         addresses of this node's settings."""
-        if level == self.level == 0 and voters.ids == self.current.ids:
+        if kraft_version == self.kraft_version == 0 and voters.ids == self.current.ids:
             voters = self.current
         self.entries = [(end - 1, voters)]
-        self.levels = [(end - 1, level)]
+        self.kraft_versions = [(end - 1, kraft_version)]

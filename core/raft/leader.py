@@ -84,11 +84,11 @@ class VoterChange:
 
     def __init__(
         self,
-        adds: bool,
         key: ReplicaKey,
         endpoints: Endpoints,
         ticket: Any,
         expires: Instant,
+        adds: bool,
         responds_before_commit: bool,
     ) -> None:
         self.adds = adds
@@ -117,7 +117,7 @@ class RaftLeader:
         "epoch",
         "observers_max",
         "parked",
-        "positions",
+        "replica_progress",
         "since",
         "start",
         "voter_updates",
@@ -131,12 +131,12 @@ class RaftLeader:
         """The offset of the epoch's first record."""
         self.since: Instant = now.mono
         """When this replica became the leader."""
-        self.positions: dict[ReplicaKey, ReplicaProgress] = {}
+        self.replica_progress: dict[ReplicaKey, ReplicaProgress] = {}
         """The progress of each voter and observer that has fetched."""
         self.parked: dict[ReplicaKey, ParkedFetch] = {}
         """The waiting fetch of each replica."""
         self.observers_max = observers_max
-        """The largest number of observers that are tracked in `positions`."""
+        """The largest number of observers that are tracked in `replica_progress`."""
         self.begin_at: dict[NodeId, Instant] = {}
         """When to send the next BeginQuorumEpoch to each voter."""
         self.change: VoterChange | None = None
@@ -149,45 +149,45 @@ class RaftLeader:
         """Whether the leader must resign, because no majority fetches or because its own removal is committed."""
 
     def record_fetch(self, key: ReplicaKey, voters: VoterSet, session: Instant, now: Now) -> ReplicaProgress | None:
-        """Record a fetch of a replica, and return its position; None if there are too many observers to track it.
+        """Record a fetch of a replica, and return its progress; None if there are too many observers to track it.
 
         To make space, observers are dropped that have not fetched for `session` nanoseconds.
         """
-        position = self.positions.get(key)
-        if position is None:
+        progress = self.replica_progress.get(key)
+        if progress is None:
             if not voters.has(key):
                 self.forget(voters, now.mono - session)
-                observers = sum(not voters.has(known) for known in self.positions)
+                observers = sum(not voters.has(known) for known in self.replica_progress)
                 if observers >= self.observers_max:
                     return None
-            position = self.positions[key] = ReplicaProgress()
-        position.alive(now)
-        return position
+            progress = self.replica_progress[key] = ReplicaProgress()
+        progress.alive(now)
+        return progress
 
     def forget(self, voters: VoterSet, before: Instant) -> None:
         """Remove observers that have not fetched since `before`."""
-        for key, position in list(self.positions.items()):
+        for key, progress in list(self.replica_progress.items()):
             if (
                 not voters.has(key)
-                and (position.last_fetch_at is None or position.last_fetch_at < before)
+                and (progress.last_fetch_at is None or progress.last_fetch_at < before)
                 and key not in self.parked
             ):
-                del self.positions[key]
+                del self.replica_progress[key]
 
-    def position_of(self, voter: ReplicaKey) -> ReplicaProgress | None:
+    def progress_of(self, voter: ReplicaKey) -> ReplicaProgress | None:
         """The progress of a voter; None if it has never fetched.  A voter without a directory id in the set is found by
         its node id."""
-        exact = self.positions.get(voter)
+        exact = self.replica_progress.get(voter)
         if exact is not None or voter.directory != NO_DIRECTORY:
             return exact
-        for key in reversed(self.positions):
+        for key in reversed(self.replica_progress):
             if matches(voter, key):
-                return self.positions[key]
+                return self.replica_progress[key]
         return None
 
     def progress_of_voters(self, voters: VoterSet, me: ReplicaKey) -> list[ReplicaProgress | None]:
         """The progress of the other voters."""
-        return [self.position_of(voter.key) for voter in voters.voters if voter.key.id != me.id]
+        return [self.progress_of(voter.key) for voter in voters.voters if voter.key.id != me.id]
 
     def majority_end(self, voters: VoterSet, me: ReplicaKey, durable: Offset) -> Offset:
         """Return the offset below which a majority of the voters has stored every record durably, or -1 if that is not
@@ -196,7 +196,7 @@ class RaftLeader:
         `durable` is the durable end of the leader's own log. A leader that is being removed from the voter set does not
         count itself (KIP-853).
         """
-        ends = [NO_OFFSET if position is None else position.end for position in self.progress_of_voters(voters, me)]
+        ends = [NO_OFFSET if progress is None else progress.end for progress in self.progress_of_voters(voters, me)]
         if voters.has(me):
             ends.append(durable)
         ends.sort()
@@ -211,9 +211,9 @@ class RaftLeader:
         """
         times = [
             self.since
-            if position is None or position.last_fetch_at is None
-            else max(self.since, position.last_fetch_at)
-            for position in self.progress_of_voters(voters, me)
+            if progress is None or progress.last_fetch_at is None
+            else max(self.since, progress.last_fetch_at)
+            for progress in self.progress_of_voters(voters, me)
         ]
         majority = voters.majority
         if voters.has(me):
@@ -229,5 +229,5 @@ class RaftLeader:
         return tuple(sorted(others, key=lambda key: (-self._end_of(key), key.id)))
 
     def _end_of(self, voter: ReplicaKey) -> Offset:
-        position = self.position_of(voter)
-        return NO_OFFSET if position is None else position.end
+        progress = self.progress_of(voter)
+        return NO_OFFSET if progress is None else progress.end

@@ -41,8 +41,8 @@ _data = maker(f.PartitionData)
 def begin(raft: Raft, leader: RaftLeader, granting: tuple[ReplicaKey, ...], now: Now, out: Out) -> None:
     """Write the first records of the epoch, with the voters if the log does not have them yet (KIP-853)."""
     bodies: list[Control] = [leader_change(raft.key.id, raft.voters, granting)]
-    if raft.history.level > 0 and raft.history.current_at == BEFORE_THE_LOG:
-        bodies.append(KRaftVersionRecord(k_raft_version=raft.history.level))
+    if raft.history.kraft_version > 0 and raft.history.current_at == BEFORE_THE_LOG:
+        bodies.append(KRaftVersionRecord(k_raft_version=raft.history.kraft_version))
         bodies.append(voters_record(raft.voters))
     reconfig.append_control(raft, leader, tuple(bodies), now, out)
     addresses.begin_own_update(raft, leader, out)
@@ -108,12 +108,12 @@ def announce_to_voters(raft: Raft, leader: RaftLeader, now: Now, out: Out) -> In
         node = voter.key.id
         if node == raft.key.id:
             continue
-        position = leader.position_of(voter.key)
+        progress = leader.progress_of(voter.key)
         due = leader.begin_at.get(node, leader.since)
-        if position is not None and position.last_fetch_at is not None:
-            due = max(due, position.last_fetch_at + interval)
+        if progress is not None and progress.last_fetch_at is not None:
+            due = max(due, progress.last_fetch_at + interval)
         if due <= now.mono and raft.peers.idle(node, now.mono):
-            body = m.begin_request(raft.cluster, raft.key.id, voter.key, raft.known_leader)
+            body = m.begin_request(raft.cluster_id, raft.key.id, voter.key, raft.known_leader)
             raft.send_request(node, voter.endpoints, body, now, out)
             due = leader.begin_at[node] = now.mono + interval
         next_due = due if next_due is None or due < next_due else next_due
@@ -124,7 +124,7 @@ def close(raft: Raft, leader: RaftLeader, out: Out) -> None:
     """End the leadership: waiting fetches get NOT_LEADER_OR_FOLLOWER, and a voter change in progress fails."""
     for parked in leader.parked.values():
         part = _data(error_code=ErrorCode.NOT_LEADER_OR_FOLLOWER, high_watermark=NO_OFFSET)
-        raft.ballot.send(SendResponse(parked.ticket, m.fetch_response(raft.known_leader, part)), out)
+        raft.election_store.send(SendResponse(parked.ticket, m.fetch_response(raft.known_leader, part)), out)
     leader.parked.clear()
     reconfig.abandon(raft, leader, out)
 
@@ -140,7 +140,7 @@ def fetch(raft: Raft, request: f.FetchRequest, ticket: Any, now: Now, out: Out) 
     part = m.only_partition(request)
     if is_other_cluster(raft, request.cluster_id) or part is None:
         code = ErrorCode.INVALID_REQUEST if part is None else ErrorCode.INCONSISTENT_CLUSTER_ID
-        raft.ballot.send(SendResponse(ticket, f.FetchResponse(error_code=code)), out)
+        raft.election_store.send(SendResponse(ticket, f.FetchResponse(error_code=code)), out)
         return
     replica = request.replica_id if request.replica_state is None else request.replica_state.replica_id
     key = ReplicaKey(NodeId(replica), bytes(part.replica_directory_id))
@@ -148,29 +148,29 @@ def fetch(raft: Raft, request: f.FetchRequest, ticket: Any, now: Now, out: Out) 
     leader = raft.role
     if code or not isinstance(leader, RaftLeader):
         refusal = _data(error_code=code, high_watermark=NO_OFFSET)
-        raft.ballot.send(SendResponse(ticket, m.fetch_response(raft.known_leader, refusal)), out)
+        raft.election_store.send(SendResponse(ticket, m.fetch_response(raft.known_leader, refusal)), out)
         return
 
-    correction = _where(raft, part)
+    correction = _divergence(raft, part)
     if key.id >= 0:
         session = raft.config.observer_session_ms * MS
-        position = leader.record_fetch(key, raft.voters, session, now)
-        if position is not None and correction is None:
+        progress = leader.record_fetch(key, raft.voters, session, now)
+        if progress is not None and correction is None:
             out.label(QUORUM, "Fetch", key)
-            position.fetched(part.fetch_offset, raft.log.end, now)
-            position.high_watermark = part.high_watermark
+            progress.fetched(part.fetch_offset, raft.log.end, now)
+            progress.high_watermark = part.high_watermark
             advance(raft, leader, out)
-        elif position is not None and position.end == NO_OFFSET and part.fetch_offset == 0:
+        elif progress is not None and progress.end == NO_OFFSET and part.fetch_offset == 0:
             out.label(QUORUM, "FetchEmpty", key)
     older = leader.parked.pop(key, None)
     if older is not None:
         nothing = _data(high_watermark=raft.high_watermark, log_start_offset=raft.log.start, records=b"")
-        raft.ballot.send(SendResponse(older.ticket, m.fetch_response(raft.known_leader, nothing)), out)
+        raft.election_store.send(SendResponse(older.ticket, m.fetch_response(raft.known_leader, nothing)), out)
     size = max(0, min(request.max_bytes, part.partition_max_bytes, raft.config.fetch_bytes_max))
     expires = now.mono + request.max_wait_ms * MS
     parked = made(ParkedFetch, (ticket, part, size, part.high_watermark, expires))
     if correction is not None:
-        raft.ballot.send(SendResponse(ticket, m.fetch_response(raft.known_leader, correction)), out)
+        raft.election_store.send(SendResponse(ticket, m.fetch_response(raft.known_leader, correction)), out)
     elif not _serve(raft, parked, now, out):
         if len(leader.parked) < raft.limits.raft_observers:
             leader.parked[key] = parked
@@ -188,7 +188,7 @@ def _invalid(raft: Raft, part: f.FetchPartition, wait_ms: int, key: ReplicaKey) 
     return ErrorCode.NONE if valid else ErrorCode.INVALID_REQUEST
 
 
-def _where(raft: Raft, part: f.FetchPartition) -> f.PartitionData | None:
+def _divergence(raft: Raft, part: f.FetchPartition) -> f.PartitionData | None:
     """Compare the replica's log with the leader's, and return None if it is a prefix.
 
     Otherwise return a response that says what the replica must do first: fetch a snapshot, or truncate its log.
@@ -237,7 +237,7 @@ def _serve(raft: Raft, parked: ParkedFetch, now: Now, out: Out) -> bool:
         records_read = raft.log.read(offset, parked.size, now, out)
         if records_read is not None:
             part = _data(high_watermark=raft.high_watermark, log_start_offset=raft.log.start, records=records_read[0])
-            raft.ballot.send(SendResponse(parked.ticket, m.fetch_response(raft.known_leader, part)), out)
+            raft.election_store.send(SendResponse(parked.ticket, m.fetch_response(raft.known_leader, part)), out)
             return True
     if (raft.high_watermark > parked.high_watermark and not is_lagging) or parked.expires <= now.mono:
         _respond_empty(raft, parked, out)
@@ -247,7 +247,7 @@ def _serve(raft: Raft, parked: ParkedFetch, now: Now, out: Out) -> bool:
 
 def _respond_empty(raft: Raft, parked: ParkedFetch, out: Out) -> None:
     part = _data(high_watermark=raft.high_watermark, log_start_offset=raft.log.start, records=b"")
-    raft.ballot.send(SendResponse(parked.ticket, m.fetch_response(raft.known_leader, part)), out)
+    raft.election_store.send(SendResponse(parked.ticket, m.fetch_response(raft.known_leader, part)), out)
 
 
 # FetchSnapshot --------------------------------------------------------------------------------------------------------
@@ -261,7 +261,7 @@ def fetch_snapshot(raft: Raft, request: s.FetchSnapshotRequest, ticket: Any, now
     part = m.only_partition(request)
     if is_other_cluster(raft, request.cluster_id) or part is None:
         code = ErrorCode.INVALID_REQUEST if part is None else ErrorCode.INCONSISTENT_CLUSTER_ID
-        raft.ballot.send(SendResponse(ticket, s.FetchSnapshotResponse(error_code=code)), out)
+        raft.election_store.send(SendResponse(ticket, s.FetchSnapshotResponse(error_code=code)), out)
         return
     snapshot_id = SnapshotId(part.snapshot_id.end_offset, part.snapshot_id.epoch)
     response = s.FetchSnapshotResponsePartitionSnapshot(
@@ -286,4 +286,4 @@ def fetch_snapshot(raft: Raft, request: s.FetchSnapshotRequest, ticket: Any, now
         chunk = max(1, min(request.max_bytes, raft.config.snapshot_chunk_bytes, size - part.position))
         response.size = size
         response.unaligned_records = raft.snapshots.slice(snapshot_id, part.position, chunk)
-    raft.ballot.send(SendResponse(ticket, m.snapshot_response(raft.known_leader, response)), out)
+    raft.election_store.send(SendResponse(ticket, m.snapshot_response(raft.known_leader, response)), out)

@@ -58,9 +58,9 @@ def only_partition(request: Any) -> Any | None:
 
 
 def vote_request(
-    cluster: str, me: ReplicaKey, voter: ReplicaKey, epoch: int, last: tuple[int, Offset], pre: bool
+    cluster_id: str, me: ReplicaKey, voter: ReplicaKey, epoch: int, last: tuple[int, Offset], is_pre_vote: bool
 ) -> q.VoteRequest:
-    """Build a Vote request, which is a pre-vote if `pre` is set.
+    """Build a Vote request, which is a pre-vote if `is_pre_vote` is set.
 
     `last` has the epoch of the candidate's last record, and the end offset of its log.
     """
@@ -72,10 +72,10 @@ def vote_request(
         voter_directory_id=voter.directory,
         last_offset_epoch=max(0, last[0]),
         last_offset=last[1],
-        pre_vote=pre,
+        pre_vote=is_pre_vote,
     )
     topic = q.VoteRequestTopicData(topic_name=TOPIC, partitions=(part,))
-    return q.VoteRequest(cluster_id=cluster, voter_id=voter.id, topics=(topic,))
+    return q.VoteRequest(cluster_id=cluster_id, voter_id=voter.id, topics=(topic,))
 
 
 def vote_response(
@@ -97,7 +97,9 @@ def vote_response(
 # BeginQuorumEpoch, EndQuorumEpoch -------------------------------------------------------------------------------------
 
 
-def begin_request(cluster: str, me: NodeId, voter: ReplicaKey, known_leader: KnownLeader) -> q.BeginQuorumEpochRequest:
+def begin_request(
+    cluster_id: str, me: NodeId, voter: ReplicaKey, known_leader: KnownLeader
+) -> q.BeginQuorumEpochRequest:
     part = q.BeginQuorumEpochRequestPartitionData(
         partition_index=PARTITION, voter_directory_id=voter.directory, leader_id=me, leader_epoch=known_leader.epoch
     )
@@ -106,7 +108,7 @@ def begin_request(cluster: str, me: NodeId, voter: ReplicaKey, known_leader: Kno
         q.BeginQuorumEpochRequestLeaderEndpoint(name=e.name, host=e.host, port=e.port) for e in known_leader.endpoints
     )
     return q.BeginQuorumEpochRequest(
-        cluster_id=cluster, voter_id=voter.id, topics=(topic,), leader_endpoints=leader_endpoints
+        cluster_id=cluster_id, voter_id=voter.id, topics=(topic,), leader_endpoints=leader_endpoints
     )
 
 
@@ -120,7 +122,7 @@ def begin_response(known_leader: KnownLeader, code: ErrorCode) -> q.BeginQuorumE
 
 
 def end_request(
-    cluster: str, me: NodeId, epoch: int, successors: tuple[ReplicaKey, ...], endpoints: Endpoints
+    cluster_id: str, me: NodeId, epoch: int, successors: tuple[ReplicaKey, ...], endpoints: Endpoints
 ) -> q.EndQuorumEpochRequest:
     part = q.EndQuorumEpochRequestPartitionData(
         partition_index=PARTITION,
@@ -135,7 +137,7 @@ def end_request(
     leader_endpoints = tuple(
         q.EndQuorumEpochRequestLeaderEndpoint(name=e.name, host=e.host, port=e.port) for e in endpoints
     )
-    return q.EndQuorumEpochRequest(cluster_id=cluster, topics=(topic,), leader_endpoints=leader_endpoints)
+    return q.EndQuorumEpochRequest(cluster_id=cluster_id, topics=(topic,), leader_endpoints=leader_endpoints)
 
 
 def end_response(known_leader: KnownLeader, code: ErrorCode) -> q.EndQuorumEpochResponse:
@@ -151,7 +153,7 @@ def end_response(known_leader: KnownLeader, code: ErrorCode) -> q.EndQuorumEpoch
 
 
 def fetch_request(
-    cluster: str, me: ReplicaKey, epoch: int, at: tuple[Offset, int], high_watermark: Offset, wait_ms: int, size: int
+    cluster_id: str, me: ReplicaKey, epoch: int, at: tuple[Offset, int], high_watermark: Offset, wait_ms: int, size: int
 ) -> f.FetchRequest:
     """Build a Fetch request. `at` has the offset to fetch from, and the epoch of the record before it."""
     part = _fetch_partition(
@@ -165,7 +167,7 @@ def fetch_request(
         high_watermark=high_watermark,
     )
     return _fetch(
-        cluster_id=cluster,
+        cluster_id=cluster_id,
         replica_state=_replica(replica_id=me.id),
         max_wait_ms=wait_ms,
         max_bytes=size,
@@ -181,7 +183,7 @@ def fetch_response(known_leader: KnownLeader, part: f.PartitionData) -> f.FetchR
 
 
 def snapshot_request(
-    cluster: str, me: ReplicaKey, epoch: int, snapshot_id: SnapshotId, position: int, size: int
+    cluster_id: str, me: ReplicaKey, epoch: int, snapshot_id: SnapshotId, position: int, size: int
 ) -> s.FetchSnapshotRequest:
     part = s.FetchSnapshotRequestPartitionSnapshot(
         partition=PARTITION,
@@ -191,7 +193,7 @@ def snapshot_request(
         replica_directory_id=me.directory,
     )
     topic = s.FetchSnapshotRequestTopicSnapshot(name=TOPIC, partitions=(part,))
-    return s.FetchSnapshotRequest(cluster_id=cluster, replica_id=me.id, max_bytes=size, topics=(topic,))
+    return s.FetchSnapshotRequest(cluster_id=cluster_id, replica_id=me.id, max_bytes=size, topics=(topic,))
 
 
 def snapshot_response(
@@ -206,9 +208,9 @@ def snapshot_response(
 # Voter changes --------------------------------------------------------------------------------------------------------
 
 
-def update_voter_request(cluster: str, epoch: int, me: Voter) -> q.UpdateRaftVoterRequest:
+def update_voter_request(cluster_id: str, epoch: int, me: Voter) -> q.UpdateRaftVoterRequest:
     return q.UpdateRaftVoterRequest(
-        cluster_id=cluster,
+        cluster_id=cluster_id,
         current_leader_epoch=epoch,
         voter_id=me.key.id,
         voter_directory_id=me.key.directory,

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
-from odradek.core.raft.ports import Token
+from odradek.core.raft.ports import RequestToken
 from odradek.core.types import Instant, NodeId, made
 
 FAILURES_BEFORE_BACKOFF: Final = 50
@@ -23,7 +23,7 @@ DOUBLINGS: Final = 5
 class RequestInFlight(NamedTuple):
     """This is a request that awaits its response, with the time at which it times out."""
 
-    token: Token
+    token: RequestToken
     expires: Instant
 
 
@@ -49,26 +49,26 @@ class Peers:
             return False
         return self.retry.get(to, now) <= now
 
-    def record_request(self, to: NodeId, expires: Instant) -> Token:
+    def record_request(self, to: NodeId, expires: Instant) -> RequestToken:
         """Record that a request is sent, and return its token."""
         self.number += 1
-        token = made(Token, (to, self.number))
+        token = made(RequestToken, (to, self.number))
         self.in_flight[to] = made(RequestInFlight, (token, expires))
         self.retry.pop(to, None)
         return token
 
-    def expects(self, token: Token) -> bool:
+    def expects(self, token: RequestToken) -> bool:
         """Return whether the response for `token` is still awaited."""
         waiting = self.in_flight.get(token.to)
         return waiting is not None and waiting.token == token
 
-    def lost(self, token: Token, now: Instant, pause: int) -> None:
+    def lost(self, token: RequestToken, now: Instant, pause: int) -> None:
         """Record that no response will come. The backoff is `pause` nanoseconds, and grows if the peer stays silent."""
         failures = self.failures[token.to] = self.failures.get(token.to, 0) + 1
         self.in_flight.pop(token.to, None)
         self.back_off_until(token.to, now + (pause << min(max(0, failures - FAILURES_BEFORE_BACKOFF), DOUBLINGS)))
 
-    def settle(self, token: Token, retry: Instant | None = None) -> None:
+    def settle(self, token: RequestToken, retry: Instant | None = None) -> None:
         """Record that the response has arrived. If `retry` is given, no request is sent to the peer before then."""
         self.failures.pop(token.to, None)
         self.in_flight.pop(token.to, None)

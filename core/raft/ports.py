@@ -60,7 +60,7 @@ class RaftLog(Protocol):
     """This is the metadata log, as Raft uses it.
 
     `end` is the offset of the next append.  Records below `written` can be read, and those below `durable` survive a
-    power failure.  The owner calls `Raft.moved` whenever one of these has moved, or when a look-up has finished.  A
+    power failure.  The owner calls `Raft.log_moved` whenever one of these has moved, or when a look-up has finished.  A
     look-up is a disk read that `truncate` or `read` needs before it can succeed.
     """
 
@@ -91,7 +91,7 @@ class RaftLog(Protocol):
 
     def truncate(self, to: Offset, now: Now, out: Out) -> bool:
         """Remove all records from the offset `to` on. Returns False if the file position of `to` must first be read
-        from the disk; call again after `Raft.moved`."""
+        from the disk; call again after `Raft.log_moved`."""
 
     def reset(self, at: SnapshotId, now: Now, out: Out) -> None:
         """Remove everything: the log is empty and begins at the end of the snapshot."""
@@ -100,7 +100,7 @@ class RaftLog(Protocol):
         """Read whole batches, beginning with the one that contains `offset` and staying below `written`. Returns the
         records and their size in bytes; at least one batch is included.
 
-        Returns None if the position of `offset` must be looked up first. Call again after `Raft.moved`.
+        Returns None if the position of `offset` must be looked up first. Call again after `Raft.log_moved`.
         """
 
 
@@ -131,9 +131,9 @@ class SnapshotStore(Protocol):
 # The facts that the quorum emits --------------------------------------------------------------------------------------
 
 
-class Token(NamedTuple):
-    """A token identifies a request that Raft has sent. The code that runs Raft passes it back to `Raft.on_response` or
-    `Raft.on_no_response`."""
+class RequestToken(NamedTuple):
+    """This value identifies a request that Raft has sent. The code that runs Raft passes it back to `Raft.on_response`
+    or `Raft.on_no_response`."""
 
     to: NodeId
     number: int
@@ -148,7 +148,7 @@ class SendRequest(NamedTuple):
     to: NodeId
     endpoints: Endpoints
     body: Any
-    token: Token
+    token: RequestToken
 
 
 class SendResponse(NamedTuple):
@@ -200,7 +200,7 @@ class Committed(NamedTuple):
     high_watermark: Offset
 
 
-class LogCut(NamedTuple):
+class LogTruncated(NamedTuple):
     """Reports that the log was truncated to the offset `to`. None of the removed records was committed."""
 
     to: Offset

@@ -9,7 +9,7 @@ current role, repeats this if the role has changed, and computes the next deadli
 know which requests or timers follow from it.
 
 Invariant: the epoch and the high watermark never fall.  The log is never truncated below the high watermark.  No
-message is sent before the state that it depends on is durable (`ballot`).
+message is sent before the state that it depends on is durable (`election_store`).
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ from odradek.core.base.notes import QUORUM_ROLE
 from odradek.core.errors import Broken, ErrorCode, Refused
 from odradek.core.limits import Limits
 from odradek.core.raft import addresses, conversion, following, leading, reconfig, voting
-from odradek.core.raft.ballot import Ballot, ElectionStored, VoteState
 from odradek.core.raft.confirmation import VoterConfirmation
+from odradek.core.raft.election_store import ElectionState, ElectionStore, ElectionStored
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.labels import QUORUM
 from odradek.core.raft.leader import RaftLeader
@@ -33,24 +33,24 @@ from odradek.core.raft.ports import (
     Committed,
     LeaderKnown,
     LeadingEnded,
-    LogCut,
+    LogTruncated,
     RaftConfig,
     RaftLog,
+    RequestToken,
     SendRequest,
     SnapshotId,
     SnapshotInstalled,
     SnapshotStore,
-    Token,
 )
 from odradek.core.raft.roles import (
     MAY_BECOME,
     Candidate,
-    Poll,
     Prospective,
     RaftFollower,
     Resigned,
     Role,
     Unattached,
+    VoteTally,
 )
 from odradek.core.raft.voters import NO_NODE, Endpoints, ReplicaKey, Voter, VoterSet, has_new_address
 from odradek.core.types import MS, Instant, NodeId, Now, Offset, made
@@ -73,12 +73,12 @@ class Raft:
 
     __slots__ = (
         "applied_to",
-        "ballot",
         "bootstrap",
-        "cluster",
+        "cluster_id",
         "config",
         "confirmation",
         "deadline",
+        "election_store",
         "has_conflict",
         "has_refused_a_static_quorum",
         "high_watermark",
@@ -100,8 +100,8 @@ class Raft:
     def __init__(
         self,
         me: Voter,
-        cluster: str,
-        election: VoteState,
+        cluster_id: str,
+        election: ElectionState,
         history: VoterHistory,
         log: RaftLog,
         snapshots: SnapshotStore,
@@ -112,9 +112,8 @@ class Raft:
     ) -> None:
         self.me: Final = me
         self.key: Final = me.key
-        self.cluster = cluster
-        """The cluster id."""
-        self.ballot = Ballot(election, limits.raft_held_messages)
+        self.cluster_id = cluster_id
+        self.election_store = ElectionStore(election, limits.raft_held_messages)
         self.history = history
         self.log = log
         self.snapshots = snapshots
@@ -149,12 +148,12 @@ class Raft:
 
     @property
     def epoch(self) -> int:
-        return self.ballot.election.epoch
+        return self.election_store.election.epoch
 
     @property
     def leader(self) -> NodeId:
         """The leader of the epoch as far as it is known; otherwise -1."""
-        return self.ballot.election.leader
+        return self.election_store.election.leader
 
     @property
     def voters(self) -> VoterSet:
@@ -181,7 +180,7 @@ class Raft:
     @property
     def known_leader(self) -> KnownLeader:
         """The current leader with its epoch and addresses, as responses report it."""
-        election = self.ballot.election
+        election = self.election_store.election
         if election.leader == self.key.id:
             endpoints = self.me.endpoints
         elif isinstance(self.role, RaftFollower) and self.role.endpoints:
@@ -213,12 +212,12 @@ class Raft:
         lacks_snapshot = snapshot is not None and not self.contains(snapshot)
         out.label(QUORUM, "Start", lacks_snapshot)
         if snapshot is not None and lacks_snapshot:
-            voters, level = self.history.at(snapshot.end)
+            voters, kraft_version = self.history.at(snapshot.end)
             self.log.reset(snapshot, now, out)
-            self.history.begin(snapshot.end, voters, level)
+            self.history.begin(snapshot.end, voters, kraft_version)
         self.high_watermark = max(self.log.start, snapshot.end if snapshot is not None else 0)
         if self.log.last_epoch > self.epoch:
-            self.ballot.set_state(VoteState(self.log.last_epoch), out)
+            self.election_store.set_state(ElectionState(self.log.last_epoch), out)
         self.role = voting.first_role(self, now)
         out.note("quorum started", epoch=self.epoch, role=self.role.name, voter=self.is_voter)
         self._drive(now, out)
@@ -227,7 +226,7 @@ class Raft:
         """Handle the timeouts and retries that are due. The caller invokes this at `deadline`."""
         if self.retry_at is not None and self.retry_at <= now.mono:
             self.retry_at = None
-            self.ballot.write(out)
+            self.election_store.write(out)
         self._drive(now, out)
 
     def stop(self, now: Now, out: Out) -> None:
@@ -244,16 +243,16 @@ class Raft:
     def stored(self, token: ElectionStored, now: Now, out: Out) -> None:
         """Handle a completed write of the election state (epoch, vote and leader), and do the work that waited for
         it."""
-        self.ballot.stored(token, out)
+        self.election_store.stored(token, out)
         self._drive(now, out)
 
     def not_stored(self, token: ElectionStored, now: Now, out: Out) -> None:
         """Schedule another write of the election state, for which the disk was too full."""
-        self.ballot.not_stored(out)
+        self.election_store.not_stored(out)
         self.retry_at = now.mono + self.limits.full_retry_ms * MS
         self._drive(now, out)
 
-    def moved(self, now: Now, out: Out) -> None:
+    def log_moved(self, now: Now, out: Out) -> None:
         """React to a change of the log's `start`, `written` or `durable` offset, or to the end of an offset look-up
         that a request was waiting for."""
         self.history.trim(self.log.start)
@@ -263,7 +262,7 @@ class Raft:
         """Roll back the appends from offset `to` on, for which the disk was too full. No other node has seen them."""
         out.label(QUORUM, "Undo", to)
         self.history.cut(to)
-        out.emit(LogCut(to))
+        out.emit(LogTruncated(to))
         if isinstance(self.role, RaftLeader):
             reconfig.undone(self, self.role, to, out)
             if to <= self.role.start:
@@ -280,8 +279,8 @@ class Raft:
         self.applied_to = max(self.applied_to, upto)
         self._drive(now, out)
 
-    def installed(self, snapshot_id: SnapshotId, voters: VoterSet, level: int, now: Now, out: Out) -> None:
-        """Handle a fetched snapshot that has become durable. `voters` and `level` are its voter set and its
+    def installed(self, snapshot_id: SnapshotId, voters: VoterSet, kraft_version: int, now: Now, out: Out) -> None:
+        """Handle a fetched snapshot that has become durable. `voters` and `kraft_version` are its voter set and its
         `kraft.version`.
 
         The log is reset to the snapshot if the snapshot ends above the high watermark and the log lacks its last
@@ -293,7 +292,7 @@ class Raft:
             assert not isinstance(self.role, RaftLeader), "a leader's log has everything that is committed"
             out.label(QUORUM, "Install", snapshot_id)
             self.log.reset(snapshot_id, now, out)
-            self.history.begin(snapshot_id.end, voters, level)
+            self.history.begin(snapshot_id.end, voters, kraft_version)
             out.emit(SnapshotInstalled(snapshot_id, voters))
             self.commit(snapshot_id.end, out)
         self._drive(now, out)
@@ -345,7 +344,7 @@ class Raft:
 
     # Responses ---------------------------------------------------------------------------------------------------
 
-    def on_response(self, token: Token, body: Any, now: Now, out: Out) -> None:
+    def on_response(self, token: RequestToken, body: Any, now: Now, out: Out) -> None:
         """Handle the response to a `SendRequest`. It is ignored if it is no longer awaited."""
         if self.peers.expects(token):
             self.peers.settle(token)
@@ -367,7 +366,7 @@ class Raft:
                     reconfig.versions_known(self, token, body, now, out)
         self._drive(now, out)
 
-    def on_no_response(self, token: Token, now: Now, out: Out, disconnected: bool = False) -> None:
+    def on_no_response(self, token: RequestToken, now: Now, out: Out, disconnected: bool = False) -> None:
         """Handle a request that will get no response. `disconnected` means that the connection closed or could not be
         opened."""
         if self.peers.expects(token):
@@ -418,9 +417,9 @@ class Raft:
 
     def become_unattached(self, epoch: int, now: Now, out: Out, voted: ReplicaKey | None = None) -> None:
         """Wait for a leader, in a new epoch or after a vote in this one."""
-        election = self.ballot.election
+        election = self.election_store.election
         if epoch > election.epoch:
-            election = VoteState(epoch, NO_NODE, voted)
+            election = ElectionState(epoch, NO_NODE, voted)
         elif voted is not None:
             election = election._replace(voted=voted)
         self._become(Unattached(self.election_deadline(now)), election, out)
@@ -434,9 +433,9 @@ class Raft:
         """Fetch from `leader` from now on. `endpoints` are those that a message gives for it, if any."""
         assert leader not in (NO_NODE, self.key.id), leader
         out.label(QUORUM, "Attend")
-        election = self.ballot.election
+        election = self.election_store.election
         if epoch > election.epoch:
-            election = VoteState(epoch, leader)
+            election = ElectionState(epoch, leader)
         known = addresses.known_endpoints(self, leader, epoch)
         role = RaftFollower(
             leader,
@@ -447,24 +446,24 @@ class Raft:
         addresses.remember_announced(self, role, endpoints, now)
         self._become(role, election._replace(leader=leader), out)
 
-    def prospect(self, now: Now, out: Out) -> None:
+    def become_prospective(self, now: Now, out: Out) -> None:
         """Enter the role Prospective, in which the replica requests pre-votes before it starts an election. This
         changes no durable state (KIP-996)."""
         out.label(QUORUM, "Timeout")
         role = Prospective(self.random_timeout_at(now))
-        self._become(role, self.ballot.election, out)
-        self.vote_for_self(role.poll)
+        self._become(role, self.election_store.election, out)
+        self.vote_for_self(role.tally)
 
     def become_candidate(self, now: Now, out: Out) -> None:
         """Begin a new epoch, and request votes in it."""
         role = Candidate(self.random_timeout_at(now))
-        self._become(role, VoteState(self.epoch + 1, NO_NODE, self.key), out)
+        self._become(role, ElectionState(self.epoch + 1, NO_NODE, self.key), out)
 
     def lead(self, granting: tuple[ReplicaKey, ...], now: Now, out: Out) -> None:
         """A majority voted for this replica: begin to lead."""
         out.label(QUORUM, "BecomeLeader", granting, self.voters)
         leader = RaftLeader(self.epoch, self.log.end, now, self.limits.raft_observers)
-        self._become(leader, self.ballot.election._replace(leader=self.key.id), out)
+        self._become(leader, self.election_store.election._replace(leader=self.key.id), out)
         self.confirmation.confirm()
         self.has_conflict = False
         self.log.begin_epoch(self.epoch)
@@ -487,7 +486,7 @@ class Raft:
         successors = self.role.successors(self.voters, self.key)
         others = tuple(key.id for key in successors)
         deadline = self.election_deadline(now) if until is None else until
-        self._become(Resigned(deadline, successors, others), self.ballot.election, out)
+        self._become(Resigned(deadline, successors, others), self.election_store.election, out)
 
     def observe_leader(self, leader: NodeId, epoch: int, endpoints: Endpoints, now: Now, out: Out) -> None:
         """Change the role if necessary, because a message says that `leader` (-1 for none yet) leads `epoch`."""
@@ -503,14 +502,16 @@ class Raft:
             elif self.leader != leader:
                 out.note("messages name two leaders for one epoch", epoch=epoch, known=self.leader, named=leader)
 
-    def _become(self, role: Role, election: VoteState, out: Out) -> None:
+    def _become(self, role: Role, election: ElectionState, out: Out) -> None:
         previous_role = self.role
         previous_leader = self.known_leader
         assert type(role) in MAY_BECOME[type(previous_role)], (previous_role, role)
         self.role = role
         self.peers.reset()
-        self.ballot.withdraw(SendRequest)  # A candidate that gave up before its vote was durable requests no votes.
-        self.ballot.set_state(election, out)
+        self.election_store.withdraw(
+            SendRequest
+        )  # A candidate that gave up before its vote was durable requests no votes.
+        self.election_store.set_state(election, out)
         if isinstance(previous_role, RaftLeader):
             leading.close(self, previous_role, out)
             if previous_role.announced:
@@ -522,12 +523,12 @@ class Raft:
             out.emit(LeaderKnown(election.leader, election.epoch, endpoints))
         out.note(QUORUM_ROLE, role=role.name, epoch=election.epoch, leader=election.leader)
 
-    def vote_for_self(self, poll: Poll) -> None:
+    def vote_for_self(self, tally: VoteTally) -> None:
         """Count this replica's vote for itself.  A replica that is being removed has no vote."""
         if self.is_voter:
-            poll.count(self.my_voter_key(), True)
+            tally.count(self.my_voter_key(), granted=True)
             if not self.confirmation.is_confirmed:
-                poll.unconfirmed.add(self.my_voter_key())
+                tally.unconfirmed.add(self.my_voter_key())
 
     def my_voter_key(self) -> ReplicaKey:
         """Return the key under which the voter set lists this node, or the replica's own key if the node is not
@@ -546,14 +547,14 @@ class Raft:
 
     # Doing what is due -------------------------------------------------------------------------------------------
 
-    def send_request(self, to: NodeId, endpoints: Endpoints, body: Any, now: Now, out: Out) -> Token:
+    def send_request(self, to: NodeId, endpoints: Endpoints, body: Any, now: Now, out: Out) -> RequestToken:
         """Send a request to a peer, and return the token that identifies it. No other request to that peer may be in
         flight."""
         token = self.peers.record_request(to, now.mono + self.config.request_timeout_ms * MS)
-        self.ballot.send(made(SendRequest, (to, endpoints, body, token)), out)
+        self.election_store.send(made(SendRequest, (to, endpoints, body, token)), out)
         return token
 
-    def back_off(self, token: Token, now: Now) -> None:
+    def back_off(self, token: RequestToken, now: Now) -> None:
         """Delay the next request to a peer whose response was of no use."""
         self.peers.settle(token, now.mono + self.config.retry_backoff_ms * MS)
 

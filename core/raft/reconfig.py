@@ -19,7 +19,7 @@ from odradek.core.raft.control import Control, build_control, read_control, vote
 from odradek.core.raft.labels import QUORUM
 from odradek.core.raft.leader import RaftLeader, VoterChange
 from odradek.core.raft.messages import change_response, update_voter_response
-from odradek.core.raft.ports import ProbeAddress, SendResponse, Token
+from odradek.core.raft.ports import ProbeAddress, RequestToken, SendResponse
 from odradek.core.raft.voters import NO_DIRECTORY, Endpoint, Endpoints, ReplicaKey, Voter, VoterSet, has_new_address
 from odradek.core.raft.voting import is_other_cluster
 from odradek.core.types import MS, NO_OFFSET, Instant, NodeId, Now, Offset
@@ -43,7 +43,7 @@ def leader_ready_for_change(raft: Raft) -> RaftLeader:
     leader = raft.role
     if not isinstance(leader, RaftLeader):
         raise Refused(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"the quorum is led by node {raft.leader}")
-    if raft.history.level < 1:
+    if raft.history.kraft_version < 1:
         raise Refused(ErrorCode.UNSUPPORTED_VERSION, FIXED_VOTERS)
     if not own_epoch_committed(raft, leader):
         raise Refused(ErrorCode.REQUEST_TIMED_OUT, "the leader has not committed a record of its epoch yet")
@@ -97,11 +97,14 @@ def add(raft: Raft, request: q.AddRaftVoterRequest, ticket: Any, now: Now, out: 
         if raft.voters.of(key.id) is not None:
             raise Refused(ErrorCode.DUPLICATE_VOTER, f"node {key.id} is a voter already; remove it first")
     except Refused as refused:
-        _respond(raft, ticket, True, refused.code, refused.message, out)
+        _respond(raft, ticket, refused.code, refused.message, out, adds=True)
         return
 
     wait = request.timeout_ms if request.timeout_ms > 0 else raft.config.request_timeout_ms
-    leader.change = VoterChange(True, key, endpoints, ticket, now.mono + wait * MS, not request.ack_when_committed)
+    expires = now.mono + wait * MS
+    leader.change = VoterChange(
+        key, endpoints, ticket, expires, adds=True, responds_before_commit=not request.ack_when_committed
+    )
     out.emit(ProbeAddress(Voter(key, endpoints)))
 
 
@@ -125,7 +128,7 @@ def address_tested(raft: Raft, voter: Voter, failure: str | None, now: Now, out:
     return True
 
 
-def versions_known(raft: Raft, token: Token, response: ApiVersionsResponse, now: Now, out: Out) -> None:
+def versions_known(raft: Raft, token: RequestToken, response: ApiVersionsResponse, now: Now, out: Out) -> None:
     """Handle the future voter's ApiVersions response.
 
     The new voter set is written if the node supports the `kraft.version`, and has caught up with the log.
@@ -140,15 +143,15 @@ def versions_known(raft: Raft, token: Token, response: ApiVersionsResponse, now:
         (feature.min_version, feature.max_version) for feature in response.supported_features if feature.name == FEATURE
     ]
     version_min, version_max = ranges[0] if ranges else (0, 0)
-    position = leader.positions.get(change.key)
+    progress = leader.replica_progress.get(change.key)
     recent = now.mono - raft.config.caught_up_ms * MS
     if response.error_code != ErrorCode.NONE:
         finish(raft, leader, ErrorCode.REQUEST_TIMED_OUT, f"it answered error {response.error_code}", out)
-    elif not version_min <= raft.history.level <= version_max:
+    elif not version_min <= raft.history.kraft_version <= version_max:
         finish(
             raft, leader, ErrorCode.INVALID_REQUEST, f"it supports only {FEATURE} {version_min} to {version_max}", out
         )
-    elif position is None or position.caught_up_at is None or position.caught_up_at <= recent:
+    elif progress is None or progress.caught_up_at is None or progress.caught_up_at <= recent:
         finish(raft, leader, ErrorCode.REQUEST_TIMED_OUT, "it has not caught up with the log yet", out)
     else:
         try:
@@ -162,7 +165,7 @@ def versions_known(raft: Raft, token: Token, response: ApiVersionsResponse, now:
             finish(raft, leader, ErrorCode.NONE, None, out)
 
 
-def unreachable(raft: Raft, token: Token, out: Out) -> None:
+def unreachable(raft: Raft, token: RequestToken, out: Out) -> None:
     """Fail the change in progress if the peer that did not respond is the future voter."""
     leader = raft.role
     if not isinstance(leader, RaftLeader) or leader.change is None:
@@ -189,11 +192,11 @@ def remove(raft: Raft, request: q.RemoveRaftVoterRequest, ticket: Any, now: Now,
         upto = write(raft, leader, voters, now, out)
         out.label(QUORUM, "Remove", key)
     except Refused as refused:
-        _respond(raft, ticket, False, refused.code, refused.message, out)
+        _respond(raft, ticket, refused.code, refused.message, out, adds=False)
         return
 
     expires = now.mono + raft.config.request_timeout_ms * MS
-    leader.change = VoterChange(False, key, (), ticket, expires, False)
+    leader.change = VoterChange(key, (), ticket, expires, adds=False, responds_before_commit=False)
     leader.change.upto = upto
 
 
@@ -213,7 +216,7 @@ def update(raft: Raft, request: q.UpdateRaftVoterRequest, ticket: Any, now: Now,
         if stale != ErrorCode.NONE:
             raise Refused(stale)
         leader = leader_ready_for_change(raft)
-        if not 0 <= version_min <= raft.history.level <= version_max:
+        if not 0 <= version_min <= raft.history.kraft_version <= version_max:
             raise Refused(ErrorCode.INVALID_REQUEST)
         if not raft.voters.has(key):
             raise Refused(ErrorCode.VOTER_NOT_FOUND)
@@ -224,7 +227,7 @@ def update(raft: Raft, request: q.UpdateRaftVoterRequest, ticket: Any, now: Now,
         _write_update(raft, leader, voter, now, out)
     except Refused as refused:
         code = refused.code
-    raft.ballot.send(SendResponse(ticket, update_voter_response(raft.known_leader, code)), out)
+    raft.election_store.send(SendResponse(ticket, update_voter_response(raft.known_leader, code)), out)
 
 
 def write_updates(raft: Raft, leader: RaftLeader, now: Now, out: Out) -> None:
@@ -240,15 +243,15 @@ def write_updates(raft: Raft, leader: RaftLeader, now: Now, out: Out) -> None:
 def _write_update(raft: Raft, leader: RaftLeader, voter: Voter, now: Now, out: Out) -> None:
     """Replace a voter's entry in the voter set, unless it is no voter or has that entry. May raise `Refused`."""
     voters = raft.voters.updating(voter)
-    if raft.history.level > 0 and voters is not None and voters != raft.voters:
+    if raft.history.kraft_version > 0 and voters is not None and voters != raft.voters:
         write(raft, leader, voters, now, out)
         out.label(QUORUM, "Update")
 
 
-def _check(raft: Raft, cluster: str | None, key: ReplicaKey, endpoints: Endpoints | None) -> None:
-    if is_other_cluster(raft, cluster):
-        raise Refused(ErrorCode.INCONSISTENT_CLUSTER_ID, f"this is cluster {raft.cluster}")
-    if key.directory == NO_DIRECTORY and raft.history.level == 0 and isinstance(raft.role, RaftLeader):
+def _check(raft: Raft, cluster_id: str | None, key: ReplicaKey, endpoints: Endpoints | None) -> None:
+    if is_other_cluster(raft, cluster_id):
+        raise Refused(ErrorCode.INCONSISTENT_CLUSTER_ID, f"this is cluster {raft.cluster_id}")
+    if key.directory == NO_DIRECTORY and raft.history.kraft_version == 0 and isinstance(raft.role, RaftLeader):
         raise Refused(ErrorCode.UNSUPPORTED_VERSION, FIXED_VOTERS)  # DescribeQuorum shows no directory ids for them.
     if key.id < 0 or key.directory == NO_DIRECTORY:
         raise Refused(ErrorCode.INVALID_REQUEST, "a voter is named by its node id and its directory id")
@@ -300,8 +303,8 @@ def finish(raft: Raft, leader: RaftLeader, code: ErrorCode, why: str | None, out
     change = leader.change
     assert change is not None
     leader.change = None
-    _respond(raft, change.ticket, change.adds, code, why, out)
+    _respond(raft, change.ticket, code, why, out, adds=change.adds)
 
 
-def _respond(raft: Raft, ticket: Any, adds: bool, code: ErrorCode, why: str | None, out: Out) -> None:
-    raft.ballot.send(SendResponse(ticket, change_response(adds, code, why)), out)
+def _respond(raft: Raft, ticket: Any, code: ErrorCode, why: str | None, out: Out, adds: bool) -> None:
+    raft.election_store.send(SendResponse(ticket, change_response(adds, code, why)), out)

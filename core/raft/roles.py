@@ -92,8 +92,8 @@ class RaftFollower:
         """The last high watermark that the leader sent."""
 
 
-class Poll:
-    """A poll is the tally of one election or pre-vote: which voters granted, rejected, or could not be reached."""
+class VoteTally:
+    """The tally of one election or pre-vote: which voters granted, rejected, or could not be reached."""
 
     __slots__ = ("granted", "rejected", "replaced", "unconfirmed", "unreachable")
 
@@ -144,25 +144,25 @@ class Poll:
 class Prospective:
     """A prospective replica requests pre-votes, so that a replica that cannot win does not disturb the quorum."""
 
-    __slots__ = ("deadline", "poll")
+    __slots__ = ("deadline", "tally")
     name: ClassVar = "Prospective"
 
     def __init__(self, deadline: Instant) -> None:
         self.deadline = deadline
-        self.poll = Poll()
+        self.tally = VoteTally()
 
 
 class Candidate:
     """A candidate requests votes in a new epoch, until `deadline`."""
 
-    __slots__ = ("backoff", "deadline", "poll")
+    __slots__ = ("backoff", "deadline", "tally")
     name: ClassVar = "Candidate"
 
     def __init__(self, deadline: Instant) -> None:
         self.deadline = deadline
         self.backoff: Instant | None = None
         """After a lost election, the time at which to try again; None until then."""
-        self.poll = Poll()
+        self.tally = VoteTally()
 
 
 class Resigned:

@@ -18,8 +18,8 @@ from odradek.core.errors import ErrorCode
 from odradek.core.raft import messages as m
 from odradek.core.raft.labels import QUORUM
 from odradek.core.raft.leader import RaftLeader
-from odradek.core.raft.ports import SendResponse, Token
-from odradek.core.raft.roles import Candidate, Poll, Prospective, RaftFollower, Resigned, Role, Unattached
+from odradek.core.raft.ports import RequestToken, SendResponse
+from odradek.core.raft.roles import Candidate, Prospective, RaftFollower, Resigned, Role, Unattached, VoteTally
 from odradek.core.raft.voters import NO_DIRECTORY, NO_NODE, Endpoint, Endpoints, ReplicaKey, has_new_address
 from odradek.core.types import MS, Instant, NodeId, Now, Offset
 from odradek.core.wire import quorum as q
@@ -71,7 +71,7 @@ def act_unattached(raft: Raft, role: Unattached, now: Now, out: Out) -> Due:
     """Look for a leader; run for election if none was found in time."""
     if role.deadline <= now.mono:
         if raft.may_campaign:
-            raft.prospect(now, out)
+            raft.become_prospective(now, out)
             return ()
         role.deadline = now.mono + raft.config.election_timeout_ms * MS
     look_for_leader(raft, now, out)
@@ -81,42 +81,42 @@ def act_unattached(raft: Raft, role: Unattached, now: Now, out: Out) -> Due:
 def act_prospective(raft: Raft, role: Prospective, now: Now, out: Out) -> Due:
     """Do the pending work of a replica in a pre-vote: become a candidate if a majority has granted it, give up if it is
     lost or has timed out, and otherwise request the missing pre-votes."""
-    has_majority = role.poll.won(raft.voters)
+    has_majority = role.tally.won(raft.voters)
     wait_until = None
     if has_majority and raft.log.end > 0:  # The first election of a new cluster waits for no voter.
         wait_until = raft.confirmation.wait_until(role, raft.voters, now.mono)
     if has_majority and (wait_until is None or wait_until <= now.mono):
         if wait_until is not None:
-            missing = [voter.key.id for voter in raft.voters.voters if voter.key not in role.poll.granted]
+            missing = [voter.key.id for voter in raft.voters.voters if voter.key not in role.tally.granted]
             out.note(WITHOUT_ALL_VOTERS, voters=missing)
-        out.label(QUORUM, "Campaign", tuple(role.poll.granted), raft.voters)
+        out.label(QUORUM, "Campaign", tuple(role.tally.granted), raft.voters)
         raft.become_candidate(now, out)
-    elif role.poll.lost(raft.voters) or role.deadline <= now.mono:
+    elif role.tally.lost(raft.voters) or role.deadline <= now.mono:
         raft.give_up(now, out)
-        if role.poll.split:
+        if role.tally.split:
             # Another voter has not noticed yet that the leader is dead, but will soon.
             assert isinstance(raft.role, Unattached)
             raft.role.deadline = min(raft.role.deadline, _backoff(raft, now))
     else:
-        _request_votes(raft, role.poll, True, now, out)
+        _request_votes(raft, role.tally, now, out, is_pre_vote=True)
     return (role.deadline, wait_until)
 
 
 def act_candidate(raft: Raft, role: Candidate, now: Now, out: Out) -> Due:
     """Lead when a majority has voted for this replica; its own vote counts when it is durable."""
-    if raft.ballot.durable:
+    if raft.election_store.durable:
         out.label(QUORUM, "ReceiveVote", raft.key)
-        raft.vote_for_self(role.poll)
-    if role.poll.won(raft.voters):
-        raft.lead(tuple(role.poll.granted), now, out)
+        raft.vote_for_self(role.tally)
+    if role.tally.won(raft.voters):
+        raft.lead(tuple(role.tally.granted), now, out)
     elif role.backoff is not None:
         if role.backoff <= now.mono:
-            raft.prospect(now, out)
-    elif role.poll.lost(raft.voters) or role.deadline <= now.mono:
+            raft.become_prospective(now, out)
+    elif role.tally.lost(raft.voters) or role.deadline <= now.mono:
         role.backoff = _backoff(raft, now)
         return (role.backoff,)
     else:
-        _request_votes(raft, role.poll, False, now, out)
+        _request_votes(raft, role.tally, now, out, is_pre_vote=False)
     return (role.deadline, role.backoff)
 
 
@@ -135,7 +135,7 @@ def act_resigned(raft: Raft, role: Resigned, now: Now, out: Out) -> Due:
         return ()
     for node in list(role.unacknowledged):
         if raft.peers.idle(node, now.mono):
-            body = m.end_request(raft.cluster, raft.key.id, raft.epoch, role.successors, raft.me.endpoints)
+            body = m.end_request(raft.cluster_id, raft.key.id, raft.epoch, role.successors, raft.me.endpoints)
             raft.send_request(node, raft.voters.endpoints_of(node), body, now, out)
     return (role.deadline,)
 
@@ -150,15 +150,15 @@ def look_for_leader(raft: Raft, now: Now, out: Out) -> None:
         if raft.peers.idle(to, now.mono):
             at = (raft.log.end, raft.log.last_epoch)
             size = raft.config.fetch_bytes_max
-            fetch = m.fetch_request(raft.cluster, raft.key, raft.epoch, at, raft.high_watermark, 0, size)
+            fetch = m.fetch_request(raft.cluster_id, raft.key, raft.epoch, at, raft.high_watermark, 0, size)
             raft.send_request(to, endpoints, fetch, now, out)
 
 
-def _request_votes(raft: Raft, poll: Poll, pre: bool, now: Now, out: Out) -> None:
+def _request_votes(raft: Raft, tally: VoteTally, now: Now, out: Out, is_pre_vote: bool) -> None:
     last = (raft.log.last_epoch, raft.log.end)
     for voter in raft.voters.voters:
-        if poll.is_pending(voter.key) and voter.key.id != raft.key.id and raft.peers.idle(voter.key.id, now.mono):
-            body = m.vote_request(raft.cluster, raft.key, voter.key, raft.epoch, last, pre)
+        if tally.is_pending(voter.key) and voter.key.id != raft.key.id and raft.peers.idle(voter.key.id, now.mono):
+            body = m.vote_request(raft.cluster_id, raft.key, voter.key, raft.epoch, last, is_pre_vote)
             raft.send_request(voter.key.id, voter.endpoints, body, now, out)
 
 
@@ -172,18 +172,20 @@ def vote(raft: Raft, request: q.VoteRequest, ticket: Any, now: Now, out: Out) ->
     """
     part = m.only_partition(request)
     if is_other_cluster(raft, request.cluster_id) or part is None:
-        raft.ballot.send(
+        raft.election_store.send(
             SendResponse(ticket, q.VoteResponse(error_code=_top_level_error(raft, request.cluster_id))), out
         )
         return
     code, granted = _vote(raft, request.voter_id, part, now, out)
     is_unconfirmed = granted and part.pre_vote and not raft.confirmation.is_confirmed
-    raft.ballot.send(SendResponse(ticket, m.vote_response(raft.known_leader, code, granted, is_unconfirmed)), out)
+    raft.election_store.send(
+        SendResponse(ticket, m.vote_response(raft.known_leader, code, granted, is_unconfirmed)), out
+    )
 
 
 def _vote(raft: Raft, voter: int, part: q.VoteRequestPartitionData, now: Now, out: Out) -> tuple[ErrorCode, bool]:
     newest = part.replica_epoch if part.pre_vote else part.replica_epoch - 1
-    if part.last_offset < 0 or not 0 <= part.last_offset_epoch <= newest or _leaps(raft, part.replica_epoch):
+    if part.last_offset < 0 or not 0 <= part.last_offset_epoch <= newest or _is_too_far_ahead(raft, part.replica_epoch):
         return ErrorCode.INVALID_REQUEST, False
     if part.replica_epoch < raft.epoch:
         return ErrorCode.FENCED_LEADER_EPOCH, False
@@ -201,9 +203,9 @@ def _vote(raft: Raft, voter: int, part: q.VoteRequestPartitionData, now: Now, ou
         out.label(QUORUM, "Learn")
         raft.become_unattached(part.replica_epoch, now, out)
     if part.pre_vote:
-        return ErrorCode.NONE, current and would_vote(raft)
+        return ErrorCode.NONE, current and grants_pre_vote(raft)
     granted = current and can_vote(raft, candidate)
-    if granted and raft.ballot.election.voted is None:
+    if granted and raft.election_store.election.voted is None:
         out.label(QUORUM, "Grant")
         raft.become_unattached(raft.epoch, now, out, voted=candidate)
     return ErrorCode.NONE, granted
@@ -227,10 +229,10 @@ def up_to_date(their_epoch: int, their_end: Offset, our_epoch: int, our_end: Off
 
 def can_vote(raft: Raft, candidate: ReplicaKey) -> bool:
     """Whether this replica can still vote for `candidate` in this epoch."""
-    return raft.leader == NO_NODE and raft.ballot.election.voted in (None, candidate)
+    return raft.leader == NO_NODE and raft.election_store.election.voted in (None, candidate)
 
 
-def would_vote(raft: Raft) -> bool:
+def grants_pre_vote(raft: Raft) -> bool:
     """Return whether to grant a pre-vote: not while this node leads, or fetches from a leader that responds."""
     if isinstance(raft.role, RaftLeader):
         return False
@@ -242,10 +244,10 @@ def begin_epoch(raft: Raft, request: q.BeginQuorumEpochRequest, ticket: Any, now
     part = m.only_partition(request)
     if is_other_cluster(raft, request.cluster_id) or part is None:
         code = _top_level_error(raft, request.cluster_id)
-        raft.ballot.send(SendResponse(ticket, q.BeginQuorumEpochResponse(error_code=code)), out)
+        raft.election_store.send(SendResponse(ticket, q.BeginQuorumEpochResponse(error_code=code)), out)
         return
     code = ErrorCode.NONE
-    if part.leader_id < 0 or part.leader_id == raft.key.id or _leaps(raft, part.leader_epoch):
+    if part.leader_id < 0 or part.leader_id == raft.key.id or _is_too_far_ahead(raft, part.leader_epoch):
         code = ErrorCode.INVALID_REQUEST
     elif part.leader_epoch < raft.epoch:
         code = ErrorCode.FENCED_LEADER_EPOCH
@@ -254,7 +256,7 @@ def begin_epoch(raft: Raft, request: q.BeginQuorumEpochRequest, ticket: Any, now
     else:
         endpoints = tuple(Endpoint(e.name, e.host, e.port) for e in request.leader_endpoints)
         _leader_announced(raft, NodeId(part.leader_id), part.leader_epoch, endpoints, now, out)
-    raft.ballot.send(SendResponse(ticket, m.begin_response(raft.known_leader, code)), out)
+    raft.election_store.send(SendResponse(ticket, m.begin_response(raft.known_leader, code)), out)
 
 
 def _leader_announced(raft: Raft, leader: NodeId, epoch: int, endpoints: Endpoints, now: Now, out: Out) -> None:
@@ -272,10 +274,10 @@ def end_epoch(raft: Raft, request: q.EndQuorumEpochRequest, ticket: Any, now: No
     part = m.only_partition(request)
     if is_other_cluster(raft, request.cluster_id) or part is None:
         code = _top_level_error(raft, request.cluster_id)
-        raft.ballot.send(SendResponse(ticket, q.EndQuorumEpochResponse(error_code=code)), out)
+        raft.election_store.send(SendResponse(ticket, q.EndQuorumEpochResponse(error_code=code)), out)
         return
     code = ErrorCode.NONE
-    if part.leader_id < 0 or part.leader_id == raft.key.id or _leaps(raft, part.leader_epoch):
+    if part.leader_id < 0 or part.leader_id == raft.key.id or _is_too_far_ahead(raft, part.leader_epoch):
         code = ErrorCode.INVALID_REQUEST
     elif part.leader_epoch < raft.epoch:
         code = ErrorCode.FENCED_LEADER_EPOCH
@@ -287,7 +289,7 @@ def end_epoch(raft: Raft, request: q.EndQuorumEpochRequest, ticket: Any, now: No
             out.label(QUORUM, "Miss")
             role.leader_responded = False
             role.deadline = min(role.deadline, now.mono + _successor_delay_ns(raft, part))
-    raft.ballot.send(SendResponse(ticket, m.end_response(raft.known_leader, code)), out)
+    raft.election_store.send(SendResponse(ticket, m.end_response(raft.known_leader, code)), out)
 
 
 def _successor_delay_ns(raft: Raft, part: q.EndQuorumEpochRequestPartitionData) -> Instant:
@@ -310,7 +312,7 @@ def _successor_delay_ns(raft: Raft, part: q.EndQuorumEpochRequestPartitionData) 
 # Responses ------------------------------------------------------------------------------------------------------------
 
 
-def on_vote_response(raft: Raft, token: Token, response: q.VoteResponse, now: Now, out: Out) -> None:
+def on_vote_response(raft: Raft, token: RequestToken, response: q.VoteResponse, now: Now, out: Out) -> None:
     """Handle a Vote response."""
     part = m.only_partition(response) if response.error_code == ErrorCode.NONE else None
     if part is None:
@@ -321,30 +323,32 @@ def on_vote_response(raft: Raft, token: Token, response: q.VoteResponse, now: No
     if part.error_code == ErrorCode.INVALID_VOTER_KEY:
         # Another replica runs on that node now; the voter itself will never respond.
         if isinstance(role, Prospective | Candidate) and voter is not None:
-            role.poll.count(voter.key, False)
-            role.poll.replaced.add(voter.key)
+            role.tally.count(voter.key, granted=False)
+            role.tally.replaced.add(voter.key)
         return
     endpoints = tuple(Endpoint("", e.host, e.port) for e in response.node_endpoints if e.node_id == part.leader_id)
     if apply_leader_info(raft, token, part.error_code, NodeId(part.leader_id), part.leader_epoch, endpoints, now, out):
         return
     if isinstance(role, Prospective | Candidate) and role is raft.role and voter is not None:
-        if part.vote_granted and role.poll.is_pending(voter.key):
+        if part.vote_granted and role.tally.is_pending(voter.key):
             out.label(QUORUM, "ReceiveVote" if isinstance(role, Candidate) else "ReceivePreVote", voter.key)
-        role.poll.count(voter.key, part.vote_granted)
+        role.tally.count(voter.key, part.vote_granted)
         if response.is_unconfirmed:
-            role.poll.unconfirmed.add(voter.key)
+            role.tally.unconfirmed.add(voter.key)
 
 
-def unreachable(raft: Raft, token: Token) -> None:
+def unreachable(raft: Raft, token: RequestToken) -> None:
     """Handle a connection to a peer that closed or could not be opened. If the peer is a voter, the current election
     may not have to wait for its vote."""
     role = raft.role
     voter = raft.voters.of(token.to)
     if isinstance(role, Prospective | Candidate) and voter is not None:
-        role.poll.mark_unreachable(voter.key)
+        role.tally.mark_unreachable(voter.key)
 
 
-def on_begin_epoch_response(raft: Raft, token: Token, response: q.BeginQuorumEpochResponse, now: Now, out: Out) -> None:
+def on_begin_epoch_response(
+    raft: Raft, token: RequestToken, response: q.BeginQuorumEpochResponse, now: Now, out: Out
+) -> None:
     """Handle a BeginQuorumEpoch response. Only a higher epoch matters: a voter shows that it follows by fetching."""
     part = m.only_partition(response) if response.error_code == ErrorCode.NONE else None
     if part is None:
@@ -354,7 +358,9 @@ def on_begin_epoch_response(raft: Raft, token: Token, response: q.BeginQuorumEpo
     apply_leader_info(raft, token, part.error_code, NodeId(part.leader_id), part.leader_epoch, endpoints, now, out)
 
 
-def on_end_epoch_response(raft: Raft, token: Token, response: q.EndQuorumEpochResponse, now: Now, out: Out) -> None:
+def on_end_epoch_response(
+    raft: Raft, token: RequestToken, response: q.EndQuorumEpochResponse, now: Now, out: Out
+) -> None:
     """Handle an EndQuorumEpoch response."""
     part = m.only_partition(response) if response.error_code == ErrorCode.NONE else None
     if part is None:
@@ -374,7 +380,7 @@ _STALE = (
 
 
 def apply_leader_info(
-    raft: Raft, token: Token, code: int, leader: NodeId, epoch: int, endpoints: Endpoints, now: Now, out: Out
+    raft: Raft, token: RequestToken, code: int, leader: NodeId, epoch: int, endpoints: Endpoints, now: Now, out: Out
 ) -> bool:
     """Apply what any response says about the leader and the epoch.
 
@@ -407,18 +413,18 @@ def apply_leader_info(
 # Checks of requests ---------------------------------------------------------------------------------------------------
 
 
-def _leaps(raft: Raft, epoch: int) -> bool:
+def _is_too_far_ahead(raft: Raft, epoch: int) -> bool:
     """Whether the epoch in a request is too far ahead. If it is real, the responses of the voters will report it."""
     return epoch > max(EPOCH_LEAP_MAX, raft.epoch + 1)
 
 
-def is_other_cluster(raft: Raft, cluster: str | None) -> bool:
+def is_other_cluster(raft: Raft, cluster_id: str | None) -> bool:
     """Whether a request comes from another cluster."""
-    return cluster is not None and cluster != raft.cluster
+    return cluster_id is not None and cluster_id != raft.cluster_id
 
 
-def _top_level_error(raft: Raft, cluster: str | None) -> ErrorCode:
-    return ErrorCode.INCONSISTENT_CLUSTER_ID if is_other_cluster(raft, cluster) else ErrorCode.INVALID_REQUEST
+def _top_level_error(raft: Raft, cluster_id: str | None) -> ErrorCode:
+    return ErrorCode.INCONSISTENT_CLUSTER_ID if is_other_cluster(raft, cluster_id) else ErrorCode.INVALID_REQUEST
 
 
 def meant_for(raft: Raft, voter: int, directory: bytes) -> bool:

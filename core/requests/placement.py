@@ -131,9 +131,9 @@ def update_features(broker: Broker, call: Call, now: Now, out: Out) -> None:
     def decide(controller: Controller) -> Decision[UpdateFeaturesResponse]:
         raft = broker.metadata.raft
         assert raft is not None
-        decision = controller.update_features(call.body, {QUORUM_FEATURE: raft.history.level})
+        decision = controller.update_features(call.body, {QUORUM_FEATURE: raft.history.kraft_version})
         wanted = {update.feature: update.max_version_level for update in call.body.feature_updates}
-        if wanted.get(QUORUM_FEATURE, 0) > raft.history.level:
+        if wanted.get(QUORUM_FEATURE, 0) > raft.history.kraft_version:
             assert broker.metadata.admission is not None
             voters = with_tested_addresses(converted_voters(raft, now), raft.me, broker.metadata.admission)
             if not call.body.validate_only:

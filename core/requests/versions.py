@@ -71,8 +71,8 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
     ranges = advertised(tuple(listed))
     finalized = levels(broker.metadata.image)
     raft = broker.metadata.raft
-    if raft is not None and raft.history.level:
-        finalized[QUORUM_FEATURE] = raft.history.level
+    if raft is not None and raft.history.kraft_version:
+        finalized[QUORUM_FEATURE] = raft.history.kraft_version
     features = [*supported(broker.limits), (QUORUM_FEATURE, *QUORUM_VERSIONS)]  # A voter needs the last (KIP-853).
     if body.client_software_name == RELEASE_QUERY:
         features.append((f"{RELEASE_QUERY}={VERSION}", 1, 1))

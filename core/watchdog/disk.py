@@ -118,7 +118,9 @@ class DiskWatch:
         """Make the check that was due at the time `due`."""
         committer, raft = self._broker.store.committer, self._broker.metadata.raft
         assert raft is not None
-        self._voted_at = None if raft.ballot.durable or raft.retry_at is not None else self._voted_at or now.mono
+        self._voted_at = (
+            None if raft.election_store.durable or raft.retry_at is not None else self._voted_at or now.mono
+        )
         if not committer.watermarks.is_writing:
             self._probed_at = None
         self._find_appends(now)

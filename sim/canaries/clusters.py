@@ -22,11 +22,11 @@ from odradek.core.cluster.log_reports import LogReports
 from odradek.core.controller.brokers import brokers, in_sync
 from odradek.core.controller.partitions import partitions
 from odradek.core.log.segments.epochs import Epochs
-from odradek.core.raft import ballot, following, leading, voting
+from odradek.core.raft import election_store, following, leading, voting
 from odradek.core.raft import leader as quorum_leader
-from odradek.core.raft.ballot import VoteState
+from odradek.core.raft.election_store import ElectionState
 from odradek.core.raft.raft import Raft
-from odradek.core.raft.roles import Poll, Prospective
+from odradek.core.raft.roles import Prospective, VoteTally
 from odradek.core.replica import fetcher, leader, view
 from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.follower import Follower
@@ -50,7 +50,7 @@ def always(result: Any) -> Any:
 
 
 def _vote_not_persisted() -> list[Patch]:
-    return [Patch(ballot.Ballot, "durable", property(always(True)))]
+    return [Patch(election_store.ElectionStore, "durable", property(always(True)))]
 
 
 def _old_epochs_committed() -> list[Patch]:
@@ -98,7 +98,7 @@ def _votes_counted_twice() -> list[Patch]:
         number = len(self.granted) + len(self.rejected)
         (self.granted if granted else self.rejected)[voter._replace(directory=number.to_bytes(16, "big"))] = None
 
-    return [Patch(Poll, "count", count)]
+    return [Patch(VoteTally, "count", count)]
 
 
 def _no_check_quorum() -> list[Patch]:
@@ -110,12 +110,12 @@ def _active_before_caught_up() -> list[Patch]:
 
 
 def _pre_vote_begins_an_epoch() -> list[Patch]:
-    def prospect(self: Any, now: Any, out: Any) -> None:
+    def become_prospective(self: Any, now: Any, out: Any) -> None:
         role = Prospective(self.random_timeout_at(now))
-        self._become(role, VoteState(self.epoch + 1), out)
-        role.poll.count(self.my_voter_key(), True)
+        self._become(role, ElectionState(self.epoch + 1), out)
+        role.tally.count(self.my_voter_key(), True)
 
-    return [Patch(Raft, "prospect", prospect)]
+    return [Patch(Raft, "become_prospective", become_prospective)]
 
 
 # Replicas ----------------------------------------------------------------------------------------------------------

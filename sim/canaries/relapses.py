@@ -142,7 +142,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "StepAllowed",
     ),
     "dropped-response-of-a-voter": _without(
-        "core.raft.ballot", "if type(message) is SendResponse:", "if False:", "RequestAnswered"
+        "core.raft.election_store", "if type(message) is SendResponse:", "if False:", "RequestAnswered"
     ),
     "registration-is-always-late": _without(
         "core.cluster.links", "elif now.mono < request.close_at:", "elif False:", "NodeServes"

@@ -115,7 +115,7 @@ SELF_HARM_CANARIES: Final = (
             "odradek.core.raft.following",
             "    if role.deadline <= now.mono:\n",
             "    if raft.may_campaign and role.leader_responded and raft.rng.random() < 0.01:\n"
-            "        raft.prospect(now, out)\n"
+            "        raft.become_prospective(now, out)\n"
             "        raft.become_candidate(now, out)\n"
             "        return ()\n"
             "    if role.deadline <= now.mono:\n",

@@ -43,14 +43,14 @@ def _disks_not_compared() -> list[Patch]:
     def matches(voter: Any, other: Any) -> bool:
         return bool(voter.id == other.id)
 
-    def position_of(self: Any, voter: Any) -> Any:
-        found = [position for key, position in self.positions.items() if key.id == voter.id]
+    def progress_of(self: Any, voter: Any) -> Any:
+        found = [position for key, position in self.replica_progress.items() if key.id == voter.id]
         return found[-1] if found else None
 
     return [
         Patch(voters, "matches", matches),
         Patch(quorum_leader, "matches", matches),
-        Patch(RaftLeader, "position_of", position_of),
+        Patch(RaftLeader, "progress_of", progress_of),
     ]
 
 

@@ -167,7 +167,9 @@ class ControllerChanges:
     def _was_absent(self, voter: Voter, active: ActiveController, since: Instant) -> bool:
         """Return whether a fault may have kept another voter from fetching from the controller after `since`."""
         now, host = self._world.now, self._hosts.get(voter.key.id)
-        if host is None or (active.raft.history.level > 0 and voter.key.directory != host.identity.directory_id):
+        if host is None or (
+            active.raft.history.kraft_version > 0 and voter.key.directory != host.identity.directory_id
+        ):
             return True  # Its disk is lost.
         link_faults = self._world.disturbances.link_spans(active.host.name, host.name, since)
         is_starting = self._joined_at.get(host.name, now) >= since

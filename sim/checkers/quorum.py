@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.node import Node
-from odradek.core.raft.ballot import Ballot, VoteState
+from odradek.core.raft.election_store import ElectionState, ElectionStore
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.raft import Raft
 from odradek.core.raft.roles import Candidate, Prospective
@@ -82,16 +82,16 @@ class Quorum:
         raft = host.raft
         if node is None or raft is None:
             return
-        metadata, ballot = node.broker.metadata, raft.ballot
+        metadata, election_store = node.broker.metadata, raft.election_store
         # All that the rules read, except those for votes that are not durable, for candidates and for stale leaders.
         view = (
-            raft.role, ballot.election, ballot.saved, ballot.number, raft.high_watermark,
+            raft.role, election_store.election, election_store.saved, election_store.number, raft.high_watermark,
             raft.history.entries[-1], raft.key,
             metadata.log.durable, metadata.log.end, metadata.applied, metadata.controller, self.newest,
         )  # fmt: skip
         if view == self.passed.get(host.name):
             return
-        steady = is_durable(ballot) and raft.epoch >= self.newest and not isinstance(raft.role, CAMPAIGNING)
+        steady = is_durable(election_store) and raft.epoch >= self.newest and not isinstance(raft.role, CAMPAIGNING)
         self.passed[host.name] = (
             view if steady and host.name in self.seen and raft.high_watermark <= metadata.log.end else None
         )
@@ -100,7 +100,9 @@ class Quorum:
     def _check(self, host: Host, node: Node, raft: Raft, event: ev.Event, effects: list[ef.Effect]) -> None:
         name, before = host.name, self.seen.get(host.name)
         self.durable[name], self.keys[name] = node.broker.metadata.log.durable, raft.key
-        after = self.seen[name] = made(Seen, (raft.epoch, raft.high_watermark, is_durable(raft.ballot), raft.voters))
+        after = self.seen[name] = made(
+            Seen, (raft.epoch, raft.high_watermark, is_durable(raft.election_store), raft.voters)
+        )
         if before is None:
             return
         if not (before.durable_vote and after.durable_vote) and isinstance(event, ev.Received):
@@ -184,7 +186,7 @@ class Quorum:
         )
 
 
-def is_kept(request: VoteRequest, response: VoteResponse, stored: VoteState) -> bool:
+def is_kept(request: VoteRequest, response: VoteResponse, stored: ElectionState) -> bool:
     """Whether the epoch and the vote in a Vote response are on the disk. A pre-vote binds the voter to no candidate."""
     if not response.topics:
         return True
@@ -213,6 +215,6 @@ def votes(key: ReplicaKey, voters: list[ReplicaKey]) -> bool:
     return any(voter.id == key.id and voter.directory in (NO_DIRECTORY, key.directory) for voter in voters)
 
 
-def is_durable(ballot: Ballot) -> bool:
+def is_durable(election_store: ElectionStore) -> bool:
     """Whether the vote would survive a power cut.  Computed independently of the core."""
-    return ballot.saved == ballot.number
+    return election_store.saved == election_store.number

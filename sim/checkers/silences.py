@@ -41,7 +41,7 @@ def without_majority(host: Host, hosts: Mapping[int, Host], since: Instant, tail
     absences = []
     for voter in raft.voters.voters:
         other = hosts.get(voter.key.id)
-        if other is None or (raft.history.level > 0 and voter.key.directory != other.identity.directory_id):
+        if other is None or (raft.history.kraft_version > 0 and voter.key.directory != other.identity.directory_id):
             absences.append([Span(NEVER_DISTURBED, UNTIL_ENDED, "lost disk")])
         else:
             link = host.world.disturbances.link_spans(host.name, other.name, since - tail_ns)

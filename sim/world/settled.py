@@ -69,7 +69,7 @@ def has_same_metadata(hosts: list[Host]) -> bool:
 
 def has_dynamic_voters(host: Host) -> bool:
     """Whether a node that has loaded its metadata takes the voters from its metadata log."""
-    return host.raft is not None and host.raft.history.level > 0
+    return host.raft is not None and host.raft.history.kraft_version > 0
 
 
 def quorum_survives_wipe(lost: Host, hosts: Iterable[Host]) -> bool:
@@ -79,7 +79,7 @@ def quorum_survives_wipe(lost: Host, hosts: Iterable[Host]) -> bool:
         return True
     everyone = [host for host in hosts if host.plan.is_controller]
     raft = lost.raft
-    if raft is None or raft.history.level == 0:
+    if raft is None or raft.history.kraft_version == 0:
         return raft is not None
     voting = {voter.key.directory for voter in raft.voters.voters}
     left = [host for host in everyone if host is not lost and host.identity.directory_id in voting]

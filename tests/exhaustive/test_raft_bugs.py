@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from odradek.core.raft import ballot, following, leader, leading, raft, reconfig, roles, voters, voting
+from odradek.core.raft import election_store, following, leader, leading, raft, reconfig, roles, voters, voting
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.peers import Peers
 from odradek.core.raft.roles import Prospective
@@ -20,7 +20,7 @@ Patch = pytest.MonkeyPatch
 
 
 def vote_not_persisted(patch: Patch) -> None:
-    patch.setattr(ballot.Ballot, "durable", property(lambda self: True))
+    patch.setattr(election_store.ElectionStore, "durable", property(lambda self: True))
 
 
 def old_epochs_committed(patch: Patch) -> None:
@@ -56,11 +56,11 @@ def directory_ids_not_compared(patch: Patch) -> None:
 
     patch.setattr(voters, "matches", same_node)
     patch.setattr(leader, "matches", same_node)
-    patch.setattr(leader.RaftLeader, "position_of", position_by_node)
+    patch.setattr(leader.RaftLeader, "progress_of", position_by_node)
 
 
 def position_by_node(self: RaftLeader, voter: ReplicaKey) -> Any:
-    found = [position for key, position in self.positions.items() if key.id == voter.id]
+    found = [position for key, position in self.replica_progress.items() if key.id == voter.id]
     return found[-1] if found else None
 
 
@@ -89,25 +89,25 @@ def longest_log_wins(patch: Patch) -> None:
 
 
 def doubled_votes_count(patch: Patch) -> None:
-    def count(self: roles.Poll, voter: ReplicaKey, granted: bool) -> None:
+    def count(self: roles.VoteTally, voter: ReplicaKey, granted: bool) -> None:
         number = len(self.granted) + len(self.rejected)
         (self.granted if granted else self.rejected)[voter._replace(directory=number.to_bytes(16, "big"))] = None
 
-    patch.setattr(roles.Poll, "count", count)
+    patch.setattr(roles.VoteTally, "count", count)
     patch.setattr(Peers, "expects", always(True))
 
 
 def pre_vote_while_following(patch: Patch) -> None:
-    patch.setattr(voting, "would_vote", always(True))
+    patch.setattr(voting, "grants_pre_vote", always(True))
 
 
 def pre_vote_begins_an_epoch(patch: Patch) -> None:
-    def prospect(self: raft.Raft, now: Any, out: Any) -> None:
+    def become_prospective(self: raft.Raft, now: Any, out: Any) -> None:
         role = Prospective(self.random_timeout_at(now))
-        self._become(role, ballot.VoteState(self.epoch + 1), out)
-        role.poll.count(self.my_voter_key(), True)
+        self._become(role, election_store.ElectionState(self.epoch + 1), out)
+        role.tally.count(self.my_voter_key(), True)
 
-    patch.setattr(raft.Raft, "prospect", prospect)
+    patch.setattr(raft.Raft, "become_prospective", become_prospective)
 
 
 ROUGH = {"crashes": 1.0, "partitions": 0.5, "power": 1.0}

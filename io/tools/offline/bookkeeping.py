@@ -17,8 +17,8 @@ from odradek.core.log.segments import index
 from odradek.core.maintenance import scrub
 from odradek.core.metadata import snapshots
 from odradek.core.offline.ports import Row
-from odradek.core.raft.ballot import ELECTION_FILE, decode_election
 from odradek.core.raft.control import voters_record
+from odradek.core.raft.election_store import ELECTION_FILE, decode_election
 from odradek.core.types import Buffer
 from odradek.io.tools.offline.decoding import metadata_content
 
@@ -86,7 +86,12 @@ def _watermarks(path: Path) -> Iterator[Row]:
 
 def _snapshot(path: Path) -> Iterator[Row]:
     snapshot, content = snapshots.decode(path.read_bytes())
-    yield {"kind": "snapshot", "end_offset": snapshot.end, "epoch": snapshot.epoch, "kraft_version": content.level}
+    yield {
+        "kind": "snapshot",
+        "end_offset": snapshot.end,
+        "epoch": snapshot.epoch,
+        "kraft_version": content.kraft_version,
+    }
     for body in (voters_record(content.voters), *content.records):
         yield {"kind": "record", **metadata_content(body)}
 

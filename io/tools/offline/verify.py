@@ -23,7 +23,7 @@ from odradek.core.offline.overlay import Overlay
 from odradek.core.offline.ports import Row, disk_fault
 from odradek.core.offline.recovering import perform_all, read_all
 from odradek.core.offline.survey import stored_election
-from odradek.core.raft.ballot import ELECTION_FILE
+from odradek.core.raft.election_store import ELECTION_FILE
 from odradek.core.types import Now
 from odradek.io.broker.storage.datadir import LOCK, Unusable
 from odradek.io.tools.offline import bookkeeping

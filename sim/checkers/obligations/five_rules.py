@@ -86,7 +86,7 @@ def _has_quorum_without(subject: Subject, faulty: Host) -> bool:
         for voter in voters
         if (host := subject.hosts.get(voter.key.id)) is not None
         and host is not faulty
-        and (raft.history.level == 0 or voter.key.directory == host.identity.directory_id)
+        and (raft.history.kraft_version == 0 or voter.key.directory == host.identity.directory_id)
     ]
     return 2 * len(voting) > len(voters)
 

@@ -10,8 +10,8 @@ from odradek.core.limits import Limits
 from odradek.core.metadata import snapshots
 from odradek.core.metadata.admission import OTHER_HISTORY
 from odradek.core.metadata.first_snapshot import first_snapshot
-from odradek.core.raft.ballot import ELECTION_FILE
 from odradek.core.raft.control import KRaftVersionRecord, build_control
+from odradek.core.raft.election_store import ELECTION_FILE
 from odradek.core.raft.ports import FETCH_WAIT_MS, SnapshotId
 from odradek.core.raft.voting import REFUSES_STATIC_QUORUM
 from odradek.core.records.build import Record, build

@@ -5,7 +5,7 @@ from typing import Any, Final
 from odradek.core.errors import ErrorCode
 from odradek.core.metadata import snapshots
 from odradek.core.metadata.metadata_log import METADATA_LOG
-from odradek.core.raft.ballot import ELECTION_FILE
+from odradek.core.raft.election_store import ELECTION_FILE
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.records.batch import parse
 from odradek.core.wire.quorum import RemoveRaftVoterRequest, VoteRequest

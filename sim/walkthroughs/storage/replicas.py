@@ -5,7 +5,7 @@ from typing import Final
 from odradek.core.controller.state.names import METADATA_TOPIC
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.offline.repair import Repair, RepairChoice
-from odradek.core.raft.ballot import ELECTION_FILE, VoteState, decode_election, encode_election
+from odradek.core.raft.election_store import ELECTION_FILE, ElectionState, decode_election, encode_election
 from odradek.core.records.batch import HEADER_BYTES, place
 from odradek.core.types import NodeId
 from odradek.core.wire.placement import ElectLeadersRequest
@@ -181,7 +181,7 @@ def _plan_for_the_first_leader(cluster: StorageCluster) -> None:
             content = flipped(content, content.index(batch.data) + HEADER_BYTES)
     cluster.rewrite(file, content)
     election = decode_election(intact[ELECTION_FILE])
-    cluster.rewrite(ELECTION_FILE, encode_election(VoteState(election.epoch, NodeId(1))))
+    cluster.rewrite(ELECTION_FILE, encode_election(ElectionState(election.epoch, NodeId(1))))
     plan = plan_repair(cluster, RepairChoice(METADATA_TOPIC))
     cluster.sandbox.expect("the plan without the records of the voters", _kinds(plan), [(METADATA_TOPIC, "note")])
     for file, content in intact.items():

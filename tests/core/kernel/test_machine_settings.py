@@ -74,7 +74,7 @@ def test_a_node_by_itself_is_the_whole_quorum_and_others_may_join_it() -> None:
     config = parse_broker({})
     me = own_voter(config, DIRECTORY)
     history = first_voters(config, me)
-    assert (history.current.voters, history.level) == ((me,), 1)
+    assert (history.current.voters, history.kraft_version) == ((me,), 1)
 
 
 def test_the_voters_that_the_settings_name_are_static_and_have_no_directories() -> None:
@@ -84,7 +84,7 @@ def test_the_voters_that_the_settings_name_are_static_and_have_no_directories() 
         (1, "a", False),
         (2, "b", False),
     ]
-    assert history.level == 0
+    assert history.kraft_version == 0
 
 
 def test_a_node_with_bootstrap_servers_begins_without_voters() -> None:

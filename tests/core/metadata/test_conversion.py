@@ -40,7 +40,7 @@ def removal(node, directory):
 
 
 def versions(cluster):
-    return {raft(cluster, node).history.level for node in cluster.labs}
+    return {raft(cluster, node).history.kraft_version for node in cluster.labs}
 
 
 def test_converted_voters_have_their_directories_and_addresses_and_can_be_removed():
@@ -95,7 +95,7 @@ def test_the_response_waits_for_the_commit_and_an_uncommitted_conversion_is_undo
     cluster.cut = {pair for other in followers(cluster) for pair in ((leader, other), (other, leader))}
 
     assert cluster.request(leader, upgrade(), among_nodes=True).error_code == ErrorCode.NOT_CONTROLLER
-    assert raft(cluster, leader).history.level == 1
+    assert raft(cluster, leader).history.kraft_version == 1
     assert cluster.run(20_000, lambda: cluster.controller)
     cluster.cut = set()
 

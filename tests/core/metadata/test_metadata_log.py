@@ -14,7 +14,7 @@ from odradek.core.limits import Limits
 from odradek.core.log.files.marker import MARKER
 from odradek.core.metadata.metadata_log import METADATA_LOG as LOG
 from odradek.core.metadata.snapshots import encoding, snapshot_in
-from odradek.core.raft.ballot import ELECTION_FILE
+from odradek.core.raft.election_store import ELECTION_FILE
 from odradek.core.wire.configs import (
     IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsRequestAlterableConfig,

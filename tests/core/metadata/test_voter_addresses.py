@@ -319,7 +319,7 @@ def test_the_conversion_is_refused_until_the_setting_that_it_names_is_corrected(
 
     response = convert(cluster, validate_only)
 
-    assert (response.error_code, cluster.raft(1).history.level) == (ErrorCode.INVALID_UPDATE_VERSION, 0)
+    assert (response.error_code, cluster.raft(1).history.kraft_version) == (ErrorCode.INVALID_UPDATE_VERSION, 0)
     assert reason in response.error_message
     assert "controller.quorum.voters" in response.error_message or "advertised.listeners" in response.error_message
     (wrong,) = own

@@ -20,7 +20,7 @@ from odradek.core.effects import Replace
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.limits import Limits
 from odradek.core.log.segments.epochs import Epochs
-from odradek.core.raft.ballot import VoteState, decode_election
+from odradek.core.raft.election_store import ElectionState, decode_election
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.ports import (
@@ -103,7 +103,7 @@ class Disk:
                 return batch.epoch
         return -2
 
-    def election_now(self) -> VoteState:
+    def election_now(self) -> ElectionState:
         return decode_election(self.election)
 
 
@@ -175,17 +175,17 @@ class FakeLog:
     def _written(self, generation: int, end: Offset) -> None:
         if generation == self.generation and end > self.written:
             self.written = end
-            self.node.feed(self.node.raft.moved)
+            self.node.feed(self.node.raft.log_moved)
 
     def _synced(self, generation: int, end: Offset) -> None:
         if generation == self.generation and end > self.disk.durable:
             self.written = max(self.written, end)
             self.disk.durable = end
-            self.node.feed(self.node.raft.moved)
+            self.node.feed(self.node.raft.log_moved)
 
     def truncate(self, to: Offset, now: Now, out: Out) -> bool:
         if self.world.rng.random() < 0.2:
-            self.world.later(1, self.node, self.node.feed, self.node.raft.moved)
+            self.world.later(1, self.node, self.node.feed, self.node.raft.log_moved)
             return False
         if to < self.node.raft.high_watermark:
             raise InvariantBroken("NoTruncateBelowHw", node=self.node.id, to=to, high=self.node.raft.high_watermark)
@@ -225,7 +225,7 @@ class FakeLog:
 
     def read(self, offset: Offset, size: int, now: Now, out: Out) -> tuple[bytes, int] | None:
         if self.world.rng.random() < 0.05:
-            self.world.later(1, self.node, self.node.feed, self.node.raft.moved)
+            self.world.later(1, self.node, self.node.feed, self.node.raft.log_moved)
             return None
         data = b""
         for batch in self.disk.batches:
@@ -720,7 +720,7 @@ class World(Timed):
             node.disk.snapshot = (of, data, voters, level)
             if node.log.start < of.end <= node.log.end:
                 node.log.drop_before(of)
-                node.feed(node.raft.moved)
+                node.feed(node.raft.log_moved)
 
     def check_snapshot(self, of: SnapshotId, data: bytes) -> tuple[VoterSet, int]:
         """A snapshot that came over the network: it must be of a committed prefix."""
@@ -766,7 +766,7 @@ class World(Timed):
             feature = SupportedFeatureKey(name="kraft.version", min_version=0, max_version=1)
             self.answer(node, SendResponse(ticket, ApiVersionsResponse(supported_features=(feature,))))
             return
-        before = raft.ballot.election
+        before = raft.election_store.election
         if isinstance(body, f.FetchRequest | s.FetchSnapshotRequest):
             self._hears(node, body)
         step = {
@@ -781,7 +781,7 @@ class World(Timed):
         node.feed(step, body, ticket)
         if isinstance(body, q.VoteRequest) and body.topics[0].partitions[0].pre_vote and not due:
             asked = body.topics[0].partitions[0].replica_epoch
-            now = raft.ballot.election
+            now = raft.election_store.election
             if asked <= before.epoch and now != before and not isinstance(raft.role, Candidate | RaftLeader):
                 raise InvariantBroken("PreVoteChangesNothing", node=node.id, before=before, now=now)
 
@@ -818,7 +818,7 @@ class World(Timed):
 
     # What must hold ----------------------------------------------------------------------------------------------
 
-    def began(self, node: Node, election: VoteState) -> None:
+    def began(self, node: Node, election: ElectionState) -> None:
         if node.raft.epoch < election.epoch:
             raise InvariantBroken("EpochMonotone", node=node.id)
 

@@ -29,10 +29,10 @@ def test_a_follower_does_not_fetch_on_before_its_log_is_durable(follower):
     raft, out = follower.raft, Out()
     raft.peers.reset()
     follower.disk.durable -= 1
-    raft.moved(follower.world.now, out)
+    raft.log_moved(follower.world.now, out)
     assert out.facts == []
     follower.disk.durable += 1
-    raft.moved(follower.world.now, out)
+    raft.log_moved(follower.world.now, out)
     asked = [fact.body for fact in out.facts if isinstance(fact, SendRequest)]
     assert [type(body) for body in asked] == [FetchRequest]
     assert asked[0].topics[0].partitions[0].fetch_offset == raft.log.end
@@ -45,9 +45,9 @@ def test_what_is_committed_elsewhere_is_committed_here_once_it_is_written(follow
     raft.log.written = end - 1
 
     raft.role.leader_high_watermark = end + 5
-    raft.moved(follower.world.now, out)
+    raft.log_moved(follower.world.now, out)
     assert not [fact for fact in out.facts if isinstance(fact, Committed)]
 
     raft.log.written = end
-    raft.moved(follower.world.now, out)
+    raft.log_moved(follower.world.now, out)
     assert [fact.high_watermark for fact in out.facts if isinstance(fact, Committed)] == [end]

@@ -25,9 +25,9 @@ def learn(history, offset, body):
 def test_the_newest_set_is_in_force_from_its_append_until_it_is_cut(history):
     batch = build_control((KRaftVersionRecord(k_raft_version=1), control.voters_record(SET)), 7, 1, 0)
     history.learn_batch(batch, parse(batch))
-    assert (history.current, history.current_at, history.level) == (SET, 8, 1)
+    assert (history.current, history.current_at, history.kraft_version) == (SET, 8, 1)
     history.cut(8)
-    assert (history.current, history.current_at, history.level) == (ONE, BEFORE_THE_LOG, 1)
+    assert (history.current, history.current_at, history.kraft_version) == (ONE, BEFORE_THE_LOG, 1)
 
 
 def test_the_set_before_the_newest_may_be_in_force_until_the_newest_is_committed(history):
@@ -44,4 +44,4 @@ def test_what_a_snapshot_covers_is_kept_as_one_entry(history):
     history.trim(8)
     assert [offset for offset, _ in history.entries] == [5, 9]
     history.begin(20, SET, 1)
-    assert (history.current_at, history.level) == (19, 1)
+    assert (history.current_at, history.kraft_version) == (19, 1)

@@ -123,7 +123,7 @@ def test_a_candidate_that_is_stopped_does_not_lead_when_its_vote_is_durable():
     voter.feed(voter.raft.stop)
     world.agenda.go(lambda until=world.mono + 10**9: world.mono > until)
 
-    assert voter.raft.ballot.durable
+    assert voter.raft.election_store.durable
     assert isinstance(voter.raft.role, Unattached)
 
 
@@ -139,7 +139,7 @@ def test_a_candidate_whose_last_record_was_undone_runs_no_more():
     world = calm()
     follower = next(node for node in world.all() if isinstance(node.raft.role, RaftFollower))
     out = Out()
-    follower.raft.prospect(world.now, out)
+    follower.raft.become_prospective(world.now, out)
     follower.raft.become_candidate(world.now, out)
 
     follower.raft.undone(follower.raft.log.end - 1, world.now, out)
@@ -151,11 +151,11 @@ def test_a_candidate_that_gave_up_before_its_vote_was_durable_asks_for_no_votes(
     world = calm()
     follower = next(node for node in world.all() if isinstance(node.raft.role, RaftFollower))
     out = Out()
-    follower.raft.prospect(world.now, out)
+    follower.raft.become_prospective(world.now, out)
     follower.raft.become_candidate(world.now, out)
     follower.raft.wake(world.now, out)
-    assert any(isinstance(message, SendRequest) for _, message in follower.raft.ballot.held)
+    assert any(isinstance(message, SendRequest) for _, message in follower.raft.election_store.held)
 
     follower.raft.become_unattached(follower.raft.epoch, world.now, out)
 
-    assert not any(isinstance(message, SendRequest) for _, message in follower.raft.ballot.held)
+    assert not any(isinstance(message, SendRequest) for _, message in follower.raft.election_store.held)

@@ -1,6 +1,6 @@
 """What roles remember."""
 
-from odradek.core.raft.roles import MAY_BECOME, Candidate, Poll, Prospective, RaftLeader
+from odradek.core.raft.roles import MAY_BECOME, Candidate, Prospective, RaftLeader, VoteTally
 from odradek.core.raft.voters import ReplicaKey, Voter, voter_set
 from odradek.core.types import NodeId
 
@@ -9,32 +9,32 @@ THREE = voter_set(Voter(A), Voter(B), Voter(C))
 
 
 def test_a_vote_counts_once():
-    poll = Poll()
-    poll.count(A, True)
-    poll.count(A, True)
-    poll.count(B, False)
-    poll.count(B, True)
-    assert not poll.won(THREE) and not poll.lost(THREE) and not poll.is_pending(B)
-    poll.count(C, False)
-    assert poll.lost(THREE)
+    tally = VoteTally()
+    tally.count(A, True)
+    tally.count(A, True)
+    tally.count(B, False)
+    tally.count(B, True)
+    assert not tally.won(THREE) and not tally.lost(THREE) and not tally.is_pending(B)
+    tally.count(C, False)
+    assert tally.lost(THREE)
 
 
 def test_a_candidate_waits_for_a_dead_voter_until_another_rejects():
-    poll = Poll()
-    poll.count(A, True)
-    poll.mark_unreachable(C)
-    assert not poll.lost(THREE)
-    poll.count(B, False)
-    assert poll.lost(THREE)
+    tally = VoteTally()
+    tally.count(A, True)
+    tally.mark_unreachable(C)
+    assert not tally.lost(THREE)
+    tally.count(B, False)
+    assert tally.lost(THREE)
 
 
 def test_a_voter_that_was_not_there_may_answer_yet():
-    poll = Poll()
-    poll.count(A, True)
-    poll.mark_unreachable(C)
-    poll.count(C, True)
-    poll.mark_unreachable(C)
-    assert poll.won(THREE) and not poll.unreachable
+    tally = VoteTally()
+    tally.count(A, True)
+    tally.mark_unreachable(C)
+    tally.count(C, True)
+    tally.mark_unreachable(C)
+    assert tally.won(THREE) and not tally.unreachable
 
 
 def test_no_node_leads_without_votes_or_runs_without_a_pre_vote():

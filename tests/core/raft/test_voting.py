@@ -6,7 +6,7 @@ from odradek.core.base.machine import Out
 from odradek.core.effects import Note
 from odradek.core.errors import ErrorCode
 from odradek.core.raft import messages as m
-from odradek.core.raft.ballot import ElectionStored
+from odradek.core.raft.election_store import ElectionStored
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.ports import SendRequest, SendResponse
 from odradek.core.raft.roles import Candidate, RaftFollower
@@ -41,7 +41,7 @@ def answer(out):
 
 def store(node):
     out = Out()
-    node.raft.stored(ElectionStored(node.raft.ballot.writing), node.world.now, out)
+    node.raft.stored(ElectionStored(node.raft.election_store.writing), node.world.now, out)
     return out
 
 
@@ -86,15 +86,15 @@ def test_an_empty_node_warns_once_that_it_refuses_a_static_quorum():
 
 def test_a_candidate_waits_for_no_dead_voter_once_another_rejected(follower):
     raft, now, dead = follower.raft, follower.world.now, follower.raft.leader
-    raft.prospect(now, Out())
-    raft.role.poll.count(follower.other, True)
+    raft.become_prospective(now, Out())
+    raft.role.tally.count(follower.other, True)
     raft.wake(now, Out())
     assert isinstance(raft.role, Candidate)
     asked = [fact for fact in store(follower).facts if isinstance(fact, SendRequest)]
 
     raft.on_no_response(next(ask.token for ask in asked if ask.to == dead), now, Out(), disconnected=True)
     assert raft.role.backoff is None
-    raft.role.poll.count(follower.other, False)
+    raft.role.tally.count(follower.other, False)
     raft.wake(now, Out())
 
     assert raft.role.backoff is not None

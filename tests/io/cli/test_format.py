@@ -75,7 +75,7 @@ def test_the_first_voters_of_a_quorum_that_may_change_are_in_a_snapshot(format_n
     assert [(voter.key.id, id_text(voter.key.directory)) for voter in content.voters.voters] == [*enumerate(IDS, 1)]
     assert content.voters.endpoints_of(2) == (Endpoint("CONTROLLER", "::1", 9094),)
     assert id_text(format_node.identity().directory_id) == IDS[0]
-    assert content.level == 1
+    assert content.kraft_version == 1
     assert not content.records
 
 

@@ -38,7 +38,7 @@ class IdleQuorum(Run):
             raft.role.deadline = 0
             self.world.pop()
         for voter in raft.voters.voters:
-            raft.role.poll.count(voter.key, True)
+            raft.role.tally.count(voter.key, True)
 
     def causes(self):
         """Let an election pass, and return the causes that have excused changes of the controller."""

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.raft.ballot import VoteState
+from odradek.core.raft.election_store import ElectionState
 from odradek.core.raft.messages import vote_request
 from odradek.core.raft.voters import ReplicaKey
 from odradek.core.wire.quorum import VoteResponse, VoteResponsePartitionData, VoteResponseTopicData
@@ -14,14 +14,14 @@ CANDIDATE, VOTER = ReplicaKey(1, b"1" * 16), ReplicaKey(2, b"2" * 16)
 @pytest.mark.parametrize(
     ("pre", "granted", "stored", "kept"),
     [
-        (True, True, VoteState(3, 2, VOTER), True),  # Seed 8300187 of three nodes: it entered epoch 4 afterwards.
-        (True, True, VoteState(2), False),
-        (False, True, VoteState(3, voted=CANDIDATE), True),
-        (False, True, VoteState(3, voted=VOTER), False),
-        (False, True, VoteState(3), False),
-        (False, True, VoteState(2, voted=CANDIDATE), False),
-        (False, False, VoteState(3), True),
-        (False, False, VoteState(2), False),
+        (True, True, ElectionState(3, 2, VOTER), True),  # Seed 8300187 of three nodes: it entered epoch 4 afterwards.
+        (True, True, ElectionState(2), False),
+        (False, True, ElectionState(3, voted=CANDIDATE), True),
+        (False, True, ElectionState(3, voted=VOTER), False),
+        (False, True, ElectionState(3), False),
+        (False, True, ElectionState(2, voted=CANDIDATE), False),
+        (False, False, ElectionState(3), True),
+        (False, False, ElectionState(2), False),
     ],
 )
 def test_the_epoch_and_the_vote_of_an_answer_must_be_on_the_disk(pre, granted, stored, kept):

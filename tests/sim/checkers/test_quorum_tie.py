@@ -9,8 +9,8 @@ import pytest
 from odradek.core.base.machine import Out
 from odradek.core.controller.partitions.partitions import PartitionChanges
 from odradek.core.raft import following, labels, voting
-from odradek.core.raft.ballot import ELECTION_FILE, Ballot
 from odradek.core.raft.confirmation import VoterConfirmation
+from odradek.core.raft.election_store import ELECTION_FILE, ElectionStore
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.types import MS
 from odradek.sim.canaries.edits import Edit, edited, source_of
@@ -58,7 +58,7 @@ def restarts(has_fixed_voters=True):
 
 
 def test_the_labels_of_raft_are_those_in_its_table():
-    modules = [f"raft.{name}" for name in ("raft", "ballot", "voting", "following", "leading", "reconfig")]
+    modules = [f"raft.{name}" for name in ("raft", "election_store", "voting", "following", "leading", "reconfig")]
     source = "".join(source_of(f"odradek.core.{name}") for name in (*modules, "metadata.metadata_log"))
     calls = re.findall(r"out\.label\(QUORUM, (.*)", source)
     first_column = re.findall(r"^\| (`.*?) \|", labels.__doc__, re.MULTILINE)
@@ -106,7 +106,7 @@ def test_a_wrong_label_is_found():
     [
         (RaftLeader, "majority_end", lambda self, voters, me, durable: durable, True, r"Commit\(|AdvanceHw\("),
         (RaftLeader, "majority_end", lambda self, voters, me, durable: durable, False, r"Commit\("),
-        (Ballot, "durable", property(lambda self: True), True, "the durable vote"),
+        (ElectionStore, "durable", property(lambda self: True), True, "the durable vote"),
         (following, "flushed", lambda log: True, True, r"Fetch\((.|\n)*disk"),
     ],
 )
@@ -119,7 +119,7 @@ def test_a_bug_of_raft_is_found(monkeypatch, owner, name, bug, has_fixed_voters,
 
 
 def test_a_pre_vote_of_a_voter_that_hears_its_leader_is_found(monkeypatch):
-    monkeypatch.setattr(voting, "would_vote", lambda raft: True)
+    monkeypatch.setattr(voting, "grants_pre_vote", lambda raft: True)
     scene = cluster("1", 12_000)
     for name, at_ms in zip(scene.names, (3000, 6000, 9000), strict=True):
         scene.fault(at_ms, "alone", name, way="both", ms=1400)

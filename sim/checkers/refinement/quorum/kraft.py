@@ -1,6 +1,6 @@
 """This module maps a quorum of fixed voters to the specification KRaft. Positions count batches.
 
-    role, vote   the class of `Raft.role`; `Ballot.election`
+    role, vote   the class of `Raft.role`; `ElectionStore.election`
     file         the election state in the vote file on the disk
     heard        `RaftFollower.leader_responded`
     polled       the voters that voted for a `Candidate`
@@ -14,7 +14,7 @@ The batches that a snapshot has replaced are committed, so the committed log sup
 from functools import lru_cache
 from typing import Any, Final
 
-from odradek.core.raft.ballot import VoteState
+from odradek.core.raft.election_store import ElectionState
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.roles import Candidate, RaftFollower
 from odradek.core.raft.voters import NO_NODE, ReplicaKey
@@ -45,7 +45,7 @@ def module(voters: frozenset[int]) -> Spec:
 
 
 @lru_cache(maxsize=64)
-def vote_value(vote: VoteState) -> Value:
+def vote_value(vote: ElectionState) -> Value:
     """Return the specification's value for an election state."""
     voted = vote.voted.id if vote.voted is not None else NO_NODE
     return Fn({"epoch": vote.epoch, "voted": voted, "leader": vote.leader})
@@ -81,10 +81,10 @@ class KRaftMapping(LogMapping):
             positions = {voter: batches.at(_counted_end(role, voter)) for voter in self.voters}
         return {
             "role": role.name.lower(),
-            "vote": vote_value(raft.ballot.election),
+            "vote": vote_value(raft.election_store.election),
             "file": vote_value(self.members.observed_vote(member)),
             "heard": boolean(isinstance(role, RaftFollower) and role.leader_responded),
-            "polled": self.members.names_of(role.poll.granted if isinstance(role, Candidate) else ()),
+            "polled": self.members.names_of(role.tally.granted if isinstance(role, Candidate) else ()),
             "start": batches.at(role.start) if isinstance(role, RaftLeader) else 0,
             "pos": function(positions),
             "hw": batches.at(raft.high_watermark),
@@ -151,7 +151,7 @@ class KRaftMapping(LogMapping):
             case "Resign", () if self.entry(member, "role") != "resigned":
                 self.perform(member, "Resign")
 
-    def persist(self, member: Member, vote: VoteState) -> None:
+    def persist(self, member: Member, vote: ElectionState) -> None:
         value = vote_value(vote)
         self.perform(member, "Persist", senders={member.name: {"vote": value}})
         self._record_file(member)
@@ -188,7 +188,7 @@ class KRaftMapping(LogMapping):
         role = leader.raft.role
         if key.id not in self.voters:
             return
-        if isinstance(role, RaftLeader) and role.position_of(ReplicaKey(key.id)) is not role.positions.get(key):
+        if isinstance(role, RaftLeader) and role.progress_of(ReplicaKey(key.id)) is not role.replica_progress.get(key):
             return  # The fetch comes from a lost disk, and the leader already counts the new one.
         follower, senders = self.sender_of(leader, leader.message)
         if len(senders[follower]["log"]) != apply(self.entry(leader, "pos"), follower):
@@ -259,5 +259,5 @@ class KRaftMapping(LogMapping):
 
 def _counted_end(leader: RaftLeader, voter: int) -> int:
     """Return the offset up to which a leader counts on a voter."""
-    progress = leader.position_of(ReplicaKey(NodeId(voter)))
+    progress = leader.progress_of(ReplicaKey(NodeId(voter)))
     return 0 if progress is None else progress.end

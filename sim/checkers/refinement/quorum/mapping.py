@@ -8,7 +8,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Hashable
 from typing import Any, ClassVar, Final
 
-from odradek.core.raft.ballot import VoteState
+from odradek.core.raft.election_store import ElectionState
 from odradek.core.raft.ports import SnapshotId
 from odradek.sim.checkers.refinement.labelled import LabelledWalk, Senders, View
 from odradek.sim.checkers.refinement.quorum.members import Member, Members
@@ -45,7 +45,7 @@ class Mapping(ABC):
         """Read the variables from the node and its disk. This is called after a step, also for the labels of that
         step."""
 
-    def persist(self, member: Member, vote: VoteState) -> None:  # noqa: B027
+    def persist(self, member: Member, vote: ElectionState) -> None:  # noqa: B027
         """Take the actions for an election state that has become durable."""
 
     # Faults of disks, and the operator -------------------------------------------------------------------------------

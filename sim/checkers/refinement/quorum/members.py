@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 
 from odradek.core.log.partition.log import Log
 from odradek.core.metadata.metadata_log import MetadataLog
-from odradek.core.raft.ballot import ELECTION_FILE, VoteState, decode_election
+from odradek.core.raft.election_store import ELECTION_FILE, ElectionState, decode_election
 from odradek.core.raft.raft import Raft
 from odradek.core.raft.voters import NO_DIRECTORY, ReplicaKey, VoterSet
 from odradek.sim.checkers.refinement.past import Past
@@ -17,10 +17,10 @@ from odradek.sim.world.host import Host
 from odradek.specs.tla.values import Value
 
 
-def vote_of(host: Host) -> VoteState:
+def vote_of(host: Host) -> ElectionState:
     """Return the election state that is durable on the host's disk, and would survive a power cut."""
     file = host.disk.files.get(ELECTION_FILE)
-    return decode_election(bytes(file.platter or b"")) if file is not None else VoteState()
+    return decode_election(bytes(file.platter or b"")) if file is not None else ElectionState()
 
 
 class Member:
@@ -37,9 +37,9 @@ class Member:
         """How many disks the machine has had."""
         self.has_started = False
         """Whether Raft has ever started under this name. Only a later start stands for a crash."""
-        self.durable_vote = VoteState()
+        self.durable_vote = ElectionState()
         """The election state of the vote file, as far as the labels have reported it."""
-        self.unstored_votes: list[tuple[int, VoteState]] = []
+        self.unstored_votes: list[tuple[int, ElectionState]] = []
         """The later election states in memory, each with its sequence number."""
         self.durable_end = -1
         """The offset in the last label Flush of the current process. Raft repeats that label with each input."""
@@ -95,7 +95,7 @@ class Members:
         member.disks += 1
         member.has_started = False
         member.must_be_adopted = False
-        member.durable_vote = VoteState()
+        member.durable_vote = ElectionState()
         member.unstored_votes = []
         member.forgotten_epoch = None
         self._name(member, f"{member.host.name} disk {member.disks}", step)
@@ -104,7 +104,7 @@ class Members:
         """Begin a new quorum in this epoch. All members but the survivor must first get its snapshot."""
         self.recovered_epoch = epoch
         for member in self:
-            member.durable_vote = VoteState(epoch)
+            member.durable_vote = ElectionState(epoch)
             member.forgotten_epoch = None
             member.must_be_adopted = member is not survivor
 
@@ -136,14 +136,14 @@ class Members:
         """Return the names of the replicas whose disks were replaced."""
         return self.names - {member.name for member in self}
 
-    def stored_vote(self, member: Member) -> VoteState:
+    def stored_vote(self, member: Member) -> ElectionState:
         """Return the election state on the member's disk. A damaged file stands for what was written to it, and a vote
         from before a recovery of the quorum does not count."""
         file = member.host.disk.files.get(ELECTION_FILE)
         vote = member.durable_vote if file is not None and file.corruptions else vote_of(member.host)
-        return vote if vote.epoch >= self.recovered_epoch else VoteState(self.recovered_epoch)
+        return vote if vote.epoch >= self.recovered_epoch else ElectionState(self.recovered_epoch)
 
-    def observed_vote(self, member: Member) -> VoteState:
+    def observed_vote(self, member: Member) -> ElectionState:
         """Return `stored_vote`, without a write that is on the disk but whose completion the node still awaits."""
         vote = self.stored_vote(member)
         return member.durable_vote if any(vote == unstored for _, unstored in member.unstored_votes) else vote

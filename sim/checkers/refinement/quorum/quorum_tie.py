@@ -280,4 +280,4 @@ def _fingerprint(member: Member) -> object:
     next compared."""
     raft, log = member.raft, member.log
     positions = (raft.high_watermark, member.metadata.applied, log.start, log.end, log.durable)
-    return raft.role, raft.ballot.number, raft.ballot.saved, raft.snapshots.latest, positions
+    return raft.role, raft.election_store.number, raft.election_store.saved, raft.snapshots.latest, positions

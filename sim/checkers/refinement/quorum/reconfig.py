@@ -13,7 +13,7 @@ from bisect import bisect_left
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
-from odradek.core.raft.ballot import VoteState
+from odradek.core.raft.election_store import ElectionState
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.ports import SnapshotId
 from odradek.sim.checkers.refinement.labelled import LabelledWalk, View
@@ -85,7 +85,7 @@ class ReconfigMapping(LogMapping):
             "leads": boolean(isinstance(member.raft.role, RaftLeader)),
         }
 
-    def _voted(self, vote: VoteState) -> Value:
+    def _voted(self, vote: ElectionState) -> Value:
         return NOBODY if vote.voted is None else self.members.name_of(vote.voted)
 
     def _records(self, member: Member) -> Records:
@@ -155,7 +155,7 @@ class ReconfigMapping(LogMapping):
                 if self.entry(member, "polled"):
                     self.perform(member, "Resign")
 
-    def persist(self, member: Member, vote: VoteState) -> None:
+    def persist(self, member: Member, vote: ElectionState) -> None:
         candidate = self._voted(vote)
         if (vote.epoch, candidate) == (self.entry(member, "epoch"), self.entry(member, "voted")):
             return

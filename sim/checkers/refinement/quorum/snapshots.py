@@ -11,7 +11,7 @@ KRaft or KRaftReconfig checks the votes. Here an election is checked with the vo
 from functools import lru_cache
 from typing import Any, Final
 
-from odradek.core.raft.ballot import VoteState
+from odradek.core.raft.election_store import ElectionState
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.ports import SnapshotId
 from odradek.sim.checkers.refinement.labelled import LabelledWalk, Senders, View
@@ -137,7 +137,7 @@ class SnapshotMapping(LogMapping):
                 if self.entry(member, "leads"):
                     self.perform(member, "Hear", self.entry(member, "epoch"))
 
-    def persist(self, member: Member, vote: VoteState) -> None:
+    def persist(self, member: Member, vote: ElectionState) -> None:
         if vote.epoch > self.entry(member, "epoch"):
             self.perform(member, "Hear", vote.epoch)
         if vote.voted is not None and vote.leader < 0:

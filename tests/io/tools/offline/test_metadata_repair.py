@@ -13,7 +13,7 @@ from odradek.core.log.journal.journal import frame, journal_file
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.offline.repair import Repair, RepairChoice
-from odradek.core.raft.ballot import ELECTION_FILE
+from odradek.core.raft.election_store import ELECTION_FILE
 from odradek.core.records.batch import HEADER_BYTES, place, scan
 from odradek.io.broker.storage.datadir import FORMAT
 from odradek.io.cli.recover import log as log_command

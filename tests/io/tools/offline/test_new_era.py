@@ -13,7 +13,7 @@ from odradek.core.errors import Unusable
 from odradek.core.metadata import snapshots
 from odradek.core.offline.fork import Fork
 from odradek.core.offline.quorum import QuorumRecovery
-from odradek.core.raft.ballot import ELECTION_FILE
+from odradek.core.raft.election_store import ELECTION_FILE
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.voters import VoterSet
 from odradek.core.wire.placement import ElectLeadersRequest

@@ -31,7 +31,7 @@ _CRC: Final = Struct(">I")
 _MAGIC: Final = b"OQS1"
 
 
-class VoteState(NamedTuple):
+class ElectionState(NamedTuple):
     """This is the election state that must survive a crash."""
 
     epoch: int = 0
@@ -41,24 +41,24 @@ class VoteState(NamedTuple):
     """The replica that this one voted for in `epoch`; None before a vote."""
 
 
-def encode_election(election: VoteState) -> bytes:
+def encode_election(election: ElectionState) -> bytes:
     """Return the bytes of the election state file."""
     voted = election.voted or ReplicaKey(NO_NODE)
     body = _FORM.pack(_MAGIC, election.epoch, election.leader, voted.id, voted.directory)
     return body + _CRC.pack(crc32c(body))
 
 
-def decode_election(data: bytes) -> VoteState:
+def decode_election(data: bytes) -> ElectionState:
     """Parse the contents of the election file. Empty data, as for a missing file, gives the initial state. Raises
     `Refused(CORRUPT_MESSAGE)`."""
     if not data:
-        return VoteState()
+        return ElectionState()
     if len(data) != _FORM.size + _CRC.size or _CRC.unpack_from(data, _FORM.size)[0] != crc32c(data[: _FORM.size]):
         raise Refused(ErrorCode.CORRUPT_MESSAGE, f"{ELECTION_FILE} is damaged: this replica must not vote")
     magic, epoch, leader, voted, directory = _FORM.unpack_from(data)
     if magic != _MAGIC:
         raise Refused(ErrorCode.CORRUPT_MESSAGE, f"{ELECTION_FILE} is of another release: {magic!r}")
-    return VoteState(epoch, NodeId(leader), ReplicaKey(NodeId(voted), directory) if voted >= 0 else None)
+    return ElectionState(epoch, NodeId(leader), ReplicaKey(NodeId(voted), directory) if voted >= 0 else None)
 
 
 class ElectionStored(NamedTuple):
@@ -67,12 +67,12 @@ class ElectionStored(NamedTuple):
     number: int
 
 
-class Ballot:
-    """A ballot holds the election state, writes it to the disk, and delays messages until it is durable."""
+class ElectionStore:
+    """This class holds the election state, writes it to the disk, and delays messages until it is durable."""
 
     __slots__ = ("election", "held", "held_max", "number", "retry", "saved", "writing")
 
-    def __init__(self, election: VoteState, held_max: int) -> None:
+    def __init__(self, election: ElectionState, held_max: int) -> None:
         self.election = election
         """The current state, which may not be durable yet."""
         self.number = 0
@@ -93,7 +93,7 @@ class Ballot:
         """Whether the current state survives a power failure."""
         return self.saved == self.number
 
-    def set_state(self, election: VoteState, out: Out) -> None:
+    def set_state(self, election: ElectionState, out: Out) -> None:
         """Enter a new state.  An epoch never falls, and within one epoch neither the vote nor the leader changes."""
         previous = self.election
         if election == previous:
