@@ -49,7 +49,7 @@ from odradek.core.log.journal.rounds import FileSynced
 from odradek.core.log.partition.tier import CACHE
 from odradek.core.log.store import Store
 from odradek.core.maintenance.scrub import SCRUB_FILE
-from odradek.core.metadata.metadata_log import FACTS, METADATA_LOG, TOKENS, is_metadata
+from odradek.core.metadata.metadata_log import FACTS, METADATA_LOG, TOKENS, is_quorum_file
 from odradek.core.replica.leader import Leader
 from odradek.core.requests import store_reloads
 from odradek.core.requests.declaration import Api
@@ -84,7 +84,7 @@ the present therefore cannot keep the node from serving its clients."""
 def _is_known(file: str) -> bool:
     """Return whether a file that belongs to no log is one that the node itself keeps in its data directory: quorum
     metadata, the scrub's state, or the tier cache."""
-    return is_metadata(file) or file == SCRUB_FILE or file.startswith(CACHE)
+    return is_quorum_file(file) or file == SCRUB_FILE or file.startswith(CACHE)
 
 
 class Node:

@@ -47,7 +47,7 @@ class QuorumState(CommittedMetadata, Protocol):
     def controller_address(self) -> Endpoint | None:
         """The address of the active controller, if it is known."""
 
-    def expected(self, elections: bool = True) -> Image:
+    def image_with_uncommitted(self, elections: bool = True) -> Image:
         """The image as it will be if all records of the log get committed."""
 
 

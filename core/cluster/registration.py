@@ -360,7 +360,7 @@ def registration(
     """
     config = broker.config
     advertised = {listener.name: listener for listener in config.advertised_listeners}
-    previous = broker.metadata.expected(elections=False).brokers.get(NodeId(config.node_id))
+    previous = broker.metadata.image_with_uncommitted(elections=False).brokers.get(NodeId(config.node_id))
     kept = previous is not None and has_all_acknowledged and previous.log_dirs in ((), (directory_id,))
     previous_epoch = previous.epoch if previous is not None and kept else NO_OFFSET
     directory = broker.store.directory

@@ -124,7 +124,7 @@ class Catalog:
         broker = self._broker
         assert broker.store.directory is not None
         self.reconfigure_broker()
-        expected = broker.metadata.expected(elections=False)
+        expected = broker.metadata.image_with_uncommitted(elections=False)
         deleted = self._image.trash | expected.trash
         names = {topic_id: topic.name for topic_id, topic in deleted.items()} | known_topics(broker.metadata)
         self.discards.knew(names, expected)

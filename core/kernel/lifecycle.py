@@ -39,7 +39,7 @@ from odradek.core.maintenance.scrub import Scrub
 from odradek.core.metadata.admission import NodeAdmission
 from odradek.core.metadata.founding import SECOND_CLUSTER_FILE, STOPPED_EARLIER
 from odradek.core.metadata.metadata_log import METADATA_LOG, MetadataLog
-from odradek.core.metadata.stored_voters import contradiction
+from odradek.core.metadata.stored_voters import why_settings_contradict
 from odradek.core.replica.context import NO_BROKER_EPOCH
 from odradek.core.types import NodeId, Now
 
@@ -174,7 +174,7 @@ class Life:
         """The metadata on the disk was read (see `Publisher`): open every log that may belong to a topic of it."""
         metadata = self._broker.metadata
         assert metadata.raft is not None
-        if why := contradiction(metadata.raft.history, metadata.image.era, metadata.me, self._broker.config):
+        if why := why_settings_contradict(metadata.raft.history, metadata.image.era, metadata.me, self._broker.config):
             self.halt(why, out)
             return
         store = self._broker.store

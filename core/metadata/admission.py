@@ -353,14 +353,14 @@ class NodeAdmission:
     def _decide(
         self, session: Session, peer: Introduction, running: Introduction | None, respond: Respond, out: Out
     ) -> AdmissionResult:
-        """Send the verdict on `peer`. `running` is a process that is known to run: this one, or one that was probed."""
-        verdict = AdmissionResult.ADMITTED
+        """Respond to `peer`. `running` is a process that is known to run: this one, or one that was probed."""
+        result = AdmissionResult.ADMITTED
         if not may_share_cluster(self._own, peer):
-            verdict = AdmissionResult.OTHER_HISTORY
+            result = AdmissionResult.OTHER_HISTORY
             if not peer.is_probe:
                 self._report_other_history(peer, out)
         elif running is not None and _are_rivals(peer, running):
-            verdict = (
+            result = (
                 AdmissionResult.CLONE if peer.directory_id == running.directory_id else AdmissionResult.SECOND_PROCESS
             )
             first, second = shown_address(running), shown_address(peer)
@@ -369,10 +369,10 @@ class NodeAdmission:
         elif not peer.is_probe:
             self._admitted[session.conn] = peer
         response = copy(self._own)
-        response.verdict = int(verdict)
+        response.verdict = int(result)
         response.is_broker_listener = not self._is_at_controller_listener(session)
         respond(encode_struct(response, 0), out)
-        return verdict
+        return result
 
     def _disconnect(self, is_unwanted: Callable[[Introduction], bool], out: Out) -> None:
         for conn in [conn for conn, peer in self._admitted.items() if is_unwanted(peer)]:

@@ -253,7 +253,7 @@ class ControllerTasks:
         """Decide a heartbeat (see `Controller.heartbeat`), and begin the work that does not fit into its decision."""
         controller, node = self.elections.controller, NodeId(heartbeat.broker_id)
         try:
-            decision = controller.heartbeat(heartbeat, self.handover_known(node, heartbeat.broker_epoch))
+            decision = controller.heartbeat(heartbeat, self.new_leaders_known(node, heartbeat.broker_epoch))
         except WithdrawalNeeded as needed:
             self.elections.withdraw(needed.withdrawal, now)
             decision = Decision((), BrokerHeartbeatResponse(is_caught_up=True, is_fenced=False))
@@ -293,7 +293,7 @@ class ControllerTasks:
         """Move leadership back to the preferred replicas."""
         config = self._broker.config
         self._balance_at = now.mono + config.leader_imbalance_check_interval_seconds * 1000 * MS
-        self.elections.balance(config.auto_leader_rebalance_enable, now)
+        self.elections.balance(now, preferred=config.auto_leader_rebalance_enable)
 
     # Which metadata the brokers know -----------------------------------------------------------------------------
 
@@ -312,7 +312,7 @@ class ControllerTasks:
         if self._leaving.get(node, (-1, 0))[0] != broker_epoch:
             self._leaving[node] = (broker_epoch, upto)
 
-    def handover_known(self, node: NodeId, broker_epoch: int) -> bool:
+    def new_leaders_known(self, node: NodeId, broker_epoch: int) -> bool:
         """Return whether all live brokers know the new leaders of the partitions of a broker that shuts down.
 
         The controller's next decision depends on this, so a broker counts as live even before its unfencing is

@@ -178,9 +178,9 @@ class Elections:
         """Elect the leaders that a decision about a broker may have left out, because they were too many."""
         if self.controller.image.partition_count > self._broker.limits.partitions_per_step:
             self._balanced_upto[False] = None
-            self.balance(False, now)
+            self.balance(now, preferred=False)
 
-    def balance(self, preferred: bool, now: Now) -> None:
+    def balance(self, now: Now, preferred: bool) -> None:
         """Begin a pass over all partitions (see `Controller.balance_leaders`), unless one is in progress."""
         self.add(("balance", preferred), partial(self._balance_some, preferred), now)
 

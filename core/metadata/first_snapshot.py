@@ -12,9 +12,9 @@ from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.voters import DYNAMIC_VOTERS, VoterSet
 from odradek.core.types import FileName
 
-BEGINNING: Final = SnapshotId(0, 0)
+FIRST_SNAPSHOT_ID: Final = SnapshotId(0, 0)
 
 
 def first_snapshot(voters: VoterSet) -> tuple[FileName, bytes]:
     """Return the name and the contents of the snapshot's file."""
-    return file_of(BEGINNING), encode(BEGINNING, voters, DYNAMIC_VOTERS, ())
+    return file_of(FIRST_SNAPSHOT_ID), encode(FIRST_SNAPSHOT_ID, voters, DYNAMIC_VOTERS, ())

@@ -42,7 +42,7 @@ HAND_OVER_MS: Final = 2_000
 LEADERS_DEPOSED: Final = "other brokers cannot replicate from a leader, which loses its partitions"
 
 
-class Report(NamedTuple):
+class StalledLeaderReport(NamedTuple):
     """The leaders that the last heartbeat of one broker has named."""
 
     broker_epoch: int
@@ -58,7 +58,7 @@ class LeaderReports:
         self._elections = elections
         self._is_deposing = False
         self._metadata = metadata
-        self._reports: dict[NodeId, Report] = {}
+        self._reports: dict[NodeId, StalledLeaderReport] = {}
         """The report of each broker that names any leader."""
         self._decided: tuple[Offset, Reporters] | None = None
         """The end of the metadata log and the reporters when a search last found no partition to move."""
@@ -100,7 +100,7 @@ class LeaderReports:
         if _is_live(image, node, heartbeat.broker_epoch):
             named = frozenset(heartbeat.stalled_leaders) - {node}
             leaders = [leader for leader in image.live_brokers() if leader in named]
-            self._reports[node] = Report(heartbeat.broker_epoch, leaders)
+            self._reports[node] = StalledLeaderReport(heartbeat.broker_epoch, leaders)
         self._reports = {
             reporter: report
             for reporter, report in self._reports.items()

@@ -19,7 +19,7 @@ from odradek.core.coordinator.replay import Replay
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.partition.log import Log
-from odradek.core.metadata.snapshots import SnapshotContent, decode, file_of, snapshot_in
+from odradek.core.metadata.snapshots import SnapshotContent, decode, file_of, snapshot_id_of
 from odradek.core.metadata.tail import TailBatch, read
 from odradek.core.raft.election_store import ELECTION_FILE, ElectionState, decode_election
 from odradek.core.raft.history import VoterHistory
@@ -70,7 +70,7 @@ class MetadataWaiter(Protocol):
         """Handle a failure to read the metadata from disk. `why` is the reason."""
 
 
-class Loading:
+class MetadataLoader:
     """Loads the metadata at a start: it reads the vote file and the newest snapshot, and then replays the metadata log.
 
     `history` begins with the voters that the node was formatted with.
@@ -90,7 +90,7 @@ class Loading:
     def begin(self, files: Iterable[tuple[FileName, int]], now: Now, out: Out) -> None:
         """Begin to load. `files` are the files of the data directory, with their sizes."""
         sizes = dict(files)
-        newest = max((snapshot for snapshot in map(snapshot_in, sizes) if snapshot is not None), default=None)
+        newest = max((snapshot for snapshot in map(snapshot_id_of, sizes) if snapshot is not None), default=None)
         if newest is not None:
             self.found.snapshot, self.found.size = newest, sizes[file_of(newest)]
             self._files.append((file_of(newest), self.found.size))

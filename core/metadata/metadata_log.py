@@ -38,16 +38,16 @@ from odradek.core.log.store import log_name
 from odradek.core.metadata.address_probes import AddressProbes
 from odradek.core.metadata.addresses import address_of
 from odradek.core.metadata.admission import NodeAdmission
-from odradek.core.metadata.backing import Backing
 from odradek.core.metadata.controller_tasks import ControllerTasks
 from odradek.core.metadata.era_opening import EraOpening
 from odradek.core.metadata.first_election import FirstElection
 from odradek.core.metadata.founding import SECOND_CLUSTER_FILE, NoQuorumWarning
 from odradek.core.metadata.leaderless import LeaderlessWarning
-from odradek.core.metadata.loading import Loading, StoredMetadata
+from odradek.core.metadata.loading import MetadataLoader, StoredMetadata
 from odradek.core.metadata.ports import MetadataServices
+from odradek.core.metadata.raft_log import RaftLogAdapter
 from odradek.core.metadata.raft_settings import raft_config
-from odradek.core.metadata.snapshots import SnapshotRemoved, Snapshots, SnapshotStored, encode, encoding, snapshot_in
+from odradek.core.metadata.snapshots import SnapshotRemoved, Snapshots, SnapshotStored, encode, encoding, snapshot_id_of
 from odradek.core.metadata.tail import Tail
 from odradek.core.metadata.waiting import DecisionQueue, DecisionWaiter, ProposedDecision, WrittenDecision
 from odradek.core.raft import ports
@@ -160,7 +160,6 @@ class MetadataLog:
         "admission",
         "advice",
         "applied",
-        "backing",
         "controller",
         "controller_tasks",
         "era_opening",
@@ -169,15 +168,16 @@ class MetadataLog:
         "is_alone",
         "leaderless",
         "log",
+        "log_bytes_at_snapshot",
         "me",
         "names_changed_at",
         "raft",
-        "snapshot_at",
+        "raft_log",
+        "read_only_controller",
         "snapshots",
         "tail",
-        "viewer",
         "waiting",
-        "written",
+        "written_decisions",
     )
 
     def __init__(self, broker: MetadataServices, log: Log, me: Voter, publisher: Publisher, rng: Random) -> None:
@@ -195,7 +195,7 @@ class MetadataLog:
         self.is_alone = False
         """Whether this node is the whole cluster: the metadata has no other voter, broker or controller, and the
         settings name none that is yet to join. It is false until the metadata is loaded."""
-        self.viewer = Controller(self.image, broker.config, broker.limits, Random(rng.getrandbits(64)))
+        self.read_only_controller = Controller(self.image, broker.config, broker.limits, Random(rng.getrandbits(64)))
         """A `Controller` over the committed image, for read-only queries. It must not decide anything."""
         self.controller: Controller | None = None
         """The active controller, which decides on the committed metadata together with the uncommitted records. None
@@ -209,7 +209,7 @@ class MetadataLog:
         self.first_election = FirstElection(broker, self)
         self.snapshots = Snapshots()
         self.tail = Tail()
-        self.backing = Backing(broker, log, self.tail, self.snapshots)
+        self.raft_log = RaftLogAdapter(broker, log, self.tail, self.snapshots)
         self.raft: Raft | None = None
         """The Raft state machine; None until the metadata is loaded."""
         self._torn_at: Offset | None = None
@@ -218,11 +218,11 @@ class MetadataLog:
         """Everything below this offset is in the image."""
         self.names_changed_at: Offset = 0
         """The value of `applied` after the last deletion or restore of a topic, or after a later snapshot was read."""
-        self.snapshot_at = 0
+        self.log_bytes_at_snapshot = 0
         """Size of the log when the last snapshot was taken."""
         self.waiting = DecisionQueue(broker)
         self.leaderless = LeaderlessWarning(broker, lambda: self.has_quorum_leader)
-        self.written: list[WrittenDecision] | None = None
+        self.written_decisions: list[WrittenDecision] | None = None
         """A list to which the decisions of this node are appended, or None if they are not recorded."""
         self._fact_handlers: dict[type, Callable[[Any, Now, Out], None]] = {
             ports.SendResponse: self._send_response,
@@ -242,7 +242,7 @@ class MetadataLog:
 
     def load(self, files: Iterable[tuple[FileName, int]], history: VoterHistory, now: Now, out: Out) -> None:
         """Read the metadata from the disk; `files` are the files of the data directory, with their sizes."""
-        Loading(self._broker, self.log, history, self).begin(files, now, out)
+        MetadataLoader(self._broker, self.log, history, self).begin(files, now, out)
 
     def loaded(self, stored: StoredMetadata, now: Now, out: Out) -> None:
         """Build the image and the Raft machine from what was on the disk (see `loading.MetadataWaiter`)."""
@@ -258,17 +258,19 @@ class MetadataLog:
             self._broker.cluster_id,
             stored.election,
             stored.history,
-            self.backing,
+            self.raft_log,
             self.snapshots,
             Random(self._rng.getrandbits(64)),
             raft_config(self._broker.config),
             self._broker.limits,
             tuple(Endpoint("", host, port) for host, port in self._broker.config.controller_quorum_bootstrap_servers),
         )
-        self.backing.moved = self.raft.log_moved
+        self.raft_log.moved = self.raft.log_moved
         self._torn_at = stored.torn_at
         # What earlier processes appended counts as growth, or a node that often restarts would never take a snapshot.
-        self.snapshot_at = sum(segment.size for segment in self.log.segments if segment.base < self._snapshot_end)
+        self.log_bytes_at_snapshot = sum(
+            segment.size for segment in self.log.segments if segment.base < self._snapshot_end
+        )
         self.is_alone = self._has_no_peers() and not any(map(self._registers_peer, self.tail))
         if self._broker.config.alone and not self.is_alone:
             self._publisher.peers_found(out)
@@ -323,7 +325,7 @@ class MetadataLog:
         if len(self.raft.voters.ids) > 1 or not isinstance(self.raft.role, RaftLeader):
             self.raft.stop(now, out)
 
-    def expected(self, elections: bool = True) -> Image:
+    def image_with_uncommitted(self, elections: bool = True) -> Image:
         """Return a copy of the image as it will be if everything in the log is committed.
 
         If `elections` is false, the PartitionChangeRecords are left out, which are most of a log.
@@ -473,7 +475,7 @@ class MetadataLog:
         self.raft.applied(self.applied, now, out)
         self.era_opening.expire(now, out)
         growth_max = max(self._broker.limits.metadata_snapshot_bytes, self.snapshots.bytes)
-        due = self.log.size - self.snapshot_at > growth_max and self.applied > self._snapshot_end
+        due = self.log.size - self.log_bytes_at_snapshot > growth_max and self.applied > self._snapshot_end
         if due and not self.snapshots.storing and self not in self._broker.scheduler.lanes:
             self._snapshot(now, out)
 
@@ -518,7 +520,7 @@ class MetadataLog:
         assert self.raft is not None
         snapshot = SnapshotId(self.applied, self.log.epochs.at(self.applied - 1))
         voters, kraft_version = self.raft.history.at(self.applied)
-        self.snapshot_at = self.log.size
+        self.log_bytes_at_snapshot = self.log.size
         image, scheduler = self.image, self._broker.scheduler
         partitions = image.partition_count + image.deleted_partition_count
         if partitions + len(image.access.acls) + len(image.access.quotas) <= SMALL_IMAGE:
@@ -550,7 +552,7 @@ class MetadataLog:
         if self.log.start < snapshot.end <= self.raft.high_watermark:
             out.label(QUORUM, "Clean")
             self.log.advance_start(snapshot.end, self.raft.high_watermark, now, out)
-        self.snapshot_at = self.log.size
+        self.log_bytes_at_snapshot = self.log.size
         self.raft.log_moved(now, out)
 
     def _install(self, snapshot: SnapshotId, now: Now, out: Out) -> None:
@@ -572,7 +574,7 @@ class MetadataLog:
         for record in content.records:
             self.image.apply(record)
         self.applied = self.names_changed_at = fact.id.end
-        self.snapshot_at = self.log.size
+        self.log_bytes_at_snapshot = self.log.size
         self._review_peers(out)
         self._publisher.replaced(now, out)
         self._publisher.image_changed()
@@ -621,10 +623,10 @@ class MetadataLog:
     def _rebuild_draft(self) -> None:
         """Build the draft, which is the committed metadata with all uncommitted records applied, and create a
         controller that decides with it."""
-        draft = self.expected()
+        draft = self.image_with_uncommitted()
         self.era_opening.restart_inventory()
         rng = Random(self._rng.getrandbits(64))
-        labels: list[DecisionAction] | None = None if self.written is None else []
+        labels: list[DecisionAction] | None = None if self.written_decisions is None else []
         self.controller = Controller(draft, self._broker.config, self._broker.limits, rng, labels, self._voter_ids)
         self.controller.log_ends = LogEnds()
 
@@ -668,8 +670,8 @@ class MetadataLog:
             upto = raft.append(batch, self._epoch, now, out)
             for record in records:
                 controller.image.apply(record)
-            if self.written is not None:
-                self.written.append(WrittenDecision(upto, records, tuple(controller.labels or ())))
+            if self.written_decisions is not None:
+                self.written_decisions.append(WrittenDecision(upto, records, tuple(controller.labels or ())))
         if waiter is None:
             return
         if upto <= self.applied:
@@ -678,9 +680,9 @@ class MetadataLog:
             self.waiting.decisions.append(ProposedDecision(upto, waiter))
 
 
-def is_metadata(file: FileName) -> bool:
+def is_quorum_file(file: FileName) -> bool:
     """Whether a file of the data directory belongs to the quorum."""
-    return file in (ELECTION_FILE, SECOND_CLUSTER_FILE) or snapshot_in(file) is not None
+    return file in (ELECTION_FILE, SECOND_CLUSTER_FILE) or snapshot_id_of(file) is not None
 
 
 def known_topics(metadata: MetadataLog) -> dict[TopicId, str]:

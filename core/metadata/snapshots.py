@@ -46,7 +46,7 @@ def file_of(snapshot: SnapshotId) -> FileName:
     return f"{snapshot.end:020d}-{snapshot.epoch:010d}.checkpoint"
 
 
-def snapshot_in(file: FileName) -> SnapshotId | None:
+def snapshot_id_of(file: FileName) -> SnapshotId | None:
     """The snapshot that a file name stands for; None for other files."""
     match = _NAME.fullmatch(file)
     return SnapshotId(int(match[1]), int(match[2])) if match is not None else None
@@ -173,7 +173,7 @@ class Snapshots:
 
     def take(self, snapshot: SnapshotId, data: bytes, out: Out) -> None:
         """Write the result of `encode`.  `SnapshotStored` comes back when it is durable."""
-        self._store(snapshot, data, False, out)
+        self._store(snapshot, data, out, fetched=False)
 
     def receive(self, snapshot_id: SnapshotId, position: int, data: memoryview, now: Now, out: Out) -> None:
         if position == 0:
@@ -188,9 +188,9 @@ class Snapshots:
         if decoded[0] != snapshot_id:
             raise Refused(ErrorCode.CORRUPT_MESSAGE, f"the fetched snapshot contains {decoded[0]}, not {snapshot_id}")
         self._unstored.append(decoded)
-        self._store(snapshot_id, data, True, out)
+        self._store(snapshot_id, data, out, fetched=True)
 
-    def _store(self, snapshot: SnapshotId, data: bytes, fetched: bool, out: Out) -> None:
+    def _store(self, snapshot: SnapshotId, data: bytes, out: Out, fetched: bool) -> None:
         self.storing = True
         out.do(Replace(file_of(snapshot), data, SnapshotStored(snapshot, len(data), fetched)))
 

@@ -18,7 +18,7 @@ FORK_ADVICE: Final = (
 )
 
 
-def contradiction(stored: VoterHistory, era: Era, me: Voter, config: BrokerConfig) -> str | None:
+def why_settings_contradict(stored: VoterHistory, era: Era, me: Voter, config: BrokerConfig) -> str | None:
     """Return the message with which the node must stop, or None if its settings fit the stored voters."""
     voters = stored.current
     if not voters.ids and not config.controller_listener_names:

@@ -148,7 +148,7 @@ class Survey:
 
     def snapshots(self) -> list[FileName]:
         """The names of the metadata snapshots."""
-        return [file for file in self.files.files if snapshots.snapshot_in(file)]
+        return [file for file in self.files.files if snapshots.snapshot_id_of(file)]
 
     def snapshot_damage(self) -> str:
         """Return why the newest snapshot is damaged, or "" if it is intact or there is none."""
@@ -159,7 +159,7 @@ class Survey:
         return snapshots.why_damaged(self.disk.read(file, 0, self.files[file]))
 
     def _newest_snapshot(self) -> SnapshotId | None:
-        return max(filter(None, map(snapshots.snapshot_in, self.files.files)), default=None)
+        return max(filter(None, map(snapshots.snapshot_id_of, self.files.files)), default=None)
 
     def metadata(self, without_snapshot: bool = False) -> KnownMetadata:
         """Read the metadata. `without_snapshot` is for a damaged snapshot; the result then counts as incomplete."""

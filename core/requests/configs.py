@@ -60,7 +60,9 @@ def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
         broker.reply(call, node_state.as_setting(broker, call.session, body, now), out)
         return
-    results = broker.metadata.viewer.describe_configs(body.resources, body.include_synonyms, body.include_documentation)
+    results = broker.metadata.read_only_controller.describe_configs(
+        body.resources, body.include_synonyms, body.include_documentation
+    )
     logger_resources = {
         resource.resource_name: resource for resource in body.resources if resource.resource_type == BROKER_LOGGER
     }

@@ -306,7 +306,7 @@ class Watchdog:
         if any(report is not None and report.needs_witness for report in reports):
             return True
         if self._level_in_log is None:
-            self._level_in_log = level.current(metadata.expected(elections=False))
+            self._level_in_log = level.current(metadata.image_with_uncommitted(elections=False))
         return max(self._level_in_log, level.current(metadata.image)) >= level.STARTING_WITNESSES
 
     def _refused_logins(self, now: Now) -> list[NodeFault]:

@@ -498,7 +498,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "IndexError",
     ),
     "checked-too-slowly": _without(
-        "core.metadata.backing", ", require_all=False", "", "NodeServes", "EveryoneFinishes"
+        "core.metadata.raft_log", ", require_all=False", "", "NodeServes", "EveryoneFinishes"
     )._replace(later_fixes=(LAGGING_FETCHES_DO_NOT_WAIT,)),
     "copied-a-future-epoch": _without(
         "core.log.partition.following", "if leader_epoch > epoch_max:", "if False:", "TruncationLeavesNoTrace"
@@ -567,7 +567,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.replica.follower", ", stays_empty=False", "", "BacklogEnds", "EveryoneFinishes"
     ),
     "disowned-while-stopping": _without(
-        "core.metadata.backing", "if self.log.closed:", "if False:", "HaltsForAReason"
+        "core.metadata.raft_log", "if self.log.closed:", "if False:", "HaltsForAReason"
     )._replace(later_fixes=(CHANGES_FILES_BEHIND_THE_MARKER,)),
     "elected-while-writing": _without(
         "core.replica.leader", "self.log.end, self.log.written)", "self.log.end, self.log.end)", "EveryoneFinishes"

@@ -107,7 +107,7 @@ class Erasures:
 
     def _started(self, host: Host, metadata: MetadataLog) -> None:
         """Note the topics of which the disk of a starting node has no trace, except perhaps for their records."""
-        self._seen_deleted[host.name] = set(metadata.expected(elections=False).trash)
+        self._seen_deleted[host.name] = set(metadata.image_with_uncommitted(elections=False).trash)
         table = host.disk.read(TOPICS_FILE, 0, 1 << 20) or b""
         known = known_topics(metadata).keys() | metadata.image.trash.keys()
         unknown = [topic for topic in self.topics if topic not in known and topic.hex().encode() not in table]

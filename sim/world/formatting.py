@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from odradek.core.controller.brokers import features
 from odradek.core.controller.state.image import Image
 from odradek.core.limits import Limits
-from odradek.core.metadata.first_snapshot import BEGINNING, first_snapshot
+from odradek.core.metadata.first_snapshot import FIRST_SNAPSHOT_ID, first_snapshot
 from odradek.core.metadata.snapshots import encode, file_of
 from odradek.core.raft.voters import DYNAMIC_VOTERS, Endpoint, ReplicaKey, Voter, voter_set
 from odradek.core.types import NodeId
@@ -43,6 +43,6 @@ def format_disks(all_hosts: Mapping[str, Host], initial_voters: Sequence[str]) -
         )
     )
     levels = features.bootstrap(Image(hosts[0].identity.cluster_id), Limits())
-    with_levels = (file_of(BEGINNING), encode(BEGINNING, voters, DYNAMIC_VOTERS, levels))
+    with_levels = (file_of(FIRST_SNAPSHOT_ID), encode(FIRST_SNAPSHOT_ID, voters, DYNAMIC_VOTERS, levels))
     for host in hosts:
         host.disk.replace(*(first_snapshot(voters) if host.plan.host_name else with_levels))

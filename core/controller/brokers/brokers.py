@@ -240,13 +240,13 @@ def heartbeat(view: View, request: BrokerHeartbeatRequest, followed: bool) -> De
     return Decision(records, response)
 
 
-def _may_shut_down(view: View, broker: RegisteredBroker, handover_known: bool) -> bool:
+def _may_shut_down(view: View, broker: RegisteredBroker, new_leaders_known: bool) -> bool:
     """Whether a broker may stop: it leads no partition, and the other brokers know the new leaders. A broker that has
     led none needs no controlled shutdown, unless it stays eligible for an election."""
     if any(partition.leader == broker.node_id for _, _, partition in view.image.partitions()):
         return False
     if broker.in_controlled_shutdown:
-        return handover_known
+        return new_leaders_known
     has_led = broker.node_id in view.stopping_brokers or broker.node_id in view.withdrawn_brokers
     return not has_led and not _stays_eligible(view, broker.node_id)
 

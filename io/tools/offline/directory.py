@@ -67,7 +67,7 @@ class StoredLogs:
     @property
     def snapshots(self) -> list[Path]:
         """The snapshots of the metadata, the newest last."""
-        return sorted(path for path in self.root.glob("*.checkpoint") if snapshots.snapshot_in(path.name))
+        return sorted(path for path in self.root.glob("*.checkpoint") if snapshots.snapshot_id_of(path.name))
 
     def topic(self, name: str) -> str | None:
         """The topic of a log; None if the metadata here does not name it."""

@@ -18,7 +18,7 @@ from odradek.core.log.partition.log import Log
 from odradek.core.log.store import Store
 from odradek.core.metadata.loading import impossible_epoch
 from odradek.core.metadata.metadata_log import METADATA_LOG
-from odradek.core.metadata.snapshots import snapshot_in
+from odradek.core.metadata.snapshots import snapshot_id_of
 from odradek.core.offline.overlay import Overlay
 from odradek.core.offline.ports import Row, disk_fault
 from odradek.core.offline.recovering import perform_all, read_all
@@ -109,7 +109,7 @@ def _recovered(logs: StoredLogs) -> Iterator[Row]:
 
 
 def _missing_metadata(logs: StoredLogs, log: Log) -> str:
-    end = max((snapshot.end for path in logs.snapshots if (snapshot := snapshot_in(path.name))), default=0)
+    end = max((snapshot.end for path in logs.snapshots if (snapshot := snapshot_id_of(path.name))), default=0)
     return f"no snapshot holds the metadata before offset {log.start}" if end < log.start else ""
 
 

@@ -204,9 +204,9 @@ class Decisions(Tie):
         if node is None or node.stage not in AMONG_NODES:
             return
         metadata = node.broker.metadata
-        if metadata.written is None:
+        if metadata.written_decisions is None:
             self.joined.add(node.broker.config.node_id)
-            metadata.written = []
+            metadata.written_decisions = []
             self.config = node.broker.config
             self.logs[host.name] = metadata.log
             is_new = not self.log and not metadata.applied and self.recovery is None
@@ -216,19 +216,19 @@ class Decisions(Tie):
             return
         known = self.brokers[node.broker.config.node_id]
         has_learned = metadata.applied > known.applied or (not known.life and self._life(node))
-        if not has_learned and not metadata.written and metadata.controller in (None, self.controller):
+        if not has_learned and not metadata.written_decisions and metadata.controller in (None, self.controller):
             return
         began = perf_counter_ns()
         if metadata.controller not in (None, self.controller):
             self._refused(metadata)
-        for decision in metadata.written:
+        for decision in metadata.written_decisions:
             self.written[metadata.log.epochs.at(decision.upto - 1), decision.upto] = decision
             if metadata.controller is not None and metadata.raft is not None:
                 is_deposed = metadata.raft.epoch < self.epoch
                 callbacks = self.on_decision if is_deposed else self.on_decision + self.on_current_decision
                 for callback in callbacks:
                     callback(decision, metadata.controller.image)
-        metadata.written.clear()
+        metadata.written_decisions.clear()
         if has_learned:
             self._learns(node, metadata)
         if metadata.controller is not None and metadata.raft is not None and metadata.raft.epoch >= self.epoch:

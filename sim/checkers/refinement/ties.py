@@ -10,7 +10,7 @@ from typing import Final
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.metadata.metadata_log import METADATA_LOG
-from odradek.core.metadata.snapshots import snapshot_in
+from odradek.core.metadata.snapshots import snapshot_id_of
 from odradek.core.types import MS
 from odradek.sim.checkers.invariants import Marks
 from odradek.sim.checkers.model import NamedPartition, PartitionKnowledge
@@ -141,7 +141,7 @@ class Ties:
 
     def quorum_recovered(self, host: Host) -> None:
         """Notify each tie that the quorum was rebuilt on this machine."""
-        snapshot = max(filter(None, [snapshot_in(name) for name, _ in host.disk.listing()]))
+        snapshot = max(filter(None, [snapshot_id_of(name) for name, _ in host.disk.listing()]))
         try:
             for tie in self._running():
                 tie.quorum_recovered(host, snapshot)

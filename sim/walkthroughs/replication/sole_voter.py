@@ -38,7 +38,7 @@ def _only_snapshot(cluster: ScriptedQuorum) -> tuple[SnapshotId, bytes]:
     stored = [
         (snapshot, disk.read(name, 0, size) or b"")
         for name, size in disk.listing()
-        if (snapshot := snapshots.snapshot_in(name))
+        if (snapshot := snapshots.snapshot_id_of(name))
     ]
     cluster.sandbox.expect("the number of snapshots on the disk", len(stored), 1)
     return stored[0]

@@ -6,7 +6,7 @@ from odradek.core.config.values import BrokerConfig, parse_broker
 from odradek.core.controller.state.names import METADATA_TOPIC
 from odradek.core.errors import Unusable
 from odradek.core.metadata.metadata_log import METADATA_LOG
-from odradek.core.metadata.snapshots import snapshot_in
+from odradek.core.metadata.snapshots import snapshot_id_of
 from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.offline.repair import RepairChoice
 from odradek.core.offline.survey import Survey
@@ -96,10 +96,10 @@ def _check_plan(cluster: StorageCluster) -> None:
 
 def _execute(cluster: StorageCluster, config: BrokerConfig | None) -> None:
     """Run the command with `--execute`. It must leave one snapshot, and keep the old ones aside."""
-    old_snapshots = {file: content for file, content in cluster.files().items() if snapshot_in(file)}
+    old_snapshots = {file: content for file, content in cluster.files().items() if snapshot_id_of(file)}
     files = RepairedFiles(cluster.host.disk)
     QuorumRecovery(survey_of(cluster.host), config).apply(files)
-    cluster.sandbox.expect("the number of snapshots", len(list(filter(snapshot_in, cluster.files()))), 1)
+    cluster.sandbox.expect("the number of snapshots", len(list(filter(snapshot_id_of, cluster.files()))), 1)
     cluster.sandbox.require(old_snapshots.items() <= files.kept.items(), "an old snapshot is not kept")
 
 

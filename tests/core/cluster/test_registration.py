@@ -135,7 +135,7 @@ def test_it_registers_with_a_new_controller_at_once(joined: Desk) -> None:
 
 
 def test_the_controller_of_the_same_process_needs_no_heartbeats(desk: Desk) -> None:
-    desk.broker.metadata.controller = desk.broker.metadata.viewer
+    desk.broker.metadata.controller = desk.broker.metadata.read_only_controller
     desk.registers()
     desk.waits(RETRY_MS)
     desk.heartbeat()

@@ -32,7 +32,7 @@ REMOVALS = {
     "log/partition/log.py": {"_start_at": "DeleteRecords has decided it, or `retention.retained_start` asks the gate"},
     "log/recovery/replay.py": {"log.swap": "a recovery repeats a compaction"},
     "maintenance/compaction/cleaner.py": {"log.swap": DECISION},
-    "metadata/backing.py": {"log.truncate": RAFT, "log.reset": RAFT},
+    "metadata/raft_log.py": {"log.truncate": RAFT, "log.reset": RAFT},
     "metadata/metadata_log.py": {"log.truncate": UNCOMMITTED, "log.advance_start": RAFT},
     "raft/following.py": {"log.truncate": RAFT},
     "raft/raft.py": {"log.reset": RAFT},

@@ -13,7 +13,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.log.files.marker import MARKER
 from odradek.core.metadata.metadata_log import METADATA_LOG as LOG
-from odradek.core.metadata.snapshots import encoding, snapshot_in
+from odradek.core.metadata.snapshots import encoding, snapshot_id_of
 from odradek.core.raft.election_store import ELECTION_FILE
 from odradek.core.wire.configs import (
     IncrementalAlterConfigsRequest,
@@ -63,14 +63,14 @@ def metadata_files(lab: Lab) -> list[str]:
 
 
 def snapshots(lab: Lab) -> list[str]:
-    return [name for name in lab.files if snapshot_in(name) is not None]
+    return [name for name in lab.files if snapshot_id_of(name) is not None]
 
 
 def takes_snapshot(effect: ef.Effect) -> bool:
-    return isinstance(effect, ef.Replace) and snapshot_in(effect.file) is not None
+    return isinstance(effect, ef.Replace) and snapshot_id_of(effect.file) is not None
 
 
-def is_metadata(effect: ef.Effect) -> bool:
+def is_quorum_file(effect: ef.Effect) -> bool:
     return isinstance(effect, ef.Append) and effect.file.startswith(LOG)
 
 
@@ -202,7 +202,7 @@ def test_a_damaged_snapshot_halts_the_node_rather_than_guess(small: None, damage
 def test_decisions_that_found_no_room_never_happened_and_the_next_ones_do(small: None) -> None:
     lab, client = booted()
     busy(client, 25)
-    lab.fail = lambda effect: "ENOSPC" if is_metadata(effect) else None
+    lab.fail = lambda effect: "ENOSPC" if is_quorum_file(effect) else None
     assert alter(client, TOPIC, "t", retention_ms="5").error_code == ErrorCode.KAFKA_STORAGE_ERROR
     assert client.request(creation("new")).topics[0].error_code == ErrorCode.KAFKA_STORAGE_ERROR
     lab.fail = lambda effect: None
@@ -217,7 +217,7 @@ def test_a_decision_before_the_one_that_found_no_room_is_kept_and_published() ->
     other = lab.connect()
     lab.hold = lambda effect: isinstance(effect, ef.Sync)
     client.send(creation("kept"))
-    lab.fail = lambda effect: "ENOSPC" if is_metadata(effect) else None
+    lab.fail = lambda effect: "ENOSPC" if is_quorum_file(effect) else None
     other.send(creation("lost"))
     lab.fail = lambda effect: None
     assert other.take().topics[0].error_code == ErrorCode.KAFKA_STORAGE_ERROR
@@ -280,7 +280,7 @@ def test_a_fetched_snapshot_that_finds_no_room_is_fetched_again(small: None) -> 
     for number in range(20):
         assert cluster.request(cluster.controller, creation(f"t{number}")).topics[0].error_code == 0
     lab = cluster.up(late)
-    lab.fail = stores(snapshot_in)
+    lab.fail = stores(snapshot_id_of)
     assert not cluster.run(5_000, lambda: lab.noted("ready"))
     assert lab.noted("fetched snapshot not installed")
     lab.fail = lambda effect: None

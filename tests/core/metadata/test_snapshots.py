@@ -13,7 +13,7 @@ from odradek.core.metadata.snapshots import (
     decode,
     encode,
     file_of,
-    snapshot_in,
+    snapshot_id_of,
 )
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.voters import Endpoint, ReplicaKey, Voter, voter_set
@@ -33,8 +33,8 @@ def stored(out: Out) -> SnapshotStored:
 
 def test_a_name_says_what_the_file_covers() -> None:
     assert file_of(NEW) == "00000000000000000025-0000000004.checkpoint"
-    assert snapshot_in(file_of(NEW)) == NEW
-    assert snapshot_in("quorum.state") is None
+    assert snapshot_id_of(file_of(NEW)) == NEW
+    assert snapshot_id_of("quorum.state") is None
 
 
 def test_what_was_written_is_read_back() -> None:

@@ -105,10 +105,10 @@ def test_a_shutdown_waits_for_a_broker_whose_unfencing_is_not_committed() -> Non
     epoch = ask(cluster, registration(cluster)).broker_epoch
     metadata = cluster.labs[cluster.controller].node.broker.metadata
     metadata.controller_tasks.begin_shutdown(1, 0, metadata.applied)
-    assert cluster.run(1_000, lambda: metadata.controller_tasks.handover_known(1, 0))
+    assert cluster.run(1_000, lambda: metadata.controller_tasks.new_leaders_known(1, 0))
 
     beat = BrokerHeartbeatRequest(broker_id=NEW, broker_epoch=epoch, current_metadata_offset=epoch)
     cluster.client(cluster.controller, among_nodes=True).send(beat)
 
     assert registered(cluster, NEW).fenced
-    assert not metadata.controller_tasks.handover_known(1, 0)
+    assert not metadata.controller_tasks.new_leaders_known(1, 0)

@@ -57,7 +57,7 @@ class Deciding:
         self.log.end += len(records)
         for record in records:
             self.metadata.controller.image.apply(record)
-        self.metadata.written.append(WrittenDecision(self.log.end, records, ()))
+        self.metadata.written_decisions.append(WrittenDecision(self.log.end, records, ()))
         self.steps()
 
 
@@ -112,7 +112,7 @@ def test_a_power_cut_takes_nothing_from_a_stopped_node_before_its_next_process_h
     node = Deciding()
     node.host.halted = ""
     node.decisions.dies(node.host, power=False)
-    node.host.halted, node.host.node.stage, node.metadata.written = None, stage, None
+    node.host.halted, node.host.node.stage, node.metadata.written_decisions = None, stage, None
     node.decisions.began(node.host)
     node.steps()
 

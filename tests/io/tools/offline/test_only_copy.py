@@ -6,7 +6,7 @@ import pytest
 from odradek.core.controller.state.names import METADATA_TOPIC
 from odradek.core.limits import Limits
 from odradek.core.metadata.metadata_log import METADATA_LOG
-from odradek.core.metadata.snapshots import snapshot_in
+from odradek.core.metadata.snapshots import snapshot_id_of
 from odradek.core.offline.repair import Repair, RepairChoice
 from odradek.core.records.batch import HEADER_BYTES, scan
 from odradek.core.wire.topics import CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest
@@ -82,7 +82,7 @@ def test_the_settings_name_the_voters_if_no_record_shows_them(tmp_path):
 def test_the_only_copy_survives_a_damaged_snapshot(tmp_path, dynamic):
     cluster, node = with_only_copy(dynamic, limits=Limits(metadata_snapshot_bytes=1))
     files = cluster.files[node]
-    files[max(filter(snapshot_in, files), key=snapshot_in)][-1] ^= 0xFF
+    files[max(filter(snapshot_id_of, files), key=snapshot_id_of)][-1] ^= 0xFF
     cluster.configs[node] = cluster.settings_among(node, node, (1, 2, 3))
 
     follow_the_advice(cluster, node, tmp_path, needs_config=True)
@@ -91,7 +91,7 @@ def test_the_only_copy_survives_a_damaged_snapshot(tmp_path, dynamic):
 def test_a_bootstrap_server_that_is_the_node_itself_does_not_make_it_the_only_voter(tmp_path):
     cluster, node = with_only_copy(dynamic=True, limits=Limits(metadata_snapshot_bytes=1))
     files = cluster.files[node]
-    files[max(filter(snapshot_in, files), key=snapshot_in)][-1] ^= 0xFF
+    files[max(filter(snapshot_id_of, files), key=snapshot_id_of)][-1] ^= 0xFF
 
     rows = cluster.offline(node, tmp_path, lambda survey, config: Repair(survey, RepairChoice(config=config)))
 

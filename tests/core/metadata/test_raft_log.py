@@ -6,7 +6,7 @@ from odradek.core.base.machine import Out
 from odradek.core.controller.state.records import ConfigRecord, encode
 from odradek.core.effects import Read
 from odradek.core.log.config import Durability, LogConfig
-from odradek.core.metadata.backing import Backing
+from odradek.core.metadata.raft_log import RaftLogAdapter
 from odradek.core.metadata.snapshots import Snapshots
 from odradek.core.metadata.tail import Tail
 from odradek.core.raft.ports import SnapshotId
@@ -24,9 +24,9 @@ class Bench:
         node = self.lab.node
         log = node.store.create("f" * 32 + "-0", LogConfig(durability=Durability.SYNC, system=True), self.now)
         self.snapshots = Snapshots()
-        self.backing = Backing(node.broker, log, Tail(), self.snapshots)
+        self.raft_log = RaftLogAdapter(node.broker, log, Tail(), self.snapshots)
         self.moved = 0
-        self.backing.moved = self._moved
+        self.raft_log.moved = self._moved
 
     def _moved(self, now: Now, out: Out) -> None:
         self.moved += 1
@@ -44,11 +44,11 @@ class Bench:
         out = Out()
         records = [ConfigRecord(resource_type=2, resource_name="t", name="retention.ms", value=one) for one in values]
         batch = build([Record(at, 0, None, encode(one)) for at, one in enumerate(records)])
-        assert self.backing.append(batch, epoch, self.now, out) == self.backing.end
+        assert self.raft_log.append(batch, epoch, self.now, out) == self.raft_log.end
         self.perform(out)
 
     def tail(self) -> list[str | None]:
-        return [one.value for one in self.backing.tail if isinstance(one, ConfigRecord)]
+        return [one.value for one in self.raft_log.tail if isinstance(one, ConfigRecord)]
 
 
 @pytest.fixture
@@ -61,9 +61,9 @@ def bench() -> Bench:
 
 
 def test_the_tail_has_what_the_log_has(bench: Bench) -> None:
-    backing = bench.backing
-    assert (backing.start, backing.end, backing.written, backing.last_epoch) == (0, 4, 4, 3)
-    assert (backing.end_offset_for(1), backing.end_offset_for(2)) == ((1, 3), (1, 3))
+    raft_log = bench.raft_log
+    assert (raft_log.start, raft_log.end, raft_log.written, raft_log.last_epoch) == (0, 4, 4, 3)
+    assert (raft_log.end_offset_for(1), raft_log.end_offset_for(2)) == ((1, 3), (1, 3))
     assert bench.tail() == ["a", "b", "c", "d"]
 
 
@@ -71,26 +71,26 @@ def test_a_cut_looks_up_where_its_batch_begins_and_is_asked_again(bench: Bench) 
     for number in range(200):
         bench.append(3, f"e{number}")
     out = Out()
-    cut = bench.backing.truncate(3, bench.now, out)
+    cut = bench.raft_log.truncate(3, bench.now, out)
     while not cut:
         assert any(isinstance(effect, Read) for effect in out.effects)
         moved = bench.moved
         bench.perform(out)
         assert bench.moved == moved + 1
         out = Out()
-        cut = bench.backing.truncate(3, bench.now, out)
-    assert (bench.backing.end, bench.backing.last_epoch, bench.tail()) == (3, 1, ["a", "b", "c"])
+        cut = bench.raft_log.truncate(3, bench.now, out)
+    assert (bench.raft_log.end, bench.raft_log.last_epoch, bench.tail()) == (3, 1, ["a", "b", "c"])
 
 
 def test_a_log_that_is_being_closed_is_not_cut(bench: Bench) -> None:
     """The clean-shutdown marker may already say where the log ends."""
     bench.lab.act(bench.lab.node.store.close)
-    assert not bench.backing.truncate(3, bench.now, Out())
-    assert (bench.backing.end, bench.tail()) == (4, ["a", "b", "c", "d"])
+    assert not bench.raft_log.truncate(3, bench.now, Out())
+    assert (bench.raft_log.end, bench.tail()) == (4, ["a", "b", "c", "d"])
 
 
 def test_what_is_read_are_slices_of_the_files(bench: Bench) -> None:
-    found = bench.backing.read(2, 10_000, bench.now, Out())
+    found = bench.raft_log.read(2, 10_000, bench.now, Out())
     assert found is not None
     data = b"".join(bench.lab._bytes(chunk) for chunk in found[0])  # type: ignore[union-attr, arg-type]
     assert len(data) == found[1]
@@ -99,29 +99,29 @@ def test_what_is_read_are_slices_of_the_files(bench: Bench) -> None:
 
 def test_what_a_follower_appends_is_what_its_leader_wrote(bench: Bench) -> None:
     other = Bench()
-    found = bench.backing.read(0, 10_000, bench.now, Out())
+    found = bench.raft_log.read(0, 10_000, bench.now, Out())
     assert found is not None
     data = bytearray(b"".join(bench.lab._bytes(chunk) for chunk in found[0]))  # type: ignore[union-attr, arg-type]
     out = Out()
-    other.backing.replicate(memoryview(data), other.now, out)
+    other.raft_log.replicate(memoryview(data), other.now, out)
     other.perform(out)
-    assert (other.backing.end, other.backing.last_epoch, other.tail()) == (4, 3, bench.tail())
+    assert (other.raft_log.end, other.raft_log.last_epoch, other.tail()) == (4, 3, bench.tail())
 
 
 def test_after_a_snapshot_took_its_place_the_log_is_empty_and_knows_the_epoch(bench: Bench) -> None:
     out = Out()
     at = SnapshotId(50, 7)
     bench.snapshots.found(at, 10)
-    bench.backing.reset(at, bench.now, out)
+    bench.raft_log.reset(at, bench.now, out)
     bench.perform(out)
-    backing = bench.backing
-    assert (backing.start, backing.end, backing.last_epoch, bench.tail()) == (50, 50, 7, [])
-    assert backing.end_offset_for(7) == (7, 50)
+    raft_log = bench.raft_log
+    assert (raft_log.start, raft_log.end, raft_log.last_epoch, bench.tail()) == (50, 50, 7, [])
+    assert raft_log.end_offset_for(7) == (7, 50)
 
 
 def test_what_is_not_there_is_not_read_and_not_waited_for(bench: Bench) -> None:
     out = Out()
-    assert bench.backing.read(99, 1_000, bench.now, out) is None
+    assert bench.raft_log.read(99, 1_000, bench.now, out) is None
     assert [effect.text for effect in out.effects] == ["metadata log cannot be read"]  # type: ignore[union-attr]
 
 
@@ -131,10 +131,10 @@ def test_a_read_gives_the_part_that_is_checked_without_waiting_for_the_rest(benc
     bench.lab.sleep(5000)
     for _ in range(3):
         out = Out()
-        if found := bench.backing.read(0, 1 << 20, bench.now, out):
+        if found := bench.raft_log.read(0, 1 << 20, bench.now, out):
             break
         bench.perform(out)
         bench.lab.sleep(600)
 
     assert found is not None
-    assert 0 < found[1] < bench.backing.log.size
+    assert 0 < found[1] < bench.raft_log.log.size

@@ -1,4 +1,4 @@
-"""`Backing` adapts the metadata log on disk (`log.Log`) to the interface that Raft uses (`raft.ports.RaftLog`).
+"""`RaftLogAdapter` adapts the metadata log on disk (`log.Log`) to the interface that Raft uses (`raft.ports.RaftLog`).
 
 It also repeats each append and truncation on the tail, which holds the decoded uncommitted records.
 
@@ -25,7 +25,7 @@ from odradek.core.types import MS, NO_EPOCH, Now, Offset
 from odradek.core.wire.schema import Records
 
 
-class Backing:
+class RaftLogAdapter:
     """Presents the metadata log on disk to Raft. It implements `raft.ports.RaftLog`, where its methods are
     documented."""
 
@@ -105,7 +105,9 @@ class Backing:
         try:
             since = now.mono - self._broker.limits.fetch_trust_ms * MS
             # A follower that is far behind causes one check for each fetch; the first may expire before the last.
-            result = checked.read(self.log, offset, size, self.log.written, True, since, require_all=False)
+            result = checked.read(
+                self.log, offset, size, self.log.written, at_least_one=True, since=since, require_all=False
+            )
         except Refused as refused:
             out.note("metadata log cannot be read", level="error", at=offset, why=str(refused))
             return None
