@@ -2,8 +2,8 @@
 
 A leader removes a damaged follower from the ISR, and itself if the ISR has other members.  If the ISR is then smaller
 than `min.insync.replicas`, the removed replica stays eligible (KIP-966), and only this node knows that its log is
-damaged.  So the node sends AssignReplicasToDirs, which assigns the replica to the directory `LOST`.  The controller's
-side is in `controller.damage`, and the repair of the log is in `replica`.
+damaged.  So the node sends AssignReplicasToDirs, which assigns the replica to the directory `LOST_DIRECTORY`.  The
+controller's side is in `controller.damage`, and the repair of the log is in `replica`.
 
 A replica that is not eligible is reported too, before it empties its log.  The controller then marks it as catching up,
 and does not elect it as the last resort while another replica may have records.
@@ -22,7 +22,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.observations import Observed
 from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.ports import ClusterServices
-from odradek.core.controller.brokers.damage import LOST, can_do_without
+from odradek.core.controller.brokers.damage import LOST_DIRECTORY, can_do_without
 from odradek.core.errors import received_code
 from odradek.core.log.store import log_name
 from odradek.core.replica.follower import Follower
@@ -83,7 +83,7 @@ class DamagedReplicas:
             broker_epoch=self._broker.epoch,
             directories=(
                 AssignReplicasToDirsRequestDirectoryData(
-                    id=LOST,
+                    id=LOST_DIRECTORY,
                     topics=tuple(
                         AssignReplicasToDirsRequestTopicData(topic_id=topic_id, partitions=tuple(partitions))
                         for topic_id, partitions in topics.items()

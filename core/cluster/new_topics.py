@@ -7,7 +7,7 @@ from typing import Final
 from odradek.core.cluster.internal_topics import DEFAULT_FACTOR, FACTOR_SETTINGS, configured_factor
 from odradek.core.controller.partitions.placement import machine_count
 from odradek.core.controller.state.ports import ImageServices
-from odradek.core.controller.topics.topics import default_shape, internal_settings
+from odradek.core.controller.topics.topics import default_partitions_and_factor, internal_settings
 from odradek.core.wire.topics import CreatableTopic, CreatableTopicConfig
 
 CREATE_MS: Final = 5_000
@@ -22,7 +22,7 @@ def auto_created_topic(broker: ImageServices, name: str) -> CreatableTopic:
     For any other topic it does so only where its file sets them.  -1 leaves a number to the controller.
     """
     config = broker.config
-    count, factor = default_shape(name, config)
+    count, factor = default_partitions_and_factor(name, config)
     if name not in FACTOR_SETTINGS:
         count = count if "num.partitions" in config.properties else -1
         factor = factor if "default.replication.factor" in config.properties else -1

@@ -22,7 +22,7 @@ from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE,
 from odradek.core.controller.state.log_ends import LogEnds
 from odradek.core.controller.state.view import Decision, DecisionAction, View
 from odradek.core.controller.topics import reassign, settings, topics
-from odradek.core.controller.topics.settings import Altered, Replacement, ResourceChange
+from odradek.core.controller.topics.settings import AlterConfigsResult, ReplacedResource, ResourceChange
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.limits import Limits
 from odradek.core.types import NodeId, TopicPartition, WallMs
@@ -154,14 +154,14 @@ class Controller:
         return topics.add_partitions(self._view(), wanted, validate_only)
 
     def alter_configs(
-        self, resources: Sequence[Replacement], validate_only: bool = False
-    ) -> Decision[tuple[Altered, ...]]:
+        self, resources: Sequence[ReplacedResource], validate_only: bool = False
+    ) -> Decision[tuple[AlterConfigsResult, ...]]:
         """Decide AlterConfigs v0-2."""
         return settings.replace(self._view(), resources, validate_only)
 
     def incremental_alter_configs(
         self, resources: Sequence[ResourceChange], validate_only: bool = False
-    ) -> Decision[tuple[Altered, ...]]:
+    ) -> Decision[tuple[AlterConfigsResult, ...]]:
         """Decide IncrementalAlterConfigs v0-1."""
         return settings.change(self._view(), resources, validate_only)
 
@@ -231,21 +231,21 @@ class Controller:
         """
         return features.register_controller(self._view(), request)
 
-    def heartbeat(self, request: BrokerHeartbeatRequest, followed: bool) -> Decision[BrokerHeartbeatResponse]:
+    def heartbeat(self, request: BrokerHeartbeatRequest, new_leaders_known: bool) -> Decision[BrokerHeartbeatResponse]:
         """Decide BrokerHeartbeat v0-2: the broker is fenced, unfenced, or shuts down.
 
         If it shuts down, other brokers become the leaders of its partitions first.  When all live brokers know them
-        (`followed`, from `ControllerTasks`), it may stop.  The request's `current_metadata_offset` is the last
+        (`new_leaders_known`, from `ControllerTasks`), it may stop.  The request's `current_metadata_offset` is the last
         record that the broker has applied.  Raises STALE_BROKER_EPOCH.
         """
-        return brokers.heartbeat(self._view(), request, followed)
+        return brokers.heartbeat(self._view(), request, new_leaders_known)
 
     def fence(self, node_id: NodeId, broker_epoch: int) -> Decision[bool]:
         """Fence a broker whose session has expired. The reply says whether that changes anything."""
         broker = self.image.brokers.get(node_id)
         if broker is None or broker.epoch != broker_epoch or broker.fenced:
-            return Decision((), False)
-        return Decision(brokers.fence(self._view(), broker), True)
+            return Decision((), reply=False)
+        return Decision(brokers.fence(self._view(), broker), reply=True)
 
     def alter_partitions(self, request: AlterPartitionRequest) -> Decision[AlterPartitionResponse]:
         """AlterPartition v2-3: a leader requests another ISR for partitions that it leads.

@@ -240,7 +240,7 @@ class Broker:
         """The log level that a client has set, by Kafka's name for it; empty while `logger.level` is in force."""
         self.parked: dict[Call, Parked] = {}
         self._without_listener: dict[str, tuple[int, frozenset[NodeId]]] = {}
-        """The last result of `brokers_without_listener` for each listener, with `Image.reshapes` at that time."""
+        """The last result of `brokers_without_listener` for each listener, with `Image.layout_changes` at that time."""
         self._readers: dict[int, FileReader] = {}
         self._tickets = 0
         self._create_counters()
@@ -368,14 +368,14 @@ class Broker:
     def brokers_without_listener(self, name: str) -> frozenset[NodeId]:
         """Return the other brokers that have no listener with this name, which is that of a listener of this node."""
         image = self.metadata.image
-        reshapes, nodes = self._without_listener.get(name, (-1, frozenset()))
-        if reshapes != image.reshapes:
+        layout_changes, nodes = self._without_listener.get(name, (-1, frozenset()))
+        if layout_changes != image.layout_changes:
             nodes = frozenset(
                 node
                 for node, registration in image.brokers.items()
                 if node != self.config.node_id and all(listener.name != name for listener in registration.endpoints)
             )
-            self._without_listener[name] = (image.reshapes, nodes)
+            self._without_listener[name] = (image.layout_changes, nodes)
         return nodes
 
     @property

@@ -14,7 +14,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.observations import Observed
 from odradek.core.controller.brokers.brokers import has_new_disk
 from odradek.core.controller.controller import Controller
-from odradek.core.controller.partitions.comparison import Logs, Reported, compare
+from odradek.core.controller.partitions.comparison import Logs, ReportedPartitions, compare
 from odradek.core.controller.state.image import Image, PartitionImage
 from odradek.core.controller.state.log_ends import lacking_committed
 from odradek.core.errors import Refused
@@ -53,12 +53,12 @@ class LogComparison:
         controller = self._metadata.controller
         if controller is None or not partitions:
             return
-        records, findings = controller.decide(compare, Reported(partitions, now.mono))
-        went_back = dict.fromkeys([*findings.went_back, *self._shortened_in_outage(controller, partitions)])
+        records, result = controller.decide(compare, ReportedPartitions(partitions, now.mono))
+        went_back = dict.fromkeys([*result.went_back, *self._shortened_in_outage(controller, partitions)])
         for node, count in Counter(node for node, _ in went_back).items():
             detail = f"has lost records that other replicas have, in at least {count} of its partitions"
             out.emit(Observed(node, WENT_BACK, detail, HEALED_FAULT_MS))
-        for node, count in Counter(node for node, _ in findings.in_conflict).items():
+        for node, count in Counter(node for node, _ in result.in_conflict).items():
             detail = f"and another replica have different committed records, in at least {count} of its partitions"
             out.emit(Observed(node, TWO_HISTORIES, detail, controller.config().broker_session_timeout_ms))
         if records:

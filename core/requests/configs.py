@@ -15,7 +15,7 @@ from odradek.core.controller.controller import Controller
 from odradek.core.controller.state.image import BROKER_RESOURCE, CLIENT_METRICS_RESOURCE, TOPIC_RESOURCE
 from odradek.core.controller.state.view import Decision
 from odradek.core.controller.topics.group_settings import configured
-from odradek.core.controller.topics.settings import Altered, Replacement, ResourceChange, kept_settings
+from odradek.core.controller.topics.settings import AlterConfigsResult, ReplacedResource, ResourceChange, kept_settings
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
 from odradek.core.requests import loggers
@@ -102,7 +102,7 @@ def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
     body: AlterConfigsRequest = call.body
     blank = _blank(body.resources)
 
-    def decide(controller: Controller) -> Decision[tuple[Altered, ...]]:
+    def decide(controller: Controller) -> Decision[tuple[AlterConfigsResult, ...]]:
         refusals = _mirror_refusals(controller, call, body.resources)  # It resets the settings that it does not name.
         wanted = [resource for resource in body.resources if _key(resource) not in refusals]
         decision = controller.alter_configs(wanted, body.validate_only)
@@ -111,22 +111,24 @@ def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
     settle(broker, call, decide, blank, _altered, now, out)
 
 
-def _key(resource: Replacement | ResourceChange) -> tuple[int, str]:
+def _key(resource: ReplacedResource | ResourceChange) -> tuple[int, str]:
     return resource.resource_type, resource.resource_name
 
 
 def _mirror_refusals(
-    controller: Controller, call: Call, resources: Sequence[Replacement | ResourceChange]
-) -> dict[tuple[int, str], Altered]:
+    controller: Controller, call: Call, resources: Sequence[ReplacedResource | ResourceChange]
+) -> dict[tuple[int, str], AlterConfigsResult]:
     """Return an error result for each of these resources that is a mirrored topic which this client may not change."""
     return {
-        _key(resource): Altered(ErrorCode.POLICY_VIOLATION, REFUSAL, *_key(resource))
+        _key(resource): AlterConfigsResult(ErrorCode.POLICY_VIOLATION, REFUSAL, *_key(resource))
         for resource in resources
         if resource.resource_type == TOPIC_RESOURCE and is_closed_to(call, controller.image, resource.resource_name)
     }
 
 
-def _altered(broker: Broker, call: Call, results: tuple[Altered, ...], code: ErrorCode | None, out: Out) -> None:
+def _altered(
+    broker: Broker, call: Call, results: tuple[AlterConfigsResult, ...], code: ErrorCode | None, out: Out
+) -> None:
     responses = tuple(
         AlterConfigsResponseAlterConfigsResourceResponse(**_client_result(result, code)._asdict()) for result in results
     )
@@ -135,7 +137,7 @@ def _altered(broker: Broker, call: Call, results: tuple[Altered, ...], code: Err
     broker.reply(call, AlterConfigsResponse(responses=responses), out)
 
 
-def _log_kept_settings(broker: Broker, call: Call, results: Sequence[Altered], out: Out) -> None:
+def _log_kept_settings(broker: Broker, call: Call, results: Sequence[AlterConfigsResult], out: Out) -> None:
     """Log the settings that a successful AlterConfigs has kept, because its client may wait for them to disappear."""
     replaced = {(result.resource_type, result.resource_name) for result in results if not result.error_code}
     for resource in call.body.resources:
@@ -162,7 +164,7 @@ def incremental_alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
         return
     blank = _blank(body.resources)
 
-    def decide(controller: Controller) -> Decision[tuple[Altered, ...]]:
+    def decide(controller: Controller) -> Decision[tuple[AlterConfigsResult, ...]]:
         guarded = [resource for resource in body.resources if any(is_fixed(config.name) for config in resource.configs)]
         refusals = _mirror_refusals(controller, call, guarded)
         wanted = [resource for resource in body.resources if _key(resource) not in refusals]
@@ -182,26 +184,29 @@ def only_loggers(body: IncrementalAlterConfigsRequest) -> bool:
     return bool(body.resources) and all(resource.resource_type == BROKER_LOGGER for resource in body.resources)
 
 
-def _changed(broker: Broker, call: Call, results: tuple[Altered, ...], code: ErrorCode | None, out: Out) -> None:
+def _changed(
+    broker: Broker, call: Call, results: tuple[AlterConfigsResult, ...], code: ErrorCode | None, out: Out
+) -> None:
     _send_changes(broker, call, [_client_result(result, code) for result in results], out)
 
 
-def _send_changes(broker: Broker, call: Call, results: Sequence[Altered], out: Out) -> None:
+def _send_changes(broker: Broker, call: Call, results: Sequence[AlterConfigsResult], out: Out) -> None:
     responses = tuple(
         IncrementalAlterConfigsResponseAlterConfigsResourceResponse(**result._asdict()) for result in results
     )
     broker.reply(call, IncrementalAlterConfigsResponse(responses=responses), out)
 
 
-def _blank(resources: Sequence[Replacement | ResourceChange]) -> tuple[Altered, ...]:
+def _blank(resources: Sequence[ReplacedResource | ResourceChange]) -> tuple[AlterConfigsResult, ...]:
     """Return a placeholder result without an error for each resource. If the controller cannot decide the request at
     all, the response is built from these placeholders and that error code."""
     return tuple(
-        Altered(ErrorCode.NONE, None, resource.resource_type, resource.resource_name) for resource in resources
+        AlterConfigsResult(ErrorCode.NONE, None, resource.resource_type, resource.resource_name)
+        for resource in resources
     )
 
 
-def _client_result(result: Altered, code: ErrorCode | None) -> Altered:
+def _client_result(result: AlterConfigsResult, code: ErrorCode | None) -> AlterConfigsResult:
     """Return the result as the client gets it. `code`, if given, is an error of the whole request and replaces the
     result's own."""
     if result.resource_type == BROKER_LOGGER:

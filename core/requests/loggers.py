@@ -10,7 +10,7 @@ from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.config.setting import shown
-from odradek.core.controller.topics.settings import SET, Altered, ResourceChange
+from odradek.core.controller.topics.settings import SET, AlterConfigsResult, ResourceChange
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
 from odradek.core.wire.configs import DescribeConfigsResource, DescribeConfigsResourceResult, DescribeConfigsResult
@@ -48,7 +48,9 @@ def describe(broker: Broker, resource: DescribeConfigsResource) -> DescribeConfi
     return result
 
 
-def change(broker: Broker, resources: Sequence[ResourceChange], validate_only: bool, out: Out) -> tuple[Altered, ...]:
+def change(
+    broker: Broker, resources: Sequence[ResourceChange], validate_only: bool, out: Out
+) -> tuple[AlterConfigsResult, ...]:
     """Apply the resources of an IncrementalAlterConfigs request, which are all loggers."""
     by_name: dict[str, list[ResourceChange]] = {}
     for resource in resources:
@@ -59,12 +61,12 @@ def change(broker: Broker, resources: Sequence[ResourceChange], validate_only: b
             _check_node(broker, name)
             level = _wanted(node_resources)
         except Refused as refused:
-            results.append(Altered(refused.code, refused.message, BROKER_LOGGER, name))
+            results.append(AlterConfigsResult(refused.code, refused.message, BROKER_LOGGER, name))
             continue
         if level and not validate_only:
             broker.log_level = level
             out.note("log level changed", level="warning", to=LEVEL_OF[level])
-        results.append(Altered(ErrorCode.NONE, None, BROKER_LOGGER, name))
+        results.append(AlterConfigsResult(ErrorCode.NONE, None, BROKER_LOGGER, name))
     return tuple(results)
 
 

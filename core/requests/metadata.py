@@ -19,7 +19,7 @@ from odradek.core.controller.brokers.features import SHARE_VERSION
 from odradek.core.controller.state import level
 from odradek.core.controller.state.image import NO_LEADER
 from odradek.core.controller.state.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, why_invalid
-from odradek.core.controller.topics.topics import default_shape
+from odradek.core.controller.topics.topics import default_partitions_and_factor
 from odradek.core.coordinator.routing import shard_of, txn_shard_of
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
@@ -416,7 +416,7 @@ def _explain(
             out.note(f"{feature} can be used now", level="warning")
             del reported[name]
         return
-    factor, brokers = default_shape(name, broker.config)[1], len(broker.metadata.image.brokers)
+    factor, brokers = default_partitions_and_factor(name, broker.config)[1], len(broker.metadata.image.brokers)
     if brokers >= factor > len(broker.metadata.image.live_brokers()):
         # No broker is live, or a controller of release 0.8.0 does not count a stopped one. Clients must retry.
         for coordinator in coordinators:

@@ -18,7 +18,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from enum import IntEnum
 from typing import Final, NamedTuple
 
-from odradek.core.controller.partitions.sites import Groups, Site, failure_domains, machines_of
+from odradek.core.controller.partitions.sites import NodeGroups, Site, failure_domains, machines_of
 from odradek.core.limits import KIB
 from odradek.core.types import NodeId
 
@@ -184,7 +184,7 @@ class _Evidence:
         """Yield each node, then each machine, then each failure domain that is an end of every failed link."""
         if not self.failed:
             return
-        single_nodes: Groups = {node: node for node in self.machines}
+        single_nodes: NodeGroups = {node: node for node in self.machines}
         for groups in (single_nodes, self.machines, self.domains):
             for end in sorted(self.failed[0].ends):
                 suspects = frozenset(node for node in self._unblamed if groups[node] == groups[end])

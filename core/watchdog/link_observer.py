@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 from odradek.core.base.machine import Out
 from odradek.core.cluster.inter_broker import REPLICATION_LANE, InterBrokerClient
 from odradek.core.cluster.links import CONNECT_ONLY_LANE
-from odradek.core.controller.partitions.sites import Groups, Site, failure_domains
+from odradek.core.controller.partitions.sites import NodeGroups, Site, failure_domains
 from odradek.core.metadata.admission import PROBE_LANE
 from odradek.core.replica.config import STALL_MS
 from odradek.core.types import NodeId, Now
@@ -64,7 +64,7 @@ class LinkObserver:
         self._check = 0
         """The number of the current check."""
         self._members = RunningNodes(frozenset(), frozenset(), {})
-        self._domains: Groups = {}
+        self._domains: NodeGroups = {}
         self._broker_partners = Partners([], [])
         self._voter_partners = Partners([], [])
         self._tests: dict[PeerListener, LinkTest] = {}

@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from odradek.core.controller.partitions.sites import Groups
+from odradek.core.controller.partitions.sites import NodeGroups
 from odradek.core.types import NodeId
 from odradek.core.watchdog.blame import WITNESSES_MIN
 
@@ -24,7 +24,7 @@ class Partners(NamedTuple):
     """The further ones, which it tests only while a link is in doubt."""
 
 
-def partners_of(node: NodeId, members: Iterable[NodeId], domains: Groups) -> Partners:
+def partners_of(node: NodeId, members: Iterable[NodeId], domains: NodeGroups) -> Partners:
     """Return the partners of `node` among `members`. It has none unless it is a member itself."""
     sizes: Counter[NodeId] = Counter()
     ranks = {}
@@ -41,7 +41,7 @@ def partners_of(node: NodeId, members: Iterable[NodeId], domains: Groups) -> Par
     return partners
 
 
-def _witnesses(ring: list[NodeId], index: int, domains: Groups) -> list[NodeId]:
+def _witnesses(ring: list[NodeId], index: int, domains: NodeGroups) -> list[NodeId]:
     """Return the next nodes after the one at `index` whose domains differ from its domain and from each other."""
     by_domain: dict[NodeId, NodeId] = {}
     for step in range(len(ring)):

@@ -215,9 +215,9 @@ def no_comparison_of_logs() -> list[Patch]:
 
 
 def _last_replica_stands() -> list[Patch]:
-    original = partitions.terms_of
+    original = partitions.election_settings_of
     return [
-        Patch(partitions, "terms_of", lambda own, config: original(own, config)._replace(synced=True)),
+        Patch(partitions, "election_settings_of", lambda own, config: original(own, config)._replace(synced=True)),
         *no_comparison_of_logs(),
     ]
 

@@ -674,7 +674,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "RecoveredIsPrefix",
     ),
     "raised-while-shrinking": _without(
-        "core.controller.partitions.partitions", "changes.renew(topic, number)", "pass", "QuorumSuperset"
+        "core.controller.partitions.partitions", "changes.bump_partition_epoch(topic, number)", "pass", "QuorumSuperset"
     ),
     "ready-while-stopping": _without(
         "core.kernel.lifecycle", "if self.stage is Stage.STOPPING and not broker.ready:", "if False:", "StepAllowed"

@@ -76,8 +76,8 @@ def any_process_joins(patch: Patch) -> None:
 
 def the_last_replica_stands(patch: Patch) -> None:
     """Every broker that returns is taken for complete, whatever it lost."""
-    terms = partitions.terms_of
-    patch.setattr(partitions, "terms_of", lambda own, config: terms(own, config)._replace(synced=True))
+    terms = partitions.election_settings_of
+    patch.setattr(partitions, "election_settings_of", lambda own, config: terms(own, config)._replace(synced=True))
 
 
 def coming_back_changes_nothing(patch: Patch) -> None:
@@ -86,15 +86,15 @@ def coming_back_changes_nothing(patch: Patch) -> None:
 
 def eligible_for_ever(patch: Patch) -> None:
     """The ELR is kept although the high watermark moves again."""
-    settled = partitions.settled
+    derive_state = partitions.derive_state
 
     def kept(old: Any, wanted: Any, min_insync: int, *rest: Any) -> Any:
-        new = settled(old, wanted, min_insync, *rest)
+        new = derive_state(old, wanted, min_insync, *rest)
         return new._replace(
             elr=tuple([one for one in old.elr if one not in new.isr and one in new.replicas]) or new.elr
         )
 
-    patch.setattr(partitions, "settled", kept)
+    patch.setattr(partitions, "derive_state", kept)
 
 
 BUGS = (

@@ -78,7 +78,7 @@ def register(
     _check(view, request, old, alive and not same)
 
     changes = PartitionChanges(view)
-    changes.registers(node_id, feature_ranges(request.features))
+    changes.add_registration(node_id, feature_ranges(request.features))
     if old is not None and same:
         # The response was lost, or the process registers new values: it is still the same process.
         broker_epoch, fenced, leaving = old.epoch, old.fenced, old.in_controlled_shutdown
@@ -219,7 +219,9 @@ def _elect_missing_leaders(view: View, changes: PartitionChanges, node_id: NodeI
             changes.label(topic, number, "Admit", node_id)
 
 
-def heartbeat(view: View, request: BrokerHeartbeatRequest, followed: bool) -> Decision[BrokerHeartbeatResponse]:
+def heartbeat(
+    view: View, request: BrokerHeartbeatRequest, new_leaders_known: bool
+) -> Decision[BrokerHeartbeatResponse]:
     """Decide BrokerHeartbeat v0-2; see `Controller.heartbeat`."""
     image = view.image
     broker = registration_of(image, request.broker_id, request.broker_epoch)
@@ -231,7 +233,7 @@ def heartbeat(view: View, request: BrokerHeartbeatRequest, followed: bool) -> De
         may_serve = caught_up and not image.era.is_reconciling
         if may_serve and not leaves and not request.want_fence and not broker.in_controlled_shutdown:
             records, fenced = _unfence(view, broker), False
-    elif request.want_fence or (leaves and _may_shut_down(view, broker, followed)):
+    elif request.want_fence or (leaves and _may_shut_down(view, broker, new_leaders_known)):
         in_order = leaves and broker.in_controlled_shutdown
         records, fenced = fence(view, broker, "Go" if in_order else "Fence"), True
     elif leaves and not broker.in_controlled_shutdown and not request.is_handing_over:

@@ -1,6 +1,7 @@
 """This module decides AssignReplicasToDirs (KIP-858), by which a broker reports replicas with damaged logs.
 
-A broker has one data directory here, so the only assignment that has an effect is the one to the directory `LOST`.
+A broker has one data directory here, so the only assignment that has an effect is the one to the directory
+`LOST_DIRECTORY`.
 
 Invariant: the last eligible replica stays eligible, because a damaged log is better than none.
 """
@@ -21,8 +22,8 @@ from odradek.core.wire.log_dirs import (
     AssignReplicasToDirsResponseTopicData,
 )
 
-LOST: Final = (1).to_bytes(16, "big")
-"""The directory id of a replica whose log is lost (Kafka's `DirectoryId.LOST`)."""
+LOST_DIRECTORY: Final = (1).to_bytes(16, "big")
+"""The directory id of a replica whose log is lost (Kafka's `DirectoryId.LOST_DIRECTORY`)."""
 
 
 def can_do_without(partition: PartitionImage, node: NodeId) -> bool:
@@ -49,7 +50,7 @@ def _give_up(
         changes_state = node in partition.replicas and node not in partition.catching_up
     if changes_state:
         changes.label(topic, number, "GiveUp", node)
-        changes.damaged(topic, number, node, live)
+        changes.remove_damaged_replica(topic, number, node, live)
     return ErrorCode.NONE
 
 
@@ -69,7 +70,7 @@ def assign(view: View, request: AssignReplicasToDirsRequest) -> Decision[AssignR
                 number, code = partition.partition_index, ErrorCode.NONE
                 if topic is None or image.partition(TopicPartition(topic.topic_id, number)) is None:
                     code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-                elif bytes(directory.id) == LOST:
+                elif bytes(directory.id) == LOST_DIRECTORY:
                     code = _give_up(changes, topic, number, node, live)
                 results.append(AssignReplicasToDirsResponsePartitionData(partition_index=number, error_code=code))
             topics.append(AssignReplicasToDirsResponseTopicData(topic_id=wanted.topic_id, partitions=tuple(results)))

@@ -105,7 +105,7 @@ def _hand_over(
     old = changes.partition(topic, number)
     is_leaving = successor in view.stopping_brokers or successor in view.withdrawn_brokers
     if is_leaving or successor in view.stalled_leaders or successor not in old.isr or successor == old.leader:
-        changes.renew(topic, number)
+        changes.bump_partition_epoch(topic, number)
         raise Refused(ErrorCode.INELIGIBLE_REPLICA)
     changes.elect(topic, number, successor, live)
     return AlterPartitionResponsePartitionData(partition_index=number, error_code=ErrorCode.NEW_LEADER_ELECTED)

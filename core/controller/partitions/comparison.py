@@ -36,14 +36,14 @@ Logs = Mapping[NodeId, ReplicaLog]
 """The reported logs of the live replicas of one partition, in the order of its assignment."""
 
 
-class Reported(NamedTuple):
+class ReportedPartitions(NamedTuple):
     """The partitions whose logs a heartbeat has reported at the time `now`."""
 
     partitions: Sequence[TopicPartition]
     now: Instant
 
 
-class Findings(NamedTuple):
+class ComparisonResult(NamedTuple):
     """What a comparison has found out, for the operator."""
 
     went_back: list[tuple[NodeId, TopicPartition]]
@@ -52,7 +52,7 @@ class Findings(NamedTuple):
     """The replicas of the partitions that have two histories."""
 
 
-def compare(view: View, reported: Reported) -> Decision[Findings]:
+def compare(view: View, reported: ReportedPartitions) -> Decision[ComparisonResult]:
     """Decide what follows from the reports about these partitions."""
     assert view.log_ends is not None
     comparison = Comparison(view, reported.now)
@@ -64,15 +64,15 @@ def compare(view: View, reported: Reported) -> Decision[Findings]:
             comparison.elect(topic, partition.partition, logs)
         elif any(log.committed.last_epoch >= max(0, state.unclean_epoch) for log in logs.values()):
             comparison.depose(topic, partition.partition, logs)
-    return Decision(tuple(comparison.changes.records()), comparison.findings)
+    return Decision(tuple(comparison.changes.records()), comparison.result)
 
 
 class Comparison:
-    """This class collects the changes and the findings of one decision."""
+    """This class collects the changes and the result of one decision."""
 
     def __init__(self, view: View, now: Instant) -> None:
         self.changes = PartitionChanges(view, has_compared=True)
-        self.findings = Findings([], [])
+        self.result = ComparisonResult([], [])
         self.live = frozenset(view.image.live_brokers())
         self._stalled_leaders = view.stalled_leaders
         self._waited_since = now - view.config.broker_session_timeout_ms * MS // WAIT_DIVISOR
@@ -81,7 +81,7 @@ class Comparison:
     def depose(self, topic: TopicImage, index: int, logs: Logs) -> None:
         """Remove a leader that lacks committed records. The rest of its ISR has copied its log, and goes with it."""
         state = topic.partitions[index]
-        self.findings.went_back.append((state.leader, TopicPartition(topic.topic_id, index)))
+        self.result.went_back.append((state.leader, TopicPartition(topic.topic_id, index)))
         self.changes.label(topic, index, "GiveWay", LogsCompared(state, logs))
         # No replica is elected yet, and no member of the old ISR becomes eligible.
         self.changes.change(topic, index, state._replace(isr=()), live=(), lost=state.isr)
@@ -95,7 +95,7 @@ class Comparison:
             return
         incomplete = lacking_committed(logs, state.unclean_epoch)
         dropped = [node for node in state.elr if node in incomplete]
-        self.findings.went_back.extend((node, partition) for node in dropped)
+        self.result.went_back.extend((node, partition) for node in dropped)
         complete = {node: log for node, log in logs.items() if node not in incomplete}
         serving = {node: log for node, log in complete.items() if node not in self._stalled_leaders}
         has_successor = any(node in state.elr and not log.is_damaged for node, log in serving.items())
@@ -106,7 +106,7 @@ class Comparison:
             wanted = state._replace(elr=(*state.elr, best))
             candidates = [best]
         elif not complete and not allows_unclean:
-            self.findings.in_conflict.extend((node, partition) for node in logs)
+            self.result.in_conflict.extend((node, partition) for node in logs)
             candidates = []
         self.changes.label(topic, index, "Compare", frozenset(dropped), LogsCompared(state, logs))
         self.changes.change(topic, index, wanted, candidates, lost=dropped)

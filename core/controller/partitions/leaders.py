@@ -11,7 +11,7 @@ from collections.abc import Container, Mapping, Sequence
 
 from odradek.core.controller.partitions.gate import has_more_records, holds_reassignment
 from odradek.core.controller.partitions.moves import LeaderMove, pending
-from odradek.core.controller.partitions.partitions import Electable, PartitionChanges, hands_over
+from odradek.core.controller.partitions.partitions import ElectionKind, PartitionChanges, hands_over
 from odradek.core.controller.state.gate_records import NO_EVIDENCE
 from odradek.core.controller.state.image import NO_LEADER, Image, PartitionImage, TopicImage
 from odradek.core.controller.state.view import Decision, View
@@ -104,7 +104,7 @@ def _elect_one(
         is_elected = changes.elect(topic, number, old.replicas[0], live).leader == old.replicas[0]
         return ErrorCode.NONE if is_elected else ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE, None
     changes.label(topic, number, "ElectUnclean" if kind == UNCLEAN else "Elect")
-    new = changes.change(topic, number, old, live, Electable.UNCLEAN if kind == UNCLEAN else Electable.PREFERRED)
+    new = changes.change(topic, number, old, live, ElectionKind.UNCLEAN if kind == UNCLEAN else ElectionKind.PREFERRED)
     if new.leader != old.leader:  # Kafka also reports success if the change has only completed a reassignment.
         return ErrorCode.NONE, None
     if kind == UNCLEAN:
@@ -162,7 +162,7 @@ def depose_stalled(reporters: Reporters, view: View, wanted: Sequence[LeaderMove
     for topic, number, old, _ in pending(view.image, wanted):
         if old.leader in view.stalled_leaders and _successor(old, reporters, able) != NO_LEADER:
             changes.label(topic, number, "Depose")
-            changes.leave(topic, number, old.leader, able, whole=True)
+            changes.remove_from_isr(topic, number, old.leader, able, has_kept_log=True)
             deposed[old.leader] = None
     return Decision(tuple(changes.records()), list(deposed))
 

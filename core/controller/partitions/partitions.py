@@ -1,10 +1,10 @@
 """This module has the rules by which the controller changes the ISR, the eligible replicas and the leader of a
 partition.
 
-A caller states the ISR and the replicas that it wants. `settled` derives the rest: the end of a reassignment (KIP-455),
-the eligible leader replicas (ELR, KIP-966), and the leader. `PartitionChanges` collects the results of one decision as
-metadata records. A replica is called whole if it has all committed records. An election without an ISR is left to
-`comparison`, unless an operator requests an unclean one.
+A caller states the ISR and the replicas that it wants. `derive_state` adds the rest: the end of a reassignment
+(KIP-455), the eligible leader replicas (ELR, KIP-966), and the leader. `PartitionChanges` collects the results of one
+decision as metadata records. An election without an ISR is left to `comparison`, unless an operator requests an unclean
+one.
 
 Invariants:
 
@@ -43,13 +43,15 @@ LongestLog = Callable[[NodeId, Sequence[NodeId]], NodeId]
 """A function that takes the preferred replica and others, and returns the one that is known to have most records."""
 
 
-class Electable(Enum):
-    """The kind of a leader election, which determines the replicas that may be elected. A "whole" replica has all
-    committed records. In every kind, if no whole replica is left, the partition waits for its last leader (KIP-966).
-    That replica is then elected, or one that is known to have more records (see `log_ends`)."""
+class ElectionKind(Enum):
+    """The kind of a leader election, which determines the replicas that may be elected.
 
-    ONLINE = "the leader there is, else any replica that is whole"
-    PREFERRED = "the first replica if it is whole, else as ONLINE"
+    In every kind, if no replica is left in the ISR or the ELR, the partition waits for its last leader (KIP-966). That
+    replica is then elected, or one that is known to have more records (see `log_ends`).
+    """
+
+    ONLINE = "the leader there is, else any replica with all committed records"
+    PREFERRED = "the first replica if it has all committed records, else as ONLINE"
     UNCLEAN = "as ONLINE, else any replica that is up, though records may be lost"
 
 
@@ -87,9 +89,9 @@ class PartitionChanges:
         self._requested: dict[tuple[TopicId, int], NodeId] = {}
         """The successor of each leader from which this decision requests a hand-over."""
         self._settings_by_topic: dict[TopicId, ElectionSettings] = {}
-        self._default_settings = terms_of({}, view.config)
+        self._default_settings = election_settings_of({}, view.config)
 
-    def registers(self, node_id: NodeId, features: Container[tuple[str, int, int]]) -> None:
+    def add_registration(self, node_id: NodeId, features: Container[tuple[str, int, int]]) -> None:
         """Take into account that this decision registers a broker with these features."""
         if REPORTS_LOGS in features:
             self._reporting.add(node_id)
@@ -100,7 +102,7 @@ class PartitionChanges:
         if settings is None:
             own = self._view.image.settings(TOPIC_RESOURCE, topic.name)
             settings = self._settings_by_topic[topic.topic_id] = (
-                terms_of(own, self._view.config) if own else self._default_settings
+                election_settings_of(own, self._view.config) if own else self._default_settings
             )
         return settings
 
@@ -119,18 +121,18 @@ class PartitionChanges:
         number: int,
         wanted: PartitionImage,
         live: Container[NodeId],
-        election: Electable | None = None,
+        election: ElectionKind | None = None,
         lost: Container[NodeId] = (),
     ) -> PartitionImage:
         """Give a partition the ISR and the replicas of `wanted`, as far as the rules allow, and elect a leader among
-        the brokers in `live` (see `settled`). Returns the new state, with the epochs that it will have in the metadata
-        image. If `election` is None, the topic's settings determine whether the election may be unclean."""
+        the brokers in `live` (see `derive_state`). Returns the new state, with the epochs that it will have in the
+        metadata image. If `election` is None, the topic's settings determine whether the election may be unclean."""
         settings = self.election_settings(topic)
         old = self.partition(topic, number)
-        elects_at_once = self._has_compared or election is Electable.UNCLEAN or len(wanted.replicas) == 1
+        elects_at_once = self._has_compared or election is ElectionKind.UNCLEAN or len(wanted.replicas) == 1
         uncompared = () if elects_at_once else self._reporting
         if election is None:
-            election = Electable.UNCLEAN if settings.unclean else Electable.ONLINE
+            election = ElectionKind.UNCLEAN if settings.unclean else ElectionKind.ONLINE
         longest_log = None
         if self._view.log_ends is not None and old.leader == NO_LEADER:
             longest_log = partial(self._view.log_ends.longest, self._view.image, TopicPartition(topic.topic_id, number))
@@ -142,7 +144,7 @@ class PartitionChanges:
             waits = holds_reassignment(image, TopicPartition(topic.topic_id, number), wanted)
             if waits:
                 live = _without_new_replicas(wanted, live, self._view.stalled_leaders)
-        new = settled(old, wanted, settings.min_insync, live, election, lost, longest_log, uncompared, waits)
+        new = derive_state(old, wanted, settings.min_insync, live, election, lost, longest_log, uncompared, waits)
         if new != old:
             first = topic.partitions[number]
             elected = new.leader_epoch > first.leader_epoch
@@ -152,7 +154,7 @@ class PartitionChanges:
             self._after[topic.topic_id, number] = new
         return new
 
-    def renew(self, topic: TopicImage, number: int) -> None:
+    def bump_partition_epoch(self, topic: TopicImage, number: int) -> None:
         """Begin a new partition epoch without another change, as a reassignment to the same replicas does."""
         old = self.partition(topic, number)
         self.label(topic, number, "Reassign", frozenset(old.replicas) - frozenset(old.removing))
@@ -168,7 +170,7 @@ class PartitionChanges:
 
     def request_hand_over(self, topic: TopicImage, number: int, successor: NodeId) -> None:
         """Request that the leader hand over to `successor`."""
-        self.renew(topic, number)
+        self.bump_partition_epoch(topic, number)
         self._requested[topic.topic_id, number] = successor
 
     def elect(self, topic: TopicImage, number: int, successor: NodeId, live: Container[NodeId]) -> PartitionImage:
@@ -178,16 +180,18 @@ class PartitionChanges:
         self.label(topic, number, "Elect")
         return self.change(topic, number, self.partition(topic, number)._replace(leader=successor), live)
 
-    def leave(self, topic: TopicImage, number: int, node_id: NodeId, live: Container[NodeId], whole: bool) -> None:
+    def remove_from_isr(
+        self, topic: TopicImage, number: int, node_id: NodeId, live: Container[NodeId], has_kept_log: bool
+    ) -> None:
         """Remove a broker from the ISR of a partition.
 
-        `whole` means that the broker's log has lost no records, so that it may become an eligible leader replica (ELR).
+        With `has_kept_log`, its log has lost no records, so it may become an eligible leader replica (ELR).
         """
         old = self.partition(topic, number)
         wanted = old._replace(isr=tuple([node for node in old.isr if node != node_id]))
-        self.change(topic, number, wanted, live, lost=() if whole else (node_id,))
+        self.change(topic, number, wanted, live, lost=() if has_kept_log else (node_id,))
 
-    def emptied(self, topic: TopicImage, number: int, node_id: NodeId, live: Container[NodeId]) -> None:
+    def remove_emptied_replica(self, topic: TopicImage, number: int, node_id: NodeId, live: Container[NodeId]) -> None:
         """Remove from the ISR and the ELR a replica whose broker has an empty disk now.
 
         The replica is marked until it is in the ISR again, so that it does not lead while another replica may have
@@ -196,10 +200,10 @@ class PartitionChanges:
         wanted = _without_log(self.partition(topic, number), node_id)
         self.change(topic, number, wanted._replace(empty=(*wanted.empty, node_id)), live, lost=(node_id,))
 
-    def damaged(self, topic: TopicImage, number: int, node_id: NodeId, live: Container[NodeId]) -> None:
+    def remove_damaged_replica(self, topic: TopicImage, number: int, node_id: NodeId, live: Container[NodeId]) -> None:
         """Remove from the ISR and the eligible leader replicas a replica that is about to delete its damaged log. It is
         marked as catching up, so that it does not lead before it is in the ISR again while others may have more
-        records. Unlike in `emptied`, it is not assumed to have no records."""
+        records. Unlike in `remove_emptied_replica`, it is not assumed to have no records."""
         self.change(topic, number, _without_log(self.partition(topic, number), node_id), live, lost=(node_id,))
 
     def records(self) -> list[r.Metadata]:
@@ -255,7 +259,7 @@ def _without_new_replicas(
     return [*earlier, wanted.leader] if wanted.leader in live else earlier
 
 
-def terms_of(overrides: Mapping[str, str], config: BrokerConfig) -> ElectionSettings:
+def election_settings_of(overrides: Mapping[str, str], config: BrokerConfig) -> ElectionSettings:
     """Return the election settings of a topic that has the settings `overrides`."""
     settings = topic_config(overrides, config)
     return ElectionSettings(
@@ -284,19 +288,19 @@ def changes_for_min_isr(view: View, records: Sequence[r.Metadata]) -> list[r.Met
     for topic, number, partition in image.partitions():
         needed = min(changes.election_settings(topic).min_insync, len(partition.replicas))
         if partition.isr and needed > before.election_settings(topic).min_insync:
-            changes.renew(topic, number)
+            changes.bump_partition_epoch(topic, number)
         elif partition.isr and partition.elr:
             changes.label(topic, number, "Ease")
             changes.change(topic, number, partition, live)
     return changes.records()
 
 
-def settled(
+def derive_state(
     old: PartitionImage,
     wanted: PartitionImage,
     min_insync: int,
     live: Container[NodeId],
-    election: Electable,
+    election: ElectionKind,
     lost: Container[NodeId],
     longest_log: LongestLog | None = None,
     uncompared: Container[NodeId] = (),
@@ -323,7 +327,7 @@ def settled(
     catching_up = tuple([node for node in (*wanted.catching_up, *added) if node in replicas and node not in isr])
     empty = tuple([node for node in catching_up if node in (*wanted.empty, *added)])
     last = wanted.last_known_elr or (old.leader,)
-    new = PartitionImage(replicas, isr, NO_LEADER, 0, 0, (), (), elr, last, False, catching_up, empty)
+    new = PartitionImage(replicas, isr, NO_LEADER, 0, 0, (), (), elr, last, catching_up=catching_up, empty=empty)
     new = new._replace(last_known_elr=_last_resort(new))
     leader, clean = _elected(wanted.leader, new, live, election, longest_log)
     if not isr and leader in uncompared:
@@ -406,22 +410,22 @@ def _elected(
     before: NodeId,
     new: PartitionImage,
     live: Container[NodeId],
-    election: Electable,
+    election: ElectionKind,
     longest_log: LongestLog | None,
 ) -> tuple[NodeId, bool]:
     """Return the leader of `new`, and whether it has every record that was ever committed. `before` is the current
     leader."""
-    replicas, whole = new.replicas, new.isr or new.elr
-    able = [node for node in replicas if node in whole and node in live]
+    replicas, complete = new.replicas, new.isr or new.elr
+    able = [node for node in replicas if node in complete and node in live]
     if able:
-        stays = before in able and not (election is Electable.PREFERRED and able[0] == replicas[0])
+        stays = before in able and not (election is ElectionKind.PREFERRED and able[0] == replicas[0])
         return before if stays else able[0], True
     back = [node for node in new.last_known_elr if node in live]
     running = [node for node in replicas if node in live]
     with_log = [node for node in running if node not in new.catching_up]
-    if not whole and back and not is_undecidable(new):
+    if not complete and back and not is_undecidable(new):
         return back[0] if longest_log is None else longest_log(back[0], with_log), False
-    if election is Electable.UNCLEAN and running:
+    if election is ElectionKind.UNCLEAN and running:
         best = min(running, key=lambda node: _unclean_rank(new, node))
         return best if longest_log is None else longest_log(best, with_log or back), False
     return NO_LEADER, True

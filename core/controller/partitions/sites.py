@@ -7,7 +7,7 @@ from odradek.core.controller.partitions.placement import MACHINE
 from odradek.core.controller.state.image import Image
 from odradek.core.types import NodeId
 
-Groups = dict[NodeId, NodeId]
+NodeGroups = dict[NodeId, NodeId]
 """A division of nodes into groups. Each node is mapped to the lowest node id of its group."""
 
 
@@ -26,7 +26,7 @@ def broker_sites(image: Image) -> dict[NodeId, Site]:
     }
 
 
-def machines_of(sites: Mapping[NodeId, Site]) -> Groups:
+def machines_of(sites: Mapping[NodeId, Site]) -> NodeGroups:
     """Group the nodes by machine. If all share one machine, each node counts as a machine."""
     lowest: dict[int, NodeId] = {}
     machines = {
@@ -36,7 +36,7 @@ def machines_of(sites: Mapping[NodeId, Site]) -> Groups:
     return machines if len(set(machines.values())) > 1 else {node: node for node in machines}
 
 
-def failure_domains(sites: Mapping[NodeId, Site]) -> Groups:
+def failure_domains(sites: Mapping[NodeId, Site]) -> NodeGroups:
     """Group the nodes by rack if there are at least three, and otherwise by machine: of two racks, neither can be a
     minority."""
     machines = machines_of(sites)

@@ -66,8 +66,8 @@ def withdraw(view: View, withdrawal: Withdrawal) -> Decision[None]:
     found = _first_affected(view, changes, withdrawal, portion + 1)
     if len(found) > portion:
         for topic, number in found[:portion]:
-            is_whole = _is_whole(changes, topic, withdrawal.kept)
-            changes.label(topic, number, "Withdraw", withdrawal.node, is_whole, withdrawal.kept is LogsKept.NONE)
+            has_kept_log = _has_kept_log(changes, topic, withdrawal.kept)
+            changes.label(topic, number, "Withdraw", withdrawal.node, has_kept_log, withdrawal.kept is LogsKept.NONE)
         remove(view, changes, withdrawal, found[:portion])
     return Decision(tuple(changes.records()), None)
 
@@ -78,12 +78,12 @@ def remove(view: View, changes: PartitionChanges, withdrawal: Withdrawal, partit
     live = frozenset(view.image.live_brokers()) - {node}
     for topic, number in partitions:
         if kept is LogsKept.NONE:
-            changes.emptied(topic, number, node, live)
+            changes.remove_emptied_replica(topic, number, node, live)
         else:
-            changes.leave(topic, number, node, live, _is_whole(changes, topic, kept))
+            changes.remove_from_isr(topic, number, node, live, _has_kept_log(changes, topic, kept))
 
 
-def _is_whole(changes: PartitionChanges, topic: TopicImage, kept: LogsKept) -> bool:
+def _has_kept_log(changes: PartitionChanges, topic: TopicImage, kept: LogsKept) -> bool:
     return kept is LogsKept.ALL or (kept is LogsKept.SYNCED and changes.election_settings(topic).synced)
 
 
@@ -99,7 +99,7 @@ def _first_affected(view: View, changes: PartitionChanges, withdrawal: Withdrawa
             numbers = [
                 n for n, state in states if node in state.replicas and (marks_again or _may_have_log(state, node))
             ]
-        elif _is_whole(changes, topic, kept):
+        elif _has_kept_log(changes, topic, kept):
             numbers = [n for n, state in states if node in state.isr]
         else:
             numbers = [n for n, state in states if node in state.isr or node in state.elr]

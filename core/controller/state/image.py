@@ -183,7 +183,6 @@ class Image:
         "access",
         "brokers",
         "cluster_id",
-        "colliding",
         "configs",
         "controllers",
         "copy_evidence",
@@ -193,16 +192,17 @@ class Image:
         "features",
         "incarnation",
         "last_served_epochs",
+        "layout_changes",
         "mirrors",
         "partition_count",
         "preferred_leader_counts",
         "producer_ids",
         "replica_counts",
-        "reshapes",
         "subscriptions",
         "tiers",
         "topics",
         "topics_by_id",
+        "topics_by_metric_name",
         "trash",
     )
 
@@ -215,7 +215,7 @@ class Image:
         self.topics_by_id: dict[TopicId, TopicImage] = {}
         self.trash: dict[TopicId, DeletedTopic] = {}
         """The deleted topics that can still be restored. A `TopicRecord` with the same id takes a topic out again."""
-        self.colliding: dict[str, str] = {}
+        self.topics_by_metric_name: dict[str, str] = {}
         """Maps a topic's name as metrics show it, where '.' and '_' are the same character, to its real name. It holds
         only names with one of these characters, and is used to reject a new topic whose name would collide."""
         self.partition_count = 0
@@ -246,7 +246,7 @@ class Image:
         self.tiers: dict[TopicPartition, Tier] = {}
         self.copy_evidence: dict[TopicPartition, CopyEvidence] = {}
         """The evidence for the gate, of the few partitions that have any. Those of topics in the trash are included."""
-        self.reshapes = 0
+        self.layout_changes = 0
         """Counts the changes to topics, replicas and registrations that were applied to this object. It is not
         metadata, so it is ignored when two images are compared."""
 
@@ -259,7 +259,7 @@ class Image:
             duplicate.partitions = topic.partitions.copy()
             image.topics[duplicate.name] = image.topics_by_id[duplicate.topic_id] = duplicate
         image.trash = self.trash.copy()
-        image.colliding = self.colliding.copy()
+        image.topics_by_metric_name = self.topics_by_metric_name.copy()
         image.partition_count = self.partition_count
         image.replica_counts, image.preferred_leader_counts = (
             self.replica_counts.copy(),
@@ -282,12 +282,12 @@ class Image:
 
     def clear(self) -> None:
         """Remove everything but the cluster id, before the image is built again."""
-        self.reshapes += 1
+        self.layout_changes += 1
         self.access.clear()
         self.topics.clear()
         self.topics_by_id.clear()
         self.trash.clear()
-        self.colliding.clear()
+        self.topics_by_metric_name.clear()
         self.partition_count = 0
         self.replica_counts.clear()
         self.preferred_leader_counts.clear()
@@ -397,7 +397,7 @@ class Image:
             assert self.brokers[NodeId(record.broker_id)].epoch == record.broker_epoch
             del self.brokers[NodeId(record.broker_id)]
             self.last_served_epochs.pop(NodeId(record.broker_id), None)
-            self.reshapes += 1
+            self.layout_changes += 1
         else:
             assert isinstance(record, r.NoOpRecord), record
         return None
@@ -460,8 +460,8 @@ class Image:
         self.topics[topic.name] = topic
         self.topics_by_id[topic.topic_id] = topic
         if collides(topic.name):
-            assert metric_name(topic.name) not in self.colliding, topic.name
-            self.colliding[metric_name(topic.name)] = topic.name
+            assert metric_name(topic.name) not in self.topics_by_metric_name, topic.name
+            self.topics_by_metric_name[metric_name(topic.name)] = topic.name
         return topic
 
     def _add_partition(self, record: r.PartitionRecord) -> TopicImage:
@@ -495,7 +495,7 @@ class Image:
     def _change_partition(self, record: r.PartitionChangeRecord) -> TopicImage:
         topic = self.topics_by_id[bytes(record.topic_id)]
         old = topic.partitions[record.partition_id]
-        new = topic.partitions[record.partition_id] = changed(old, record)
+        new = topic.partitions[record.partition_id] = partition_after(old, record)
         if new.replicas is not old.replicas:
             self._count(old, -1)
             self._count(new, 1)
@@ -527,7 +527,7 @@ class Image:
     def _count(self, partition: PartitionImage, by: int) -> None:
         """Update the per-broker counts of replicas and preferred leaders for one partition: `by` is 1 to add the
         partition, and -1 to remove it."""
-        self.reshapes += 1
+        self.layout_changes += 1
         for counts, nodes in (
             (self.replica_counts, partition.replicas),
             (self.preferred_leader_counts, partition.replicas[:1]),
@@ -551,7 +551,7 @@ class Image:
         for partition in topic.partitions:
             self._count(partition, -1)
         if collides(topic.name):
-            del self.colliding[metric_name(topic.name)]
+            del self.topics_by_metric_name[metric_name(topic.name)]
         return topic
 
     def _as_deleted(self, topic: TopicImage, deleted_at: WallMs) -> DeletedTopic:
@@ -620,7 +620,7 @@ class Image:
 
     def _register(self, record: r.RegisterBrokerRecord) -> None:
         node_id = NodeId(record.broker_id)
-        self.reshapes += 1
+        self.layout_changes += 1
         if record.last_served_epoch >= 0:
             self.last_served_epochs[node_id] = record.last_served_epoch
         elif record.fenced and node_id in self.brokers:
@@ -651,7 +651,7 @@ class Image:
         )
 
 
-_content = attrgetter(*[name for name in Image.__slots__ if name not in ("ended_tiers", "reshapes")])
+_content = attrgetter(*[name for name in Image.__slots__ if name not in ("ended_tiers", "layout_changes")])
 
 
 def is_true(text: str | None) -> bool:
@@ -659,7 +659,7 @@ def is_true(text: str | None) -> bool:
     return text is not None and text.strip().lower() == "true"
 
 
-def changed(old: PartitionImage, record: r.PartitionChangeRecord) -> PartitionImage:
+def partition_after(old: PartitionImage, record: r.PartitionChangeRecord) -> PartitionImage:
     """Return the partition's state after applying a PartitionChangeRecord. A record that names a leader is an election
     and bumps the leader epoch, even if it names the current leader (KIP-631)."""
     elected = record.leader != r.LEADER_UNCHANGED

@@ -40,7 +40,7 @@ NEWEST: Final = 10
 """The highest level that this release supports."""
 
 COMPACTION: Final = 2
-"""The level that allows compacted topics, whose logs have gaps between offsets and segments that replace others."""
+"""The level that allows compacted topics, whose logs skip offsets, and have segments that replace others."""
 
 TRANSACTIONS: Final = 2
 """The level that allows transactional batches, transaction markers, and the records of `__transaction_state`."""

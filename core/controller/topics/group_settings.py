@@ -105,6 +105,15 @@ def describe(view: View, name: str, wanted: Collection[str] | None) -> list[Desc
             elif below:
                 value, source = below[0].value, below[0].source
             entries.append(
-                DescribedSetting(key, value, source, False, False, setting.type, setting.documentation, synonyms)
+                DescribedSetting(
+                    key,
+                    value,
+                    source,
+                    read_only=False,
+                    is_sensitive=False,
+                    type=setting.type,
+                    documentation=setting.documentation,
+                    synonyms=synonyms,
+                )
             )
     return entries

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 
 from odradek.core.config.setting import shown
 from odradek.core.controller.partitions.moves import LeaderMove
-from odradek.core.controller.partitions.partitions import Electable, PartitionChanges
+from odradek.core.controller.partitions.partitions import ElectionKind, PartitionChanges
 from odradek.core.controller.partitions.placement import check_assignment
 from odradek.core.controller.state.image import Image, PartitionImage, TopicImage
 from odradek.core.controller.state.view import Decision, View
@@ -99,7 +99,7 @@ def _alter_one(
     if target.replicas is None:
         changes.label(topic, target.partition_index, "Cancel")
         allows_unclean = changes.election_settings(topic).unclean
-        election = Electable.UNCLEAN if allows_unclean else Electable.ONLINE
+        election = ElectionKind.UNCLEAN if allows_unclean else ElectionKind.ONLINE
         changes.change(topic, target.partition_index, _cancelled(old, allows_unclean), live, election)
         return
     check_assignment(view.image.brokers, target.replicas, None)
@@ -112,7 +112,7 @@ def _alter_one(
     topic_policy.check_reassignment(view, topic.name, old, len(target.replicas))
     changes.label(topic, target.partition_index, "Reassign", frozenset(target.replicas))
     new = _towards(old, [NodeId(node) for node in target.replicas])
-    changes.change(topic, target.partition_index, new, live, Electable.ONLINE)
+    changes.change(topic, target.partition_index, new, live, ElectionKind.ONLINE)
 
 
 def _towards(old: PartitionImage, target: Sequence[NodeId]) -> PartitionImage:

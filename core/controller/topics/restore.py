@@ -6,7 +6,7 @@ left to decide is an election for each partition. The request carries what the r
 1. A replica that was in the ISR or the ELR at the deletion has all committed records. The best such copy leads, or a
    copy that extends it.
 2. Otherwise, if such a replica is down, the partition waits for it, as any partition would.
-3. Otherwise the best remaining copy leads. That is an unclean election, and the response reports the gap.
+3. Otherwise the best remaining copy leads. That is an unclean election, and the response reports what is missing.
 
 Invariant: the epochs of a restored partition are higher than any that it has had, so that no replica or client takes it
 for the partition from before the deletion.
@@ -160,9 +160,9 @@ def _waiting(
                 ErrorCode.REPLICA_NOT_AVAILABLE,
                 f"Broker {node} may have the best copy of partition {number}, and has not reported it: try again.",
             )
-    gap = f"the partition has no leader until broker {' or '.join(map(str, awaited))} returns with its copy"
+    missing = f"the partition has no leader until broker {' or '.join(map(str, awaited))} returns with its copy"
     state = state._replace(leader=NO_LEADER, isr=(), elr=tuple(in_sync), last_known_elr=tuple(awaited))
-    return state, RestoredPartition(partition_index=number, gap=gap)
+    return state, RestoredPartition(partition_index=number, gap=missing)
 
 
 def _end(copy: PartitionCopy) -> LogEnd:
@@ -183,11 +183,11 @@ def _outcome(
     first = copy.first_offset if tier is None else tier.start
     end = copy.end_offset if tier is None else max(copy.end_offset, tier.end)
     committed = max((other.high_watermark for other in copies.values()), default=0)
-    gap = ""
+    missing = ""
     if end < committed:
-        gap = f"offsets {end} to {committed - 1} were committed, and are missing"
+        missing = f"offsets {end} to {committed - 1} were committed, and are missing"
     elif not copies:
-        gap = f"no broker has an intact copy, so any records from offset {end} on are missing"
+        missing = f"no broker has an intact copy, so any records from offset {end} on are missing"
     elif not was_in_sync:
-        gap = f"no copy is known to have been in sync, so records from offset {end} on may be missing"
-    return RestoredPartition(partition_index=number, leader_id=leader, first_offset=first, end_offset=end, gap=gap)
+        missing = f"no copy is known to have been in sync, so records from offset {end} on may be missing"
+    return RestoredPartition(partition_index=number, leader_id=leader, first_offset=first, end_offset=end, gap=missing)

@@ -57,7 +57,7 @@ _OPERATIONS: Final = {SET: "SET", DELETE: "DELETE", APPEND: "APPEND", SUBTRACT: 
 _OTHER_RESOURCES: Final = {8: "broker loggers"}
 
 
-class Alterable(Protocol):
+class SettingValue(Protocol):
     """One setting in AlterConfigs."""
 
     name: str
@@ -72,14 +72,14 @@ class SettingOperation(Protocol):
     value: str | None
 
 
-class Replacement(Protocol):
+class ReplacedResource(Protocol):
     """One resource in an AlterConfigs request, which replaces all settings of the resource."""
 
     resource_type: int
     resource_name: str
 
     @property
-    def configs(self) -> Sequence[Alterable]:
+    def configs(self) -> Sequence[SettingValue]:
         """The complete new settings of the resource."""
         ...
 
@@ -96,7 +96,7 @@ class ResourceChange(Protocol):
         ...
 
 
-class Altered(NamedTuple):
+class AlterConfigsResult(NamedTuple):
     """The result for one resource. Its fields match the per-resource struct of both the AlterConfigs and the
     IncrementalAlterConfigs response."""
 
@@ -106,26 +106,32 @@ class Altered(NamedTuple):
     resource_name: str
 
 
-def replace(view: View, resources: Sequence[Replacement], validate_only: bool) -> Decision[tuple[Altered, ...]]:
+def replace(
+    view: View, resources: Sequence[ReplacedResource], validate_only: bool
+) -> Decision[tuple[AlterConfigsResult, ...]]:
     """Decide AlterConfigs v0-2: settings that are not named return to their defaults."""
     return _alter(view, [(resource, partial(_replaced, view, resource)) for resource in resources], validate_only)
 
 
-def change(view: View, resources: Sequence[ResourceChange], validate_only: bool) -> Decision[tuple[Altered, ...]]:
+def change(
+    view: View, resources: Sequence[ResourceChange], validate_only: bool
+) -> Decision[tuple[AlterConfigsResult, ...]]:
     """Decide IncrementalAlterConfigs v0-1 (KIP-339)."""
     return _alter(view, [(resource, partial(_changed, view, resource)) for resource in resources], validate_only)
 
 
 def _alter(
-    view: View, jobs: Sequence[tuple[Replacement | ResourceChange, Callable[[], dict[str, str]]]], validate_only: bool
-) -> Decision[tuple[Altered, ...]]:
+    view: View,
+    jobs: Sequence[tuple[ReplacedResource | ResourceChange, Callable[[], dict[str, str]]]],
+    validate_only: bool,
+) -> Decision[tuple[AlterConfigsResult, ...]]:
     counts: dict[tuple[int, str], int] = {}
     for resource, _ in jobs:
         key = (resource.resource_type, resource.resource_name)
         counts[key] = counts.get(key, 0) + 1
 
     records: list[r.Metadata] = []
-    outcomes: dict[tuple[int, str], Altered] = {}
+    outcomes: dict[tuple[int, str], AlterConfigsResult] = {}
     subscription_changes = subscriptions.SubscriptionChanges(view.image)
     groups = group_settings.GroupSettingsCheck(view)
     defaults = DefaultsCheck(view)
@@ -150,10 +156,10 @@ def _alter(
                 topic_policy.check_broker_change(view, resource.resource_name, overrides)
                 defaults.accept(resource.resource_name, overrides)
         except Refused as refused:
-            outcomes[key] = Altered(refused.code, refused.message, *key)
+            outcomes[key] = AlterConfigsResult(refused.code, refused.message, *key)
             continue
         records += _difference(view, *key, overrides)
-        outcomes[key] = Altered(ErrorCode.NONE, None, *key)
+        outcomes[key] = AlterConfigsResult(ErrorCode.NONE, None, *key)
     records += changes_for_min_isr(view, records)
     return Decision(() if validate_only else tuple(records), tuple(outcomes.values()))
 
@@ -165,7 +171,7 @@ def _declarations(kind: int) -> Mapping[str, Setting]:
     return {TOPIC_RESOURCE: ACCEPTED, BROKER_RESOURCE: BROKER, GROUP_RESOURCE: GROUP}[kind]
 
 
-def kept_settings(image: Image, resource: Replacement) -> dict[str, str]:
+def kept_settings(image: Image, resource: ReplacedResource) -> dict[str, str]:
     """Return the settings of a resource that AlterConfigs keeps, although the request does not name them."""
     declared = _declarations(resource.resource_type)
     replaced_names = {config.name for config in resource.configs if config.value is not None}
@@ -176,7 +182,7 @@ def kept_settings(image: Image, resource: Replacement) -> dict[str, str]:
     }
 
 
-def _replaced(view: View, resource: Replacement) -> dict[str, str]:
+def _replaced(view: View, resource: ReplacedResource) -> dict[str, str]:
     overrides = _base_settings(view, resource.resource_type, resource.resource_name)
     overrides |= kept_settings(view.image, resource)
     overrides.update((config.name, config.value) for config in resource.configs if config.value is not None)
@@ -197,7 +203,7 @@ def _base_settings(view: View, kind: int, name: str) -> dict[str, str]:
     return internal_settings(name, view.config, view.image.topics[name].partitions[0].replication_factor)
 
 
-def _check_request(resource: Replacement | ResourceChange) -> None:
+def _check_request(resource: ReplacedResource | ResourceChange) -> None:
     names = [config.name for config in resource.configs]
     null = [
         config.name

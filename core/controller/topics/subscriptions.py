@@ -60,7 +60,18 @@ def describe(image: Image, name: str, wanted: Collection[str] | None) -> list[De
         if wanted is None or key in wanted:
             own = (Synonym(key, texts[key], DYNAMIC_CLIENT_METRICS_CONFIG),) if key in texts else ()
             _, value, source = own[0] if own else (key, setting.default, DEFAULT_CONFIG)
-            entries.append(DescribedSetting(key, value, source, False, False, setting.type, setting.documentation, own))
+            entries.append(
+                DescribedSetting(
+                    key,
+                    value,
+                    source,
+                    read_only=False,
+                    is_sensitive=False,
+                    type=setting.type,
+                    documentation=setting.documentation,
+                    synonyms=own,
+                )
+            )
     return entries
 
 

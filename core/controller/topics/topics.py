@@ -156,7 +156,7 @@ def _check_name(image: Image, name: str, batch: _Batch) -> None:
         raise Refused(ErrorCode.INVALID_TOPIC_EXCEPTION, why)
     if collides(name):
         key = metric_name(name)
-        other = image.colliding.get(key) or batch.names.get(key)
+        other = image.topics_by_metric_name.get(key) or batch.names.get(key)
         if other is not None:
             raise Refused(ErrorCode.INVALID_TOPIC_EXCEPTION, f"Topic '{name}' collides with existing topic: {other}")
 
@@ -231,7 +231,7 @@ def internal_settings(name: str, config: BrokerConfig, factor: int = 0) -> dict[
     `factor` is the topic's replication factor, or 0 for the one in `config`.
     """
     if name == TRANSACTIONS_TOPIC:
-        factor = factor or default_shape(name, config)[1]
+        factor = factor or default_partitions_and_factor(name, config)[1]
         return internal_settings(OFFSETS_TOPIC, config) | {
             "compression.type": "uncompressed",
             "min.insync.replicas": str(min(config.transaction_state_log_min_isr, factor)),
@@ -239,7 +239,7 @@ def internal_settings(name: str, config: BrokerConfig, factor: int = 0) -> dict[
             "unclean.leader.election.enable": "false",
         }
     if name == SHARE_STATE_TOPIC:
-        factor = factor or default_shape(name, config)[1]
+        factor = factor or default_partitions_and_factor(name, config)[1]
         return internal_settings(OFFSETS_TOPIC, config) | {
             "min.insync.replicas": str(min(config.share_coordinator_state_topic_min_isr, factor)),
             "segment.bytes": str(config.share_coordinator_state_topic_segment_bytes),
@@ -255,7 +255,7 @@ def internal_settings(name: str, config: BrokerConfig, factor: int = 0) -> dict[
     }
 
 
-def default_shape(name: str, config: BrokerConfig) -> tuple[int, int]:
+def default_partitions_and_factor(name: str, config: BrokerConfig) -> tuple[int, int]:
     """Return the default (partition count, replication factor) for the topic with this name."""
     if name == OFFSETS_TOPIC:
         return config.offsets_topic_num_partitions, config.offsets_topic_replication_factor
@@ -280,9 +280,9 @@ def _partitions_of_new(view: View, topic: CreatableTopic, placer: Placer) -> lis
     if count < -1 or count == 0:
         raise Refused(ErrorCode.INVALID_PARTITIONS, "Number of partitions was set to an invalid non-positive value.")
     if count == -1:
-        count = default_shape(topic.name, view.config)[0]
+        count = default_partitions_and_factor(topic.name, view.config)[0]
     if factor == -1:
-        factor = default_shape(topic.name, view.config)[1]
+        factor = default_partitions_and_factor(topic.name, view.config)[1]
     assert factor <= FACTOR_MAX
     if count > view.limits.partitions_per_request:
         raise _too_many(view.limits.partitions_per_request)

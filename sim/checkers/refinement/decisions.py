@@ -18,7 +18,7 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.config.values import BrokerConfig, with_dynamic
 from odradek.core.controller.controller import Controller
-from odradek.core.controller.partitions.partitions import ElectionSettings, terms_of
+from odradek.core.controller.partitions.partitions import ElectionSettings, election_settings_of
 from odradek.core.controller.state import records as r
 from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image, PartitionImage, TopicImage
 from odradek.core.controller.state.jumps import EPOCH_JUMP, OFFSET_JUMP
@@ -430,7 +430,7 @@ class Decisions(Tie):
     def _terms(self, topic: TopicImage) -> ElectionSettings:
         assert self.config is not None
         config = with_dynamic(self.config, self.image.settings(BROKER_RESOURCE, ""), {})
-        return terms_of(self.image.settings(TOPIC_RESOURCE, topic.name), config)
+        return election_settings_of(self.image.settings(TOPIC_RESOURCE, topic.name), config)
 
     def _settings(self) -> None:
         """Pass the current settings of each topic to the checkers of its partitions."""

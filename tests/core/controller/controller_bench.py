@@ -69,11 +69,11 @@ class Cluster:
         reply = self.commit(self.controller.register(request, len(self.log) + 1, alive, caught_up))
         return int(reply.broker_epoch)
 
-    def beat(self, node: int, followed: bool = False, **more: Any) -> BrokerHeartbeatResponse:
+    def beat(self, node: int, new_leaders_known: bool = False, **more: Any) -> BrokerHeartbeatResponse:
         """A heartbeat of the registered process, which has applied everything."""
         fields = {"broker_epoch": self.image.brokers[NodeId(node)].epoch, "current_metadata_offset": len(self.log)}
         request = BrokerHeartbeatRequest(broker_id=node, **(fields | more))
-        reply = self.commit(self.controller.heartbeat(request, followed))
+        reply = self.commit(self.controller.heartbeat(request, new_leaders_known))
         assert isinstance(reply, BrokerHeartbeatResponse)
         return reply
 

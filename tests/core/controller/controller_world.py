@@ -191,7 +191,7 @@ class World:
     def stop(self, one: Replica) -> None:
         """A controlled shutdown, all of it."""
         for _ in range(2):
-            self.decide("stop", lambda: self.cluster.beat(one.node, want_shut_down=True, followed=True))
+            self.decide("stop", lambda: self.cluster.beat(one.node, want_shut_down=True, new_leaders_known=True))
         assert self.cluster.image.brokers[NodeId(one.node)].fenced
         one.stopped = one.clean = True
 

@@ -160,6 +160,6 @@ def test_the_last_broker_can_stop_and_leads_again_when_it_is_back(cluster: Any) 
     part = cluster.topic([0])
     cluster.beat(0, want_shut_down=True)
     assert (part(0).leader, part(0).elr) == (-1, (0,))
-    assert cluster.beat(0, want_shut_down=True, followed=True).should_shut_down
+    assert cluster.beat(0, want_shut_down=True, new_leaders_known=True).should_shut_down
     cluster.join(0, clean=True)
     assert (part(0).leader, part(0).isr, part(0).elr, part(0).recovering) == (0, (0,), (), False)

@@ -99,7 +99,7 @@ def visit(cluster: Any, kind: str, node: NodeId) -> Any:
     beat = BrokerHeartbeatRequest(
         broker_id=node, broker_epoch=epoch, current_metadata_offset=2**40, want_shut_down=kind == "stop"
     )
-    return cluster.controller.heartbeat(beat, followed=True)
+    return cluster.controller.heartbeat(beat, new_leaders_known=True)
 
 
 def take(cluster: Any, kind: str, what: Any) -> Any:

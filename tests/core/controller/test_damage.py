@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from odradek.core.controller.brokers.damage import LOST
+from odradek.core.controller.brokers.damage import LOST_DIRECTORY
 from odradek.core.controller.state.image import NO_LEADER
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.wire.log_dirs import (
@@ -23,7 +23,9 @@ def two(cluster_of: Callable[..., Any]) -> Any:
     return made
 
 
-def lose(cluster: Any, node: int, number: int = 0, directory: bytes = LOST, epoch: int | None = None) -> ErrorCode:
+def lose(
+    cluster: Any, node: int, number: int = 0, directory: bytes = LOST_DIRECTORY, epoch: int | None = None
+) -> ErrorCode:
     """A broker tells where its replica is; the outcome for the partition."""
     part = AssignReplicasToDirsRequestPartitionData(partition_index=number)
     topic = AssignReplicasToDirsRequestTopicData(topic_id=cluster.image.topics["t"].topic_id, partitions=(part,))

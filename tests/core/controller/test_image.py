@@ -59,7 +59,7 @@ def test_a_copy_goes_its_own_way() -> None:
     other.apply(r.ProducerIdsRecord(broker_id=1, broker_epoch=5, next_producer_id=2000))
     other.apply(r.RemoveTopicRecord(topic_id=ID))
     assert list(one.records()) == before
-    assert other.topics == other.topics_by_id == other.colliding == {}
+    assert other.topics == other.topics_by_id == other.topics_by_metric_name == {}
 
 
 def test_a_feature_at_level_zero_is_off() -> None:

@@ -4,7 +4,7 @@ from types import SimpleNamespace as Fake
 
 import pytest
 
-from odradek.core.controller.partitions.partitions import Electable, settled
+from odradek.core.controller.partitions.partitions import ElectionKind, derive_state
 from odradek.core.controller.state.image import PartitionImage
 from odradek.core.controller.state.log_ends import REPORTED_LOGS_MAX, LogEnds
 from odradek.core.types import TopicPartition
@@ -29,11 +29,11 @@ class Reports:
         request = BrokerHeartbeatRequest(broker_id=node, broker_epoch=broker_epoch, log_ends=logs)
         self.log_ends.receive(self.image, request, 0)
 
-    def elected(self, state=LEADERLESS, live=(1, 2, 3), election=Electable.ONLINE):
+    def elected(self, state=LEADERLESS, live=(1, 2, 3), election=ElectionKind.ONLINE):
         def longest(last_leader, others):
             return self.log_ends.longest(self.image, PARTITION, last_leader, others)
 
-        return settled(state, state, 2, live, election, (), longest).leader
+        return derive_state(state, state, 2, live, election, (), longest).leader
 
 
 def ends_at(last_epoch, offset, leader_epoch=LEADER_EPOCH, index=0):
@@ -63,7 +63,7 @@ def test_a_replica_that_has_lost_its_log_since_its_report_is_not_elected(reports
     assert reports.elected(LEADERLESS._replace(catching_up=(2,))) == 1
 
 
-@pytest.mark.parametrize(("election", "leader"), [(Electable.ONLINE, -1), (Electable.UNCLEAN, 2)])
+@pytest.mark.parametrize(("election", "leader"), [(ElectionKind.ONLINE, -1), (ElectionKind.UNCLEAN, 2)])
 def test_among_replicas_that_all_catch_up_an_unclean_election_takes_the_longer_log(reports, election, leader):
     undecidable = LEADERLESS._replace(last_known_elr=(1, 2), catching_up=(1, 2, 3), empty=(3,))
 

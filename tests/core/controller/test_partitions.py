@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from odradek.core.controller.partitions.partitions import Electable, _difference, settled
-from odradek.core.controller.state.image import PartitionImage, changed
+from odradek.core.controller.partitions.partitions import ElectionKind, _difference, derive_state
+from odradek.core.controller.state.image import PartitionImage, partition_after
 from odradek.core.types import NodeId
 
 ID = bytes([1] * 16)
@@ -24,12 +24,12 @@ def part(
 def settle(
     old: PartitionImage,
     live: Sequence[int] = UP,
-    election: Electable = Electable.ONLINE,
+    election: ElectionKind = ElectionKind.ONLINE,
     lost: int | None = None,
     least: int = 2,
     **wanted: object,
 ) -> PartitionImage:
-    return settled(old, old._replace(**wanted), least, live, election, () if lost is None else (NodeId(lost),))  # type: ignore[arg-type]
+    return derive_state(old, old._replace(**wanted), least, live, election, () if lost is None else (NodeId(lost),))  # type: ignore[arg-type]
 
 
 def test_the_minimum_is_never_more_than_the_replicas() -> None:
@@ -50,14 +50,14 @@ def test_the_last_leader_leads_again_when_no_replica_is_complete() -> None:
 
 def test_there_is_no_unclean_election_while_a_complete_replica_is_up() -> None:
     gone = settle(part(isr=(1, 2)), live=(3,), isr=())
-    new = settle(gone, live=(2, 3), election=Electable.UNCLEAN)
+    new = settle(gone, live=(2, 3), election=ElectionKind.UNCLEAN)
     assert (new.leader, new.recovering) == (2, False)
 
 
 def test_the_preferred_leader_is_elected_only_when_it_is_in_sync() -> None:
-    assert settle(part(leader=2), election=Electable.PREFERRED).leader == 1
+    assert settle(part(leader=2), election=ElectionKind.PREFERRED).leader == 1
     behind = part(isr=(2, 3), leader=3)
-    assert settle(behind, election=Electable.PREFERRED) == behind
+    assert settle(behind, election=ElectionKind.PREFERRED) == behind
 
 
 def test_a_reassignment_does_not_wait_for_a_replica_that_it_does_not_move() -> None:
@@ -109,7 +109,7 @@ def partitions(draw: st.DrawFn) -> PartitionImage:
     NODES,
     NODES,
     NODES.filter(bool),
-    st.sampled_from(Electable),
+    st.sampled_from(ElectionKind),
     st.integers(1, 4),
     st.none() | st.integers(1, 4),
 )
@@ -118,7 +118,7 @@ def test_the_rules_hold_whatever_is_wanted(
     isr: Sequence[int],
     live: Sequence[int],
     replicas: Sequence[int],
-    election: Electable,
+    election: ElectionKind,
     least: int,
     lost: int | None,
 ) -> None:
@@ -136,20 +136,20 @@ def test_the_rules_hold_whatever_is_wanted(
     if not new.recovering or old.recovering:
         return
     assert new.isr == (new.leader,)
-    assert election is Electable.UNCLEAN or new.leader in _last_resort_of(old, replicas)
+    assert election is ElectionKind.UNCLEAN or new.leader in _last_resort_of(old, replicas)
 
 
-@pytest.mark.parametrize("election", Electable)
+@pytest.mark.parametrize("election", ElectionKind)
 @given(old=partitions(), isr=NODES, live=NODES)
 def test_the_record_makes_the_partition_that_was_decided(
-    election: Electable, old: PartitionImage, isr: Sequence[int], live: Sequence[int]
+    election: ElectionKind, old: PartitionImage, isr: Sequence[int], live: Sequence[int]
 ) -> None:
     new = settle(old, live, election, isr=tuple([one for one in isr if one in old.replicas]))
-    assert changed(old, _difference(ID, 0, old, new)) == new._replace(partition_epoch=10)
+    assert partition_after(old, _difference(ID, 0, old, new)) == new._replace(partition_epoch=10)
 
 
 @pytest.mark.parametrize("order_of_loss", [(1, 2, 3), (2, 3, 1), (3, 2, 1)])
 def test_an_unclean_election_prefers_the_replica_that_lost_its_log_first(order_of_loss) -> None:
     old = PartitionImage((1, 2, 3), (), -1, 0, 0, catching_up=order_of_loss)
 
-    assert settled(old, old, 2, {1, 2, 3}, Electable.UNCLEAN, ()).leader == order_of_loss[0]
+    assert derive_state(old, old, 2, {1, 2, 3}, ElectionKind.UNCLEAN, ()).leader == order_of_loss[0]

@@ -316,7 +316,7 @@ def test_a_controller_that_puts_an_empty_replica_into_the_isr_is_found(monkeypat
         old = changes.partition(topic, number)
         changes.change(topic, number, old._replace(isr=old.replicas), live)
 
-    monkeypatch.setattr(PartitionChanges, "emptied", emptied)
+    monkeypatch.setattr(PartitionChanges, "remove_emptied_replica", emptied)
 
     with pytest.raises(Violation, match="after Replace"):
         with_a_lost_disk().all()

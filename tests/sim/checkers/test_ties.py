@@ -75,7 +75,7 @@ def acknowledges_before_the_sync(monkeypatch):
 
 
 def ignores_the_new_disk(monkeypatch):
-    monkeypatch.setattr(partitions.PartitionChanges, "emptied", lambda *_: None)
+    monkeypatch.setattr(partitions.PartitionChanges, "remove_emptied_replica", lambda *_: None)
 
 
 @pytest.mark.parametrize(
@@ -131,7 +131,7 @@ def test_a_damaged_replica_is_compared_while_it_is_copied_again():
 def test_a_damaged_log_that_is_emptied_while_it_is_eligible_is_found(monkeypatch):
     monkeypatch.setattr(Follower, "is_ready_to_recopy", lambda self, now: bool(self.log.quarantined))
     scene = damaged(**{"min.insync.replicas": "3"})
-    monkeypatch.setattr(partitions.PartitionChanges, "damaged", lambda *_: None)
+    monkeypatch.setattr(partitions.PartitionChanges, "remove_damaged_replica", lambda *_: None)
 
     with pytest.raises(Violation, match=r"Recopy\(1\) is not allowed"):
         judged_by_ties(scene).all()
@@ -222,13 +222,13 @@ def test_a_wrong_decision_about_a_restored_topic_is_found(monkeypatch):
     scene.change(tied=True, faults=(), clients=(attrs.evolve(undeleter, ops=1, gap_ms=50, start_ms=3000),))
     scene.fault(20_000, "kill", "n2")
     run = Run(scene.plan, hashed=False)
-    leave = partitions.PartitionChanges.leave
+    leave = partitions.PartitionChanges.remove_from_isr
 
     def stays_in_the_isr(self, topic, *args, **options):
         if topic.name != trash.TOPIC.name or not run.world.tallies.get(trash.RESTORED):
             leave(self, topic, *args, **options)
 
-    monkeypatch.setattr(partitions.PartitionChanges, "leave", stays_in_the_isr)
+    monkeypatch.setattr(partitions.PartitionChanges, "remove_from_isr", stays_in_the_isr)
 
     with pytest.raises(Violation, match=f"{trash.TOPIC.name}-.: after (Fence|Register|Return)"):
         run.all()

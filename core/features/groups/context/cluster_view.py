@@ -68,7 +68,7 @@ class ClusterView:
     def version(self) -> int:
         """A counter that grows when a topic is created, extended, moved or deleted, or a broker registers. It is local
         to this node."""
-        return self.image.reshapes
+        return self.image.layout_changes
 
     def name_of(self, topic_id: TopicId) -> str | None:
         """The name of a topic; None if it does not exist."""
