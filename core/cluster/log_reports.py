@@ -15,7 +15,7 @@ from typing import Final
 from odradek.core.cluster.ports import ClusterServices
 from odradek.core.controller.state.image import NO_LEADER
 from odradek.core.controller.state.log_ends import REPORTED_EPOCHS_MAX, REPORTED_LOGS_MAX
-from odradek.core.controller.state.records import Metadata, PartitionChangeRecord, PartitionRecord
+from odradek.core.controller.state.records import MetadataRecord, PartitionChangeRecord, PartitionRecord
 from odradek.core.log.partition.log import Log
 from odradek.core.log.store import log_name
 from odradek.core.types import NO_EPOCH, NO_OFFSET, Offset, TopicPartition
@@ -88,7 +88,7 @@ class LogReports:
                     self._has_news |= not is_known
 
 
-def leaves_no_leader(records: Iterable[Metadata]) -> bool:
+def leaves_no_leader(records: Iterable[MetadataRecord]) -> bool:
     """Return whether one of these records leaves a partition without a leader."""
     return any(isinstance(record, PARTITION_RECORDS) and record.leader == NO_LEADER for record in records)
 

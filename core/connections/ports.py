@@ -10,7 +10,7 @@ from odradek.core.connections.session import Call, Parked, Session
 from odradek.core.connections.throttling import Throttler
 from odradek.core.controller.state.identity import Identity
 from odradek.core.controller.state.ports import CommittedMetadata, ImageServices
-from odradek.core.controller.state.records import Metadata
+from odradek.core.controller.state.records import MetadataRecord
 from odradek.core.security.access import AccessRules
 from odradek.core.types import ConnId, Now
 
@@ -59,7 +59,7 @@ class CredentialMetadata(CommittedMetadata, Protocol):
     committed, because controllers log in to one another before any is."""
 
     @property
-    def tail(self) -> Iterable[Metadata]:
+    def tail(self) -> Iterable[MetadataRecord]:
         """The records at the end of the metadata log that are not yet applied to the metadata image."""
 
 

@@ -25,7 +25,7 @@ from odradek.core.controller.state.records import (
     ConfigRecord,
     EraseTopicRecord,
     FeatureLevelRecord,
-    Metadata,
+    MetadataRecord,
     PartitionChangeRecord,
     PartitionRecord,
     ProducerIdsRecord,
@@ -161,11 +161,11 @@ class Catalog:
         self._levels_changed(now)
         self._broker.replicas.following.settle(now, out)
 
-    def publish(self, records: tuple[Metadata, ...], now: Now, out: Out) -> None:
+    def publish(self, records: tuple[MetadataRecord, ...], now: Now, out: Out) -> None:
         """Apply committed records."""
         touched: dict[TopicId, dict[int, None]] = {}
         configured: dict[tuple[int, str], None] = {}
-        of_features: list[tuple[ReplicaHooks, Metadata]] = []
+        of_features: list[tuple[ReplicaHooks, MetadataRecord]] = []
         brokers_changed = False
         for record in records:
             if isinstance(record, RemoveTopicRecord):
@@ -207,7 +207,7 @@ class Catalog:
         self._begin_hand_overs(records, now, out)
         self._broker.replicas.following.settle(now, out)
 
-    def _begin_hand_overs(self, records: tuple[Metadata, ...], now: Now, out: Out) -> None:
+    def _begin_hand_overs(self, records: tuple[MetadataRecord, ...], now: Now, out: Out) -> None:
         """Begin the hand-overs that these records request of the leaders on this node."""
         for record in records:
             if isinstance(record, PartitionChangeRecord) and record.requested_leader != NO_LEADER:
@@ -226,7 +226,7 @@ class Catalog:
         for endpoint in registration.end_points:
             self._broker.links.abandon(REPLICATION_LANE, endpoint.host, endpoint.port, now, out)
 
-    def _owner_of(self, record: Metadata) -> ReplicaHooks | None:
+    def _owner_of(self, record: MetadataRecord) -> ReplicaHooks | None:
         """Return the feature, such as tiered storage, that handles this metadata record; None if the record belongs to
         no feature."""
         return next((hooks for hooks in self._hooks if hooks.owns(record)), None)

@@ -20,7 +20,7 @@ from typing import Final
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import REPLICA_REMOVED
 from odradek.core.controller.state.image import Image
-from odradek.core.controller.state.records import EraseTopicRecord, Metadata, RemoveTopicRecord
+from odradek.core.controller.state.records import EraseTopicRecord, MetadataRecord, RemoveTopicRecord
 from odradek.core.kernel.broker import Broker
 from odradek.core.log.files.losses import LOSSES_FILE
 from odradek.core.log.files.trash_names import TRASH_FOLDERS, Reason
@@ -143,7 +143,7 @@ class Discards:
 
     # Metadata that was not applied record by record ----------------------------------------------------------------
 
-    def catch_up(self, records: Iterable[Metadata], now: Now) -> None:
+    def catch_up(self, records: Iterable[MetadataRecord], now: Now) -> None:
         """Remember the deletions among the records that a starting broker applies before it gives its logs their roles.
         Without them, `review` could not distinguish an erased topic from one that was only deleted."""
         for record in records:

@@ -18,7 +18,7 @@ from odradek.core.cluster.totals import Total
 from odradek.core.config.values import TopicConfig
 from odradek.core.connections.session import Call
 from odradek.core.controller.state.image import Image, PartitionImage
-from odradek.core.controller.state.records import Metadata
+from odradek.core.controller.state.records import MetadataRecord
 from odradek.core.events import ObjectDone, ObjectFailed, SchemaLookedUp
 from odradek.core.kernel.broker import Broker
 from odradek.core.log.partition.log import Log
@@ -239,17 +239,17 @@ class ReplicaHooks:
     def topic_configured(self, broker: Broker, topic: Topic, previous: TopicConfig, now: Now, out: Out) -> None:
         """The overrides of a topic have changed, and its logs have their new settings."""
 
-    def owns(self, record: Metadata) -> bool:
+    def owns(self, record: MetadataRecord) -> bool:
         """Whether a metadata record belongs to this feature. Only such records are passed to `reassigned_by` and
         `record_applied`."""
         return False
 
-    def reassigned_by(self, record: Metadata, image: Image) -> Iterable[TopicPartition]:
+    def reassigned_by(self, record: MetadataRecord, image: Image) -> Iterable[TopicPartition]:
         """The partitions whose replicas must get their roles again because of a committed record, so that `before_role`
         and `after_role` run for them.  This is not a reassignment in Kafka's sense: no replica moves."""
         return ()
 
-    def record_applied(self, broker: Broker, record: Metadata, now: Now, out: Out) -> None:
+    def record_applied(self, broker: Broker, record: MetadataRecord, now: Now, out: Out) -> None:
         """A record is committed, and the roles and settings that were committed with it are in force."""
 
 

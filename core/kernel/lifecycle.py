@@ -26,7 +26,7 @@ from odradek.core.cluster.registration import BrokerRegistration, registration_r
 from odradek.core.config.node import BROKER_ROLE, WILDCARD_HOSTS
 from odradek.core.controller.state import level
 from odradek.core.controller.state.identity import Identity
-from odradek.core.controller.state.records import Metadata
+from odradek.core.controller.state.records import MetadataRecord
 from odradek.core.effects import Halt
 from odradek.core.kernel.broker import Broker
 from odradek.core.kernel.catalog import Catalog
@@ -297,7 +297,7 @@ class Life:
         own = self._broker.metadata.image.brokers.get(NodeId(self._broker.config.node_id))
         return own is not None and own.incarnation == self.incarnation and not own.fenced
 
-    def publish(self, records: tuple[Metadata, ...], now: Now, out: Out) -> None:
+    def publish(self, records: tuple[MetadataRecord, ...], now: Now, out: Out) -> None:
         """Apply committed metadata records (see `Publisher`). A stopping broker applies them too, because it must not
         write to partitions that other brokers now lead."""
         broker = self._broker

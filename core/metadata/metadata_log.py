@@ -30,7 +30,7 @@ from odradek.core.controller.state import records as r
 from odradek.core.controller.state.era import EraRecord
 from odradek.core.controller.state.image import Image, TopicImage
 from odradek.core.controller.state.log_ends import LogEnds
-from odradek.core.controller.state.records import Metadata
+from odradek.core.controller.state.records import MetadataRecord
 from odradek.core.controller.state.view import DecisionAction
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.partition.log import Log
@@ -106,7 +106,7 @@ class Publisher(Protocol):
     def lost(self, why: str, now: Now, out: Out) -> None:
         """Handle a failure to read the metadata from disk. `why` is the reason."""
 
-    def publish(self, records: tuple[Metadata, ...], now: Now, out: Out) -> None:
+    def publish(self, records: tuple[MetadataRecord, ...], now: Now, out: Out) -> None:
         """Act on these metadata records, which are committed and already applied to the image."""
 
     def replaced(self, now: Now, out: Out) -> None:
@@ -283,7 +283,7 @@ class MetadataLog:
         is_sole_voter = self._broker.config.alone and len(raft.voters.voters) == 1 and raft.is_voter
         return is_sole_voter and image.brokers.keys() <= own and image.controllers.keys() <= own
 
-    def _registers_peer(self, record: Metadata) -> bool:
+    def _registers_peer(self, record: MetadataRecord) -> bool:
         if type(record) is r.RegisterBrokerRecord:
             return record.broker_id != self.me.key.id
         return type(record) is r.RegisterControllerRecord and record.controller_id != self.me.key.id
@@ -650,7 +650,7 @@ class MetadataLog:
             self.controller_tasks.start_sessions(now)
             self.waiting.failed(fact.to, ErrorCode.KAFKA_STORAGE_ERROR, now, out)
 
-    def propose(self, records: tuple[Metadata, ...], waiter: DecisionWaiter | None, now: Now, out: Out) -> None:
+    def propose(self, records: tuple[MetadataRecord, ...], waiter: DecisionWaiter | None, now: Now, out: Out) -> None:
         """Append a decision to the log, and notify `waiter` when it is committed.  Raises `Refused`: NOT_CONTROLLER, or
         an error of the log; then nothing has changed.
 

@@ -21,7 +21,7 @@ from odradek.core.base.work import Sliced, finished
 from odradek.core.controller.state import records as r
 from odradek.core.controller.state.era import Era, EraRecord, era_record
 from odradek.core.controller.state.jumps import era_number_at
-from odradek.core.controller.state.records import Metadata
+from odradek.core.controller.state.records import MetadataRecord
 from odradek.core.effects import FileSlice, Remove, Replace
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.raft.control import VotersRecord, voters_of, voters_record
@@ -59,16 +59,18 @@ class SnapshotContent(NamedTuple):
     """The voters at the end of the snapshot."""
     kraft_version: int
     """The `kraft.version` at the end of the snapshot."""
-    records: tuple[Metadata, ...]
+    records: tuple[MetadataRecord, ...]
     """The records from which the image is rebuilt."""
 
 
-def encode(snapshot: SnapshotId, voters: VoterSet, kraft_version: int, image: Iterable[Metadata]) -> bytes:
+def encode(snapshot: SnapshotId, voters: VoterSet, kraft_version: int, image: Iterable[MetadataRecord]) -> bytes:
     """Return the bytes of a snapshot file."""
     return finished(encoding(snapshot, voters, kraft_version, image))
 
 
-def encoding(snapshot: SnapshotId, voters: VoterSet, kraft_version: int, image: Iterable[Metadata]) -> Sliced[bytes]:
+def encoding(
+    snapshot: SnapshotId, voters: VoterSet, kraft_version: int, image: Iterable[MetadataRecord]
+) -> Sliced[bytes]:
     """Encode a snapshot file in slices, so that the work can be interrupted. The image must not change meanwhile."""
     body = bytearray()
     count = 0

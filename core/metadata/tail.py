@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from odradek.core.controller.state import level
 from odradek.core.controller.state import records as r
-from odradek.core.controller.state.records import Metadata
+from odradek.core.controller.state.records import MetadataRecord
 from odradek.core.records.batch import parse, scan
 from odradek.core.records.read import records
 from odradek.core.types import Buffer, Offset
@@ -28,7 +28,7 @@ class TailBatch(NamedTuple):
 
     end: Offset
     """The offset after the batch."""
-    records: tuple[Metadata, ...]
+    records: tuple[MetadataRecord, ...]
     """The metadata records of the batch; empty for a batch of Raft's control records."""
 
 
@@ -71,7 +71,7 @@ class Tail:
         self.batches: deque[TailBatch] = deque()
         """The batches, in the order of their offsets."""
 
-    def __iter__(self) -> Iterator[Metadata]:
+    def __iter__(self) -> Iterator[MetadataRecord]:
         for batch in self.batches:
             yield from batch.records
 

@@ -13,7 +13,7 @@ from typing import NamedTuple, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
-from odradek.core.controller.state.records import Metadata
+from odradek.core.controller.state.records import MetadataRecord
 from odradek.core.controller.state.view import DecisionAction
 from odradek.core.errors import ErrorCode
 from odradek.core.metadata.ports import MetadataServices
@@ -42,7 +42,7 @@ class WrittenDecision(NamedTuple):
     stands for in the formal specification."""
 
     upto: Offset
-    records: tuple[Metadata, ...]
+    records: tuple[MetadataRecord, ...]
     labels: tuple[DecisionAction, ...]
 
 

@@ -14,7 +14,7 @@ from odradek.core.controller.controller import Controller
 from odradek.core.controller.partitions.withdrawal import WithdrawalNeeded
 from odradek.core.controller.state import level
 from odradek.core.controller.state.image import Image
-from odradek.core.controller.state.records import Metadata
+from odradek.core.controller.state.records import MetadataRecord
 from odradek.core.controller.state.view import Decision
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
@@ -64,7 +64,9 @@ def register(broker: Broker, call: Call, now: Now, out: Out) -> None:
     respond(broker, call, decide, now, out)
 
 
-def _first_users(broker: Broker, image: Image, levels: tuple[Metadata, ...], out: Out) -> tuple[Metadata, ...]:
+def _first_users(
+    broker: Broker, image: Image, levels: tuple[MetadataRecord, ...], out: Out
+) -> tuple[MetadataRecord, ...]:
     """Return the metadata records that create the SCRAM users given with the option `--add-scram`, or nothing if they
     must not be written now. As a rule they are written only with the registration of the cluster's first broker, so
     that a user that is deleted later does not come back."""

@@ -15,7 +15,7 @@ from odradek.core.config.kafka import UNIMPLEMENTED
 from odradek.core.config.topic import ACCEPTED
 from odradek.core.controller.state import level
 from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE
-from odradek.core.controller.state.records import Metadata, encode
+from odradek.core.controller.state.records import MetadataRecord, encode
 from odradek.core.controller.topics.settings import SET
 from odradek.core.limits import Limits
 from odradek.core.types import NodeId
@@ -39,7 +39,7 @@ OWN = BrokerRegistrationRequestFeature(
 
 
 @cache
-def asked_for_everything(reached: int) -> list[Metadata]:
+def asked_for_everything(reached: int) -> list[MetadataRecord]:
     """The records of a cluster at a level, of which every setting was changed in every way that is accepted."""
     cluster = Cluster(0, limits=Limits(level_max=reached))
     cluster.commit(cluster.controller.bootstrap(cluster.registration(0, features=(OWN,))))
@@ -70,7 +70,7 @@ def change(cluster: Cluster, kind: int, name: str, key: str, value: str) -> None
     cluster.commit(cluster.controller.incremental_alter_configs([resource]))
 
 
-def unreadable(release: Path, home: Path, written: list[Metadata]) -> list[Any]:
+def unreadable(release: Path, home: Path, written: list[MetadataRecord]) -> list[Any]:
     """The records at which a node of that release ends, each with the reason."""
     *command, _ = running(str(release), home)
     lines = "".join(encode(record).hex() + "\n" for record in written)

@@ -23,7 +23,7 @@ from odradek.core.types import NodeId
 _AGREED: Final = [BROKER[name] for name in sorted(BROKER) if BROKER[name].scope is Scope.AGREED]
 
 
-def agree(view: View, newcomer: NodeId) -> list[r.Metadata]:
+def agree(view: View, newcomer: NodeId) -> list[r.MetadataRecord]:
     """Return the config records that give each agreed setting one value for the cluster, and none for single brokers.
 
     That value is the cluster's, or else this controller's, unless a client has set a safer one for a broker. There are
@@ -34,7 +34,7 @@ def agree(view: View, newcomer: NodeId) -> list[r.Metadata]:
     if not others:
         return []
     cluster_settings = image.settings(BROKER_RESOURCE, "")
-    records: list[r.Metadata] = []
+    records: list[r.MetadataRecord] = []
     of_brokers = {str(node_id): image.settings(BROKER_RESOURCE, str(node_id)) for node_id in (*others, newcomer)}
     for setting in _AGREED:
         name = setting.name

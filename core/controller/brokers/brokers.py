@@ -227,7 +227,7 @@ def heartbeat(
     broker = registration_of(image, request.broker_id, request.broker_epoch)
     caught_up = request.current_metadata_offset >= broker.epoch
     leaves = request.want_shut_down
-    records: tuple[r.Metadata, ...] = ()
+    records: tuple[r.MetadataRecord, ...] = ()
     fenced = broker.fenced
     if fenced:
         may_serve = caught_up and not image.era.is_reconciling
@@ -263,7 +263,7 @@ def _stays_eligible(view: View, node_id: NodeId) -> bool:
     )
 
 
-def _begin_shutdown(view: View, broker: RegisteredBroker) -> tuple[r.Metadata, ...]:
+def _begin_shutdown(view: View, broker: RegisteredBroker) -> tuple[r.MetadataRecord, ...]:
     """Return the records that begin a broker's controlled shutdown and elect other leaders for its partitions. The
     broker keeps serving until all live brokers know the new leaders."""
     view.label(None, "Leave", broker.node_id)
@@ -273,7 +273,7 @@ def _begin_shutdown(view: View, broker: RegisteredBroker) -> tuple[r.Metadata, .
     return (change, *_remove_from_isrs(view, Withdrawal(broker.node_id)))
 
 
-def _unfence(view: View, broker: RegisteredBroker) -> tuple[r.Metadata, ...]:
+def _unfence(view: View, broker: RegisteredBroker) -> tuple[r.MetadataRecord, ...]:
     """Return the records that unfence a broker, and elect it for the leaderless partitions that it can lead."""
     view.label(None, "Unfence", broker.node_id)
     changes = PartitionChanges(view)
@@ -282,7 +282,7 @@ def _unfence(view: View, broker: RegisteredBroker) -> tuple[r.Metadata, ...]:
     return (change, *changes.records())
 
 
-def fence(view: View, broker: RegisteredBroker, why: str = "Fence") -> tuple[r.Metadata, ...]:
+def fence(view: View, broker: RegisteredBroker, why: str = "Fence") -> tuple[r.MetadataRecord, ...]:
     """Return the records that fence a broker: it leaves every ISR, and other brokers take over its leaderships. `why`
     is the name of the action (see `view.DecisionAction`)."""
     view.label(None, why, broker.node_id)
@@ -306,7 +306,7 @@ def unregister(view: View, node_id: NodeId) -> Decision[None]:
     return Decision((*_remove_from_isrs(view, Withdrawal(node_id, LogsKept.UNKNOWN), is_bounded=False), gone), None)
 
 
-def _remove_from_isrs(view: View, withdrawal: Withdrawal, is_bounded: bool = True) -> list[r.Metadata]:
+def _remove_from_isrs(view: View, withdrawal: Withdrawal, is_bounded: bool = True) -> list[r.MetadataRecord]:
     """Return the records that remove a broker from every ISR. Raises like `withdrawal.affected`."""
     changes = PartitionChanges(view)
     remove(view, changes, withdrawal, affected(view, changes, withdrawal, is_bounded))

@@ -12,8 +12,8 @@ from odradek.core.controller.state.view import Decision, View
 
 
 def founding_records(
-    draft: Image, decision: Iterable[r.Metadata], is_only_voter: bool, rng: Random
-) -> tuple[r.Metadata, ...]:
+    draft: Image, decision: Iterable[r.MetadataRecord], is_only_voter: bool, rng: Random
+) -> tuple[r.MetadataRecord, ...]:
     """Return the record that gives the era its id, if `decision` writes the first feature level that allows one.
 
     The record belongs into the same batch. A later leader may replace it, so the era is only proposed, unless there is
@@ -26,7 +26,7 @@ def founding_records(
     return (era_record(Era(draft.era.number, new_topic_id(rng, ()), origin, stage)),)
 
 
-def _allows_eras(record: r.Metadata) -> bool:
+def _allows_eras(record: r.MetadataRecord) -> bool:
     return (
         isinstance(record, r.FeatureLevelRecord) and record.name == level.FEATURE and record.feature_level >= level.ERAS
     )

@@ -90,7 +90,7 @@ def levels(image: Image) -> dict[str, int]:
     return {**IMPLICIT_LEVELS, **image.features} if image.features else {}
 
 
-def bootstrap(image: Image, limits: Limits, newcomer: Ranges | None = None) -> tuple[r.Metadata, ...]:
+def bootstrap(image: Image, limits: Limits, newcomer: Ranges | None = None) -> tuple[r.MetadataRecord, ...]:
     """Return the metadata records that set the feature levels of a new cluster. Each feature gets the highest level
     that this node, all registered controllers and the first broker support; `newcomer` has that broker's ranges. If the
     cluster already has levels, no records are returned, because only `update` raises levels.
@@ -110,7 +110,7 @@ def bootstrap(image: Image, limits: Limits, newcomer: Ranges | None = None) -> t
     return tuple(records)
 
 
-def level_records(image: Image) -> tuple[r.Metadata, ...]:
+def level_records(image: Image) -> tuple[r.MetadataRecord, ...]:
     """The current levels of the cluster, as records."""
     return tuple(r.FeatureLevelRecord(name=name, feature_level=at) for name, at in sorted(image.features.items()))
 

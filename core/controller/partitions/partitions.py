@@ -206,10 +206,10 @@ class PartitionChanges:
         records. Unlike in `remove_emptied_replica`, it is not assumed to have no records."""
         self.change(topic, number, _without_log(self.partition(topic, number), node_id), live, lost=(node_id,))
 
-    def records(self) -> list[r.Metadata]:
+    def records(self) -> list[r.MetadataRecord]:
         """Return the metadata records that apply the collected changes."""
         topics = self._view.image.topics_by_id
-        records: list[r.Metadata] = []
+        records: list[r.MetadataRecord] = []
         for (topic_id, number), new in self._after.items():
             record = _difference(topic_id, number, topics[topic_id].partitions[number], new)
             record.requested_leader = self._requested.get((topic_id, number), NO_LEADER)
@@ -267,7 +267,7 @@ def election_settings_of(overrides: Mapping[str, str], config: BrokerConfig) -> 
     )
 
 
-def changes_for_min_isr(view: View, records: Sequence[r.Metadata]) -> list[r.Metadata]:
+def changes_for_min_isr(view: View, records: Sequence[r.MetadataRecord]) -> list[r.MetadataRecord]:
     """Return the partition changes that must be written together with the changed settings in `records`.
 
     Where the ISR is large enough for a lower min.insync.replicas, the high watermark moves again, and no other replica

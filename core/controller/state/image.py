@@ -120,7 +120,7 @@ class DeletedTopic(NamedTuple):
     """The part of each partition that is in the object store, by the partition's number."""
     mirror_records: tuple[AnyMirrorRecord, ...]
 
-    def records(self) -> Iterator[r.Metadata]:
+    def records(self) -> Iterator[r.MetadataRecord]:
         """Yield the records that create the topic with this metadata."""
         yield r.TopicRecord(name=self.name, topic_id=self.topic_id)
         for number, partition in enumerate(self.partitions):
@@ -344,7 +344,7 @@ class Image:
             if not broker.fenced and not broker.in_controlled_shutdown
         )
 
-    def apply(self, record: r.Metadata) -> TopicImage | None:
+    def apply(self, record: r.MetadataRecord) -> TopicImage | None:
         """Apply one record.  Returns the topic that it is about, also when it removes the topic; None for every other
         record."""
         if isinstance(record, r.PartitionChangeRecord):
@@ -402,7 +402,7 @@ class Image:
             assert isinstance(record, r.NoOpRecord), record
         return None
 
-    def records(self) -> Iterator[r.Metadata]:
+    def records(self) -> Iterator[r.MetadataRecord]:
         """The whole image as records, in an order that depends on its content only."""
         for name in sorted(self.features):
             yield r.FeatureLevelRecord(name=name, feature_level=self.features[name])

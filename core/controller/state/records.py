@@ -257,7 +257,7 @@ class NoOpRecord:
     """A record that changes no metadata and only advances the end of the log."""
 
 
-Metadata = (
+MetadataRecord = (
     RegisterBrokerRecord
     | UnregisterBrokerRecord
     | TopicRecord
@@ -312,13 +312,13 @@ has all fields used here."""
 _NUMBERS: Final = {cls: (number, version) for number, (cls, version) in _TYPES.items()}
 
 
-def encode(metadata_record: Metadata) -> bytes:
+def encode(metadata_record: MetadataRecord) -> bytes:
     """Serialize a metadata record as the value of a record in the metadata log."""
     number, version = _NUMBERS[type(metadata_record)]
     return uvarint(_FRAME_VERSION) + uvarint(number) + uvarint(version) + encode_struct(metadata_record, version)
 
 
-def decode(value: Buffer) -> Metadata:
+def decode(value: Buffer) -> MetadataRecord:
     """Parse a metadata record from the value of a record in the metadata log.
 
     Raises `WireError` if the value is not a metadata record, or if a newer release wrote it, in which case this node
@@ -336,7 +336,7 @@ def decode(value: Buffer) -> Metadata:
         raise WireError(f"metadata record frame version {frame} is not {_FRAME_VERSION}")
     if number not in _TYPES:
         raise WireError(f"metadata record type {number} is unknown to this release")
-    found: Metadata = decode_struct(_TYPES[number][0], version, buf[at:])
+    found: MetadataRecord = decode_struct(_TYPES[number][0], version, buf[at:])
     if isinstance(found, FeatureLevelRecord) and found.name == level.FEATURE and found.feature_level > level.NEWEST:
         raise WireError(
             f"the cluster has level {found.feature_level} of {level.FEATURE}, and this release supports "

@@ -10,7 +10,7 @@ from typing import Any, Generic, NamedTuple, TypeVar
 from odradek.core.config.values import BrokerConfig
 from odradek.core.controller.state.image import Image, PartitionImage
 from odradek.core.controller.state.log_ends import LogEnds
-from odradek.core.controller.state.records import Metadata
+from odradek.core.controller.state.records import MetadataRecord
 from odradek.core.limits import Limits
 from odradek.core.types import NodeId, TopicPartition
 
@@ -67,5 +67,5 @@ class Decision(NamedTuple, Generic[Reply]):
     """Records to write as one batch, and the reply to send when they are committed.  Without records, the reply is sent
     at once."""
 
-    records: tuple[Metadata, ...]
+    records: tuple[MetadataRecord, ...]
     reply: Reply

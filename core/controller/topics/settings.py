@@ -130,7 +130,7 @@ def _alter(
         key = (resource.resource_type, resource.resource_name)
         counts[key] = counts.get(key, 0) + 1
 
-    records: list[r.Metadata] = []
+    records: list[r.MetadataRecord] = []
     outcomes: dict[tuple[int, str], AlterConfigsResult] = {}
     subscription_changes = subscriptions.SubscriptionChanges(view.image)
     groups = group_settings.GroupSettingsCheck(view)
@@ -317,7 +317,7 @@ def _check_overrides(view: View, kind: int, name: str, overrides: dict[str, str]
                 level.require(view.image, needed, f"{setting}={shown(text)}")
 
 
-def _difference(view: View, kind: int, name: str, overrides: Mapping[str, str]) -> list[r.Metadata]:
+def _difference(view: View, kind: int, name: str, overrides: Mapping[str, str]) -> list[r.MetadataRecord]:
     old = view.image.settings(kind, name)
     return [
         r.ConfigRecord(resource_type=kind, resource_name=name, name=key, value=overrides.get(key))

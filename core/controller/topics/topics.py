@@ -65,7 +65,7 @@ class _Batch:
 
     def __init__(self, view: View) -> None:
         self.placer = Placer(view.image, view.rng, view.impaired_brokers)
-        self.records: list[r.Metadata] = []
+        self.records: list[r.MetadataRecord] = []
         self.names: dict[str, str] = {}
         """The new topics whose names contain '.' or '_', by their name in metrics, to detect collisions."""
         self.partitions = 0

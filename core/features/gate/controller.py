@@ -12,7 +12,7 @@ from odradek.core.controller.partitions.partitions import PartitionChanges, can_
 from odradek.core.controller.state import level
 from odradek.core.controller.state.gate_records import NO_EVIDENCE, CopyEvidence, GapReport, evidence_record, offsets_in
 from odradek.core.controller.state.image import PartitionImage
-from odradek.core.controller.state.records import Metadata
+from odradek.core.controller.state.records import MetadataRecord
 from odradek.core.controller.state.view import Decision, View
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.files.gap_files import GAPS_MAX
@@ -37,7 +37,7 @@ def decide_reports(view: View, request: ReportCopiesRequest) -> Decision[ReportC
     if len(request.reports) > REPORTS_MAX:
         raise Refused(ErrorCode.INVALID_REQUEST, f"{len(request.reports)} reports are more than {REPORTS_MAX}.")
 
-    records: list[Metadata] = []
+    records: list[MetadataRecord] = []
     changes = PartitionChanges(view)
     live = frozenset(image.live_brokers())
     reports = {TopicPartition(bytes(report.topic_id), report.partition_index): report for report in request.reports}

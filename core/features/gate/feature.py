@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 from odradek.core.base.machine import Out
 from odradek.core.controller.state.gate_records import CopyEvidenceRecord
 from odradek.core.controller.state.image import NO_LEADER, Image
-from odradek.core.controller.state.records import Metadata
+from odradek.core.controller.state.records import MetadataRecord
 from odradek.core.errors import ErrorCode
 from odradek.core.features.feature import Feature
 from odradek.core.features.gate.apis import APIS
@@ -84,10 +84,10 @@ class GateFeature(Feature["EvidenceExchange"], ReplicaHooks):
         gate = self.if_loaded(broker)
         return gate is not None and gate.give_up_gaps(partition, now)
 
-    def owns(self, record: Metadata) -> bool:
+    def owns(self, record: MetadataRecord) -> bool:
         return isinstance(record, CopyEvidenceRecord)
 
-    def reassigned_by(self, record: Metadata, image: Image) -> Iterable[TopicPartition]:
+    def reassigned_by(self, record: MetadataRecord, image: Image) -> Iterable[TopicPartition]:
         assert isinstance(record, CopyEvidenceRecord)
         partition = TopicPartition(bytes(record.topic_id), record.partition_id)
         return () if image.partition(partition) is None else (partition,)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from odradek.core.base.machine import Out
 from odradek.core.controller.state.image import Image
 from odradek.core.controller.state.mirror_records import MirroringRecord, MirrorPartitionRecord, MirrorRecord
-from odradek.core.controller.state.records import Metadata
+from odradek.core.controller.state.records import MetadataRecord
 from odradek.core.features.feature import Feature
 from odradek.core.features.mirroring.apis import APIS
 from odradek.core.kernel.broker import Broker
@@ -53,10 +53,10 @@ class MirroringFeature(Feature["MirroredReplicas"], ReplicaHooks):
         if broker.metadata.image.mirrors.cluster is not None:
             self.of(broker).forget(partition)
 
-    def owns(self, record: Metadata) -> bool:
+    def owns(self, record: MetadataRecord) -> bool:
         return isinstance(record, (MirroringRecord, MirrorRecord, MirrorPartitionRecord))
 
-    def reassigned_by(self, record: Metadata, image: Image) -> Iterable[TopicPartition]:
+    def reassigned_by(self, record: MetadataRecord, image: Image) -> Iterable[TopicPartition]:
         if isinstance(record, MirrorPartitionRecord):
             return [TopicPartition(bytes(record.topic_id), record.partition_index)]
         topic = image.topics_by_id.get(bytes(record.topic_id)) if isinstance(record, MirrorRecord) else None

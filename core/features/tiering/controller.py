@@ -14,7 +14,7 @@ from odradek.core.config.tiering import ENABLE
 from odradek.core.controller.brokers.brokers import registration_of
 from odradek.core.controller.state import level
 from odradek.core.controller.state.image import TOPIC_RESOURCE, Image, is_true
-from odradek.core.controller.state.records import ConfigRecord, Metadata, PartitionChangeRecord
+from odradek.core.controller.state.records import ConfigRecord, MetadataRecord, PartitionChangeRecord
 from odradek.core.controller.state.tier_records import IncarnationRecord, tier_in, tier_record
 from odradek.core.controller.state.view import Decision, View
 from odradek.core.log.partition.tier import NO_GENERATION, Tier
@@ -47,7 +47,7 @@ def alter(offset: Offset, view: View, request: AlterTiersRequest) -> Decision[Al
             if new is not None and new != old:
                 changed[partition] = new
 
-    records: list[Metadata] = [] if image.incarnation else [IncarnationRecord(incarnation=view.rng.randbytes(16))]
+    records: list[MetadataRecord] = [] if image.incarnation else [IncarnationRecord(incarnation=view.rng.randbytes(16))]
     records += [tier_record(partition, tier) for partition, tier in changed.items()]
     reconciled = {_partition_of(entry): entry for entry in request.reconciled}
     for partition, entry in reconciled.items():
@@ -61,7 +61,7 @@ def _partition_of(entry: ReconciledTier) -> TopicPartition:
     return TopicPartition(bytes(entry.tier.topic_id), entry.tier.partition_index)
 
 
-def _reconciled(image: Image, entry: ReconciledTier, leader: int) -> Iterator[Metadata]:
+def _reconciled(image: Image, entry: ReconciledTier, leader: int) -> Iterator[MetadataRecord]:
     """Yield the records that replace a partition's tier by the one that its leader has found in the bucket."""
     partition, new = _partition_of(entry), tier_in(entry.tier)
     old = image.tiers.get(partition, Tier(NO_GENERATION, 0, 0, 0))

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from odradek.core.base.machine import Out
 from odradek.core.config.values import TopicConfig
-from odradek.core.controller.state.records import Metadata
+from odradek.core.controller.state.records import MetadataRecord
 from odradek.core.controller.state.tier_records import TieringRecord, TierRecord
 from odradek.core.features.feature import Feature
 from odradek.core.features.tiering.apis import APIS
@@ -100,10 +100,10 @@ class TieringFeature(Feature["Tiering"], ReplicaHooks):
             for index in range(len(topic.leaders)):
                 self.of(broker).changed(TopicPartition(topic.id, index), now, out)
 
-    def owns(self, record: Metadata) -> bool:
+    def owns(self, record: MetadataRecord) -> bool:
         return isinstance(record, TieringRecord)
 
-    def record_applied(self, broker: Broker, record: Metadata, now: Now, out: Out) -> None:
+    def record_applied(self, broker: Broker, record: MetadataRecord, now: Now, out: Out) -> None:
         """Handle any metadata record of this feature (`TieringRecord`). A `TierRecord` describes the uploads of one
         partition."""
         if isinstance(record, TierRecord):

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from odradek.core.controller.state.names import METADATA_TOPIC
-from odradek.core.controller.state.records import Metadata, TopicRecord
+from odradek.core.controller.state.records import MetadataRecord, TopicRecord
 from odradek.core.errors import Refused
 from odradek.core.log.files.inventory import FILE_NAME, revision_of
 from odradek.core.log.store import partition_of
@@ -85,7 +85,7 @@ class StoredLogs:
     def _topics(self) -> dict[bytes, str]:
         return {bytes(record.topic_id): record.name for record in self._metadata() if isinstance(record, TopicRecord)}
 
-    def _metadata(self) -> Iterator[Metadata]:
+    def _metadata(self) -> Iterator[MetadataRecord]:
         """Yield all readable metadata records, from the metadata log and from its snapshots. The log is read first: if
         a running node meanwhile deletes a part of it, that part is in a snapshot by then."""
         for file in segments(self.root / METADATA_LOG):

@@ -84,7 +84,7 @@ class ScriptedController(Peer):
         self.node.settle()
         self.client = Caller(self.node, PORT)
 
-    def commit(self, *changes: records.Metadata) -> None:
+    def commit(self, *changes: records.MetadataRecord) -> None:
         """Commit one batch, and give the broker the time to apply it."""
         self._append(*changes)
         self.sandbox.sleep(SOON_MS)
@@ -125,7 +125,7 @@ class ScriptedController(Peer):
             )
         )
 
-    def _append(self, *changes: records.Metadata) -> None:
+    def _append(self, *changes: records.MetadataRecord) -> None:
         self._metadata.extend(metadata_batch(self._metadata.end, QUORUM_EPOCH, *changes))
         request, self._waiting_fetch = self._waiting_fetch, None
         if request is not None:

@@ -9,7 +9,7 @@ from odradek.core.types import TopicPartition
 ID = bytes([1] * 16)
 
 
-def image(*records: r.Metadata) -> Image:
+def image(*records: r.MetadataRecord) -> Image:
     made = Image("c")
     for record in records:
         made.apply(record)
@@ -80,7 +80,7 @@ def test_a_feature_at_level_zero_is_off() -> None:
     ],
     ids=["name is taken", "id is taken", "no id", "name collides", "a gap"],
 )
-def test_a_record_that_does_not_fit_is_a_bug(record: r.Metadata) -> None:
+def test_a_record_that_does_not_fit_is_a_bug(record: r.MetadataRecord) -> None:
     with pytest.raises(AssertionError):
         image(*TOPIC).apply(record)
 

@@ -74,7 +74,7 @@ EXAMPLES = [
 
 
 @pytest.mark.parametrize("record", EXAMPLES, ids=lambda one: type(one).__name__)
-def test_a_record_comes_back_as_it_was(record: r.Metadata) -> None:
+def test_a_record_comes_back_as_it_was(record: r.MetadataRecord) -> None:
     assert r.decode(r.encode(record)) == record
 
 
@@ -116,7 +116,7 @@ def test_any_bytes_are_a_record_or_refused(value: bytes) -> None:
 
 
 @pytest.mark.parametrize("record", EXAMPLES, ids=lambda one: type(one).__name__)
-def test_a_record_that_was_cut_short_is_refused(record: r.Metadata) -> None:
+def test_a_record_that_was_cut_short_is_refused(record: r.MetadataRecord) -> None:
     whole = r.encode(record)
     for size in range(len(whole)):
         with pytest.raises(WireError):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.controller.state.records import ConfigRecord, Metadata, encode
+from odradek.core.controller.state.records import ConfigRecord, MetadataRecord, encode
 from odradek.core.metadata.tail import Tail, TailBatch, read
 from odradek.core.raft.control import SnapshotFooterRecord, build_control
 from odradek.core.records.build import Record, build
@@ -13,7 +13,7 @@ def setting(value: str) -> ConfigRecord:
     return ConfigRecord(resource_type=2, resource_name="t", name="retention.ms", value=value)
 
 
-def said(base: int, *records: Metadata) -> bytearray:
+def said(base: int, *records: MetadataRecord) -> bytearray:
     found = [Record(base + at, 0, None, encode(record)) for at, record in enumerate(records)]
     return build(found, base_offset=base)
 

@@ -59,7 +59,7 @@ class MirrorDecision:
     def __init__(self, view: View) -> None:
         self.view = view
         self.image = view.image
-        self.records: list[r.Metadata] = []
+        self.records: list[r.MetadataRecord] = []
         self.changed: dict[str, MirrorRecord] = {}
         """The new record of each topic that this request changes, by topic name."""
         self.missing: list[w.MirrorChange] = []
@@ -215,7 +215,7 @@ class MirrorDecision:
             result.error_code, result.error_message = refused.code, refused.message
         return result
 
-    def all_records(self) -> tuple[r.Metadata, ...]:
+    def all_records(self) -> tuple[r.MetadataRecord, ...]:
         """Return the metadata records of the decision. The cluster's first mirror generation also moves its producer
         ids to a randomly chosen range."""
         if self.generation == self.first_generation:
@@ -285,7 +285,7 @@ def checkpoint(view: View, request: w.CheckpointMirrorsRequest) -> Decision[w.Ch
         if _is_current(image, partition, entry):
             updated[partition] = _stored(image.mirrors.partition(partition), partition, entry)
 
-    records: list[r.Metadata] = list(updated.values())
+    records: list[r.MetadataRecord] = list(updated.values())
     for topic_id in {partition.topic_id: None for partition, record in updated.items() if record.sealed_epoch >= 0}:
         partitions = [TopicPartition(topic_id, n) for n in range(len(image.topics_by_id[topic_id].partitions))]
         if all((updated.get(member) or image.mirrors.partition(member)).sealed_epoch >= 0 for member in partitions):

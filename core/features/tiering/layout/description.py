@@ -22,7 +22,7 @@ from odradek.core.base.work import Sliced
 from odradek.core.config.broker import BROKER
 from odradek.core.controller.state import records
 from odradek.core.controller.state.image import BROKER_RESOURCE, Image
-from odradek.core.controller.state.records import ConfigRecord, Metadata
+from odradek.core.controller.state.records import ConfigRecord, MetadataRecord
 from odradek.core.features.tiering.layout.formats import DamagedObject, checked_body, with_crc
 from odradek.core.security.sasl.records import DelegationTokenRecord
 from odradek.core.types import Buffer, Offset, TopicPartition, WallMs
@@ -130,7 +130,7 @@ def encoding_cluster(cluster: DescribedCluster) -> Sliced[bytes]:
     return with_crc(_CLUSTER_MAGIC, bytes(body))
 
 
-def _without_secrets(image: Image) -> Iterator[Metadata]:
+def _without_secrets(image: Image) -> Iterator[MetadataRecord]:
     for record in image.records():
         if isinstance(record, ConfigRecord) and record.resource_type == BROKER_RESOURCE:
             if record.name in BROKER and not BROKER[record.name].sensitive:
