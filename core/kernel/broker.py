@@ -398,8 +398,8 @@ class Broker:
 
     def reply(self, call: Call, body: object, out: Out) -> None:
         """Send the response to a call, after those to earlier calls of its connection."""
-        for amend in call.response_hooks:
-            amend(call, body, out)
+        for hook in call.response_hooks:
+            hook(call, body, out)
         call.session.finish(call, encode_response(call.api_key, call.version, call.correlation_id, body), out)
 
     def serve_own(self, call: Call, now: Now, out: Out) -> None:

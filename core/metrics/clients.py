@@ -12,7 +12,7 @@ from odradek.core.connections.session import Session
 from odradek.core.kernel.broker import Broker
 from odradek.core.metrics.metric import Kind, Labels, Metric, Source, Table
 from odradek.core.replica.topic import Topic
-from odradek.core.requests.fetch.replica_view import BY_CLIENTS, BY_REPLICAS
+from odradek.core.requests.fetch.replica_view import FETCH_CONSUMER, FETCH_FOLLOWER
 from odradek.core.wire.registry import APIS
 
 COUNTER = Kind.COUNTER
@@ -132,10 +132,10 @@ def requests(source: Source) -> Iterator[RequestCount]:
         add(APIS[api.key].name, api.version, api.count)
         if api.key == FETCH and for_clients.get((FETCH, api.version)) is api:
             replicas = broker.replica_fetches.get(api.version, 0)
-            add(BY_REPLICAS, api.version, replicas)
-            add(BY_CLIENTS, api.version, api.count - replicas)
+            add(FETCH_FOLLOWER, api.version, replicas)
+            add(FETCH_CONSUMER, api.version, api.count - replicas)
         elif api.key == FETCH:
-            add(BY_REPLICAS, api.version, api.count)
+            add(FETCH_FOLLOWER, api.version, api.count)
     return (RequestCount(name, version, count) for (name, version), count in counts.items())
 
 

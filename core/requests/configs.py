@@ -19,9 +19,9 @@ from odradek.core.controller.topics.settings import AlterConfigsResult, Replaced
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
 from odradek.core.requests import loggers
-from odradek.core.requests.decisions import settle
+from odradek.core.requests.decisions import decide_and_respond
 from odradek.core.requests.loggers import BROKER_LOGGER
-from odradek.core.requests.mirror_guard import REFUSAL, is_closed_to, is_fixed
+from odradek.core.requests.mirror_guard import MIRROR_REFUSAL, is_fixed_in_mirror, is_protected_mirror
 from odradek.core.requests.store_reloads import StoreReload, is_reload
 from odradek.core.types import NODE_STATE, Now
 from odradek.core.wire.configs import (
@@ -100,7 +100,7 @@ def list_resources(broker: Broker, call: Call, now: Now, out: Out) -> None:
 def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle an AlterConfigs request (key 33)."""
     body: AlterConfigsRequest = call.body
-    blank = _blank(body.resources)
+    placeholder = _placeholder_results(body.resources)
 
     def decide(controller: Controller) -> Decision[tuple[AlterConfigsResult, ...]]:
         refusals = _mirror_refusals(controller, call, body.resources)  # It resets the settings that it does not name.
@@ -108,7 +108,7 @@ def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
         decision = controller.alter_configs(wanted, body.validate_only)
         return Decision(decision.records, (*decision.reply, *refusals.values()))
 
-    settle(broker, call, decide, blank, _altered, now, out)
+    decide_and_respond(broker, call, decide, placeholder, _altered, now, out)
 
 
 def _key(resource: ReplacedResource | ResourceChange) -> tuple[int, str]:
@@ -120,9 +120,10 @@ def _mirror_refusals(
 ) -> dict[tuple[int, str], AlterConfigsResult]:
     """Return an error result for each of these resources that is a mirrored topic which this client may not change."""
     return {
-        _key(resource): AlterConfigsResult(ErrorCode.POLICY_VIOLATION, REFUSAL, *_key(resource))
+        _key(resource): AlterConfigsResult(ErrorCode.POLICY_VIOLATION, MIRROR_REFUSAL, *_key(resource))
         for resource in resources
-        if resource.resource_type == TOPIC_RESOURCE and is_closed_to(call, controller.image, resource.resource_name)
+        if resource.resource_type == TOPIC_RESOURCE
+        and is_protected_mirror(call, controller.image, resource.resource_name)
     }
 
 
@@ -162,16 +163,20 @@ def incremental_alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
     if only_loggers(body):
         _send_changes(broker, call, loggers.change(broker, body.resources, body.validate_only, out), out)
         return
-    blank = _blank(body.resources)
+    placeholder = _placeholder_results(body.resources)
 
     def decide(controller: Controller) -> Decision[tuple[AlterConfigsResult, ...]]:
-        guarded = [resource for resource in body.resources if any(is_fixed(config.name) for config in resource.configs)]
+        guarded = [
+            resource
+            for resource in body.resources
+            if any(is_fixed_in_mirror(config.name) for config in resource.configs)
+        ]
         refusals = _mirror_refusals(controller, call, guarded)
         wanted = [resource for resource in body.resources if _key(resource) not in refusals]
         decision = controller.incremental_alter_configs(wanted, body.validate_only)
         return Decision(decision.records, (*decision.reply, *refusals.values()))
 
-    settle(broker, call, decide, blank, _changed, now, out)
+    decide_and_respond(broker, call, decide, placeholder, _changed, now, out)
 
 
 def is_for_this_node(body: IncrementalAlterConfigsRequest) -> bool:
@@ -197,7 +202,7 @@ def _send_changes(broker: Broker, call: Call, results: Sequence[AlterConfigsResu
     broker.reply(call, IncrementalAlterConfigsResponse(responses=responses), out)
 
 
-def _blank(resources: Sequence[ReplacedResource | ResourceChange]) -> tuple[AlterConfigsResult, ...]:
+def _placeholder_results(resources: Sequence[ReplacedResource | ResourceChange]) -> tuple[AlterConfigsResult, ...]:
     """Return a placeholder result without an error for each resource. If the controller cannot decide the request at
     all, the response is built from these placeholders and that error code."""
     return tuple(

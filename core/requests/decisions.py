@@ -72,11 +72,11 @@ class DecisionCall:
 Decide = Callable[[Controller], Decision[Any]]
 
 
-def settle(
+def decide_and_respond(
     broker: Broker,
     call: Call,
     decide: Decide,
-    blank: Any,
+    placeholder: Any,
     responder: Responder,
     now: Now,
     out: Out,
@@ -87,7 +87,7 @@ def settle(
     committed and have reached the live brokers, `responder` sends the decision's reply (see `DecisionCall`).
 
     If the request is rejected as a whole, for example because this node is not the active controller, `responder` gets
-    the error code, and the placeholder `blank` in place of the reply. `has_written` means that earlier decisions were
+    the error code, and `placeholder` in place of the reply. `has_written` means that earlier decisions were
     made for this request, which the brokers must know too. The response waits for the brokers at most `spread_ms`, by
     default `SPREAD_MS`.
     """
@@ -96,7 +96,7 @@ def settle(
     try:
         decision = _decide(broker, call, decide, out)
     except Refused as refused:
-        responder(broker, call, blank, refused.code, out)
+        responder(broker, call, placeholder, refused.code, out)
         return
     deciding = DecisionCall(
         broker, call, responder, decision.reply, spread_ms if decision.records or has_written else 0
@@ -106,13 +106,13 @@ def settle(
 
 def respond(broker: Broker, call: Call, decide: Decide, now: Now, out: Out, spread_ms: int = 0) -> None:
     """Run `decide` on the active controller, and send its reply unchanged as the response once its metadata records are
-    committed (see `settle`). An error rejects the whole request."""
+    committed (see `decide_and_respond`). An error rejects the whole request."""
     try:
         decision = _decide(broker, call, decide, out)
     except Refused as refused:
         broker.reply(call, _failure(call, refused.code, refused.message), out)
         return
-    deciding = DecisionCall(broker, call, _whole, decision.reply, spread_ms if decision.records else 0)
+    deciding = DecisionCall(broker, call, _respond_with_reply, decision.reply, spread_ms if decision.records else 0)
     _propose(deciding, decision, now, out)
 
 
@@ -150,7 +150,7 @@ def _propose(deciding: DecisionCall, decision: Decision[Any], now: Now, out: Out
         deciding.failed(refused.code, now, out)
 
 
-def _whole(broker: Broker, call: Call, reply: Any, code: ErrorCode | None, out: Out) -> None:
+def _respond_with_reply(broker: Broker, call: Call, reply: Any, code: ErrorCode | None, out: Out) -> None:
     broker.reply(call, reply if code is None else _failure(call, code, None), out)
 
 

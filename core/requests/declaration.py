@@ -5,13 +5,13 @@ here: a new API cannot be declared without a decision on each, and an exemption 
 `requests/serving.py` builds what a node serves from the declarations and from nothing else.  The reference pages are
 made from them too.
 
-An *entry* is one item in the list that a request carries, such as a topic of CreateTopics. *Pieces* are the shorter
-requests into which a long list is split (`InPieces`).
+An *entry* is one item in the list that a request carries, such as a topic of CreateTopics. *Sub-requests* are the
+shorter requests into which a long list is split (`InSubRequests`).
 
 The declarations stand in `requests/apis.py` and in the `apis.py` of each feature.  A client's request meets the rules
 in this order:
 
-    quota ▶ order on the connection ▶ pieces ▶ rights ▶ forwarding ▶ feature level ▶ quota on partitions
+    quota ▶ order on the connection ▶ sub-requests ▶ rights ▶ forwarding ▶ feature level ▶ quota on partitions
           ▶ audit log ▶ handler
 
 The declared rights and quotas are those of clients. `requests/node_traffic.py` decides which requests are traffic
@@ -96,9 +96,9 @@ FIRST_RELEASE: Final = AnyLevel("the first release had it")
 STORES_NOTHING: Final = AnyLevel("it stores nothing")
 
 
-class InPieces(NamedTuple):
+class InSubRequests(NamedTuple):
     """Declares that a request with a long list of entries is split into several short requests. The handler gets them
-    one at a time, with other clients served in between (`requests/pieces.py`)."""
+    one at a time, with other clients served in between (`requests/sub_requests.py`)."""
 
     entry_work: int
     """The work of one entry, in about microseconds.  Where topics contain partitions, an entry is a partition."""
@@ -170,7 +170,7 @@ class Api(NamedTuple):
     requests need has its condition in `Need.when`."""
     quota: Quota | PartitionQuota | Exempt
     level: Level | AnyLevel
-    work: InPieces | BoundedBy
+    work: InSubRequests | BoundedBy
     order: Order
     audit: Audited | NotAudited
     advertised_if: Callable[[Broker], bool] | None = None
@@ -199,7 +199,7 @@ def by_key(apis: tuple[Api, ...], listeners: Listeners) -> dict[int, Api]:
             assert api.answered_by.controller, f"{name} changes partitions, which only the controller can charge"
         if api.listeners is Listeners.CONTROLLERS:
             assert api.quota is BETWEEN_NODES, f"{name} declares a quota that no listener applies"
-            assert isinstance(api.work, BoundedBy), f"{name} declares pieces, which only clients' requests are cut into"
+            assert isinstance(api.work, BoundedBy), f"{name} is split, but only clients' requests can be"
         else:
             assert api.quota is not BETWEEN_NODES, f"{name} is served to clients, so it needs a quota"
         served[int(api.key)] = api

@@ -15,7 +15,7 @@ from odradek.core.connections.session import Call, HeldCall, Session
 from odradek.core.kernel.broker import Broker
 from odradek.core.limits import MIB
 from odradek.core.requests import clock_wait, node_traffic, versions
-from odradek.core.requests.fetch.replica_view import BY_CLIENTS
+from odradek.core.requests.fetch.replica_view import FETCH_CONSUMER
 from odradek.core.requests.fetch.tail import TailFetch
 from odradek.core.requests.produce import fast as fast_produce
 from odradek.core.requests.produce.fast import ExpectedProduce
@@ -72,17 +72,17 @@ def receive(broker: Broker, session: Session, frame: memoryview, now: Now, out: 
         broker.throttler.charge(call, served.quota, len(frame), out)
     served.calls_until_timed -= 1
     if not served.calls_until_timed:
-        session.time(served, call, BY_CLIENTS if key == FETCH else APIS[key].name)
+        session.time(served, call, FETCH_CONSUMER if key == FETCH else APIS[key].name)
     if may_wait and clock_wait.hold(broker, call, served, now):
         return
     if key == PRODUCE:
-        fast_produce.learn(broker, call, served, len(frame))
+        fast_produce.learn_form(broker, call, served, len(frame))
     calls = session.calls
-    if calls[0] is not call and (beside := served.overtakes) is not None:
+    if calls[0] is not call and (overtakes := served.overtakes) is not None:
         # If the previous call of the same API did not have to wait, this one need not wait either.
-        follows_same_api = calls[-2].api_key == key and not session.held and key in beside
-        if not follows_same_api and session.must_wait(call, beside):
-            session.held[call] = HeldCall(served.handler, beside)
+        follows_same_api = calls[-2].api_key == key and not session.held and key in overtakes
+        if not follows_same_api and session.must_wait(call, overtakes):
+            session.held[call] = HeldCall(served.handler, overtakes)
             return
     served.handler(broker, call, now, out)
 

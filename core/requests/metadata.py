@@ -55,12 +55,12 @@ TOO_FEW_MS = 3_000
 """How long clients retry FindCoordinator while there are too few brokers for the coordinator's topic, before they get a
 final error."""
 
-TOO_FEW = (
+TOO_FEW_BROKERS = (
     "{} cannot be used: {}.replication.factor is larger than the number of brokers: start more brokers, or set a"
     " smaller factor and restart"
 )
 
-COORDINATED = {
+COORDINATOR_TOPICS = {
     GROUP_KEY: (OFFSETS_TOPIC, shard_of, "consumer groups", "offsets.topic"),
     TRANSACTION_KEY: (TRANSACTIONS_TOPIC, txn_shard_of, "transactions", "transaction.state.log"),
     SHARE_KEY: (SHARE_STATE_TOPIC, txn_shard_of, "share groups", "share.coordinator.state.topic"),
@@ -369,7 +369,11 @@ def find_coordinator(broker: Broker, call: Call, now: Now, out: Out) -> None:
     body: FindCoordinatorRequest = call.body
     usable = body.key_type != TRANSACTION_KEY or level.reached(broker.metadata.image, level.TRANSACTIONS)
     usable = usable and (body.key_type != SHARE_KEY or _knows_share_keys(broker, call))
-    if usable and body.key_type in COORDINATED and (name := COORDINATED[body.key_type][0]) not in broker.topics:
+    if (
+        usable
+        and body.key_type in COORDINATOR_TOPICS
+        and (name := COORDINATOR_TOPICS[body.key_type][0]) not in broker.topics
+    ):
         create_missing(broker, call, [name], _found, now, out)
     else:
         _found(broker, call, {}, out)
@@ -384,7 +388,7 @@ def _found(broker: Broker, call: Call, errors: dict[str, ErrorCode], out: Out) -
     body: FindCoordinatorRequest = call.body
     keys = body.coordinator_keys if call.version >= 4 else (body.key,)
     coordinators = tuple(_coordinator(broker, call, key, body.key_type) for key in keys)
-    if body.key_type in COORDINATED:
+    if body.key_type in COORDINATOR_TOPICS:
         _explain(broker, call, coordinators, errors, out)
     if call.version >= 4:
         broker.reply(call, FindCoordinatorResponse(coordinators=coordinators), out)
@@ -409,7 +413,7 @@ def _explain(
     More brokers may be about to start, so at first clients get a retriable error.  After `TOO_FEW_MS` they get an error
     that every client treats as final.  Kafka lets them retry without end.
     """
-    name, _, feature, prefix = COORDINATED[call.body.key_type]
+    name, _, feature, prefix = COORDINATOR_TOPICS[call.body.key_type]
     reported = broker.uncreated_reported
     if errors.get(name) != ErrorCode.INVALID_REPLICATION_FACTOR:
         if name in reported and name in broker.topics:
@@ -422,7 +426,7 @@ def _explain(
         for coordinator in coordinators:
             coordinator.error_message = f"{name} is created when {factor} brokers run: start those that are stopped"
         return
-    why = TOO_FEW.format(feature, prefix)
+    why = TOO_FEW_BROKERS.format(feature, prefix)
     if name not in reported and call.received - broker.uncreated.setdefault(name, call.received) >= TOO_FEW_MS * MS:
         reported[name] = None
         out.note(why, level="error", factor=factor, brokers=brokers)
@@ -441,7 +445,7 @@ def _coordinator(broker: Broker, call: Call, key: str, key_type: int) -> Coordin
         # The only error that is final for every client; librdkafka also shows the message.
         refusal.error_code, refusal.error_message = ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, refused.message
         return refusal
-    if key_type not in COORDINATED:
+    if key_type not in COORDINATOR_TOPICS:
         refusal.error_code = ErrorCode.INVALID_REQUEST
         refusal.error_message = f"key type {key_type} is not supported, only types 0 to 2 are"
         return refusal
@@ -449,7 +453,7 @@ def _coordinator(broker: Broker, call: Call, key: str, key_type: int) -> Coordin
         refusal.error_code = ErrorCode.INVALID_REQUEST
         refusal.error_message = "key type 2 needs version 6, share.version=1, and a key like group:topicId:partition"
         return refusal
-    name, partition_of, _, _ = COORDINATED[key_type]
+    name, partition_of, _, _ = COORDINATOR_TOPICS[key_type]
     topic = broker.metadata.image.topics.get(name)
     leader = NO_LEADER if topic is None else topic.partitions[partition_of(key, len(topic.partitions))].leader
     for node, host, port, _ in broker.broker_addresses(call.session):

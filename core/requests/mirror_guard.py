@@ -12,15 +12,17 @@ from odradek.core.config.topic import ACCEPTED
 from odradek.core.connections.session import Call
 from odradek.core.controller.state.image import Image
 
-REFUSAL: Final = "The topic is a mirror, or is being restored: make this change at its source, or after its promotion."
+MIRROR_REFUSAL: Final = (
+    "The topic is a mirror, or is being restored: make this change at its source, or after its promotion."
+)
 
 
-def is_fixed(setting_name: str) -> bool:
+def is_fixed_in_mirror(setting_name: str) -> bool:
     """Whether only the mirror may change this setting of a mirrored topic."""
     return setting_name in ACCEPTED and ACCEPTED[setting_name].fixed_in_mirror
 
 
-def is_closed_to(call: Call, image: Image, topic_name: str) -> bool:
+def is_protected_mirror(call: Call, image: Image, topic_name: str) -> bool:
     """Whether the topic is being mirrored, and the request does not come from a mirror."""
     topic = image.topics.get(topic_name)
     mirror = None if topic is None else image.mirrors.topics.get(topic.topic_id)

@@ -47,11 +47,11 @@ EARLIEST_LOCAL = -4
 LATEST_TIERED = -5
 EARLIEST_PENDING_UPLOAD = -6
 
-SINCE = {MAX_TIMESTAMP: 7, EARLIEST_LOCAL: 8, LATEST_TIERED: 9, EARLIEST_PENDING_UPLOAD: 11}
+FIRST_VERSION_OF = {MAX_TIMESTAMP: 7, EARLIEST_LOCAL: 8, LATEST_TIERED: 9, EARLIEST_PENDING_UPLOAD: 11}
 """The first version of ListOffsets that has each special timestamp. An earlier version gets UNSUPPORTED_VERSION
 (KIP-734, KIP-405, KIP-1005, KIP-1023)."""
 
-STARTS = (EARLIEST, EARLIEST_LOCAL)
+START_TIMESTAMPS = (EARLIEST, EARLIEST_LOCAL)
 """The special timestamps whose results do not depend on records that are being written."""
 
 EPOCH_SINCE = 4
@@ -75,21 +75,32 @@ class ListOffsetsCall:
     """This is a ListOffsets request in progress (see `work.Task`). It first resolves the partitions that need no reads,
     and then runs the lookups by time, one after the other."""
 
-    __slots__ = ("behind", "broker", "budget", "call", "late", "lookups", "partial", "reading", "response", "unseen")
+    __slots__ = (
+        "broker",
+        "budget",
+        "call",
+        "catching_up_leaders",
+        "is_timed_out",
+        "lookups",
+        "partial",
+        "reading",
+        "response",
+        "unexamined",
+    )
 
     def __init__(self, broker: Broker, call: Call) -> None:
         self.broker = broker
         self.call = call
         self.response = ListOffsetsResponse()
-        self.unseen: deque[tuple[str, ListOffsetsPartition, ListOffsetsPartitionResponse]] = deque()
+        self.unexamined: deque[tuple[str, ListOffsetsPartition, ListOffsetsPartitionResponse]] = deque()
         """The partitions that have not been examined yet: topic name, request and result."""
         self.lookups: deque[tuple[Leader, RecordSearch, ListOffsetsPartitionResponse]] = deque()
         """The lookups by time that are not finished. The first is in progress."""
-        self.behind: dict[Leader, None] = {}
+        self.catching_up_leaders: dict[Leader, None] = {}
         """The leaders that were still catching up when their partitions were examined (KIP-207)."""
         self.reading: tuple[int, Probe] | None = None
         """The ticket and the range of the file read in progress."""
-        self.late = False
+        self.is_timed_out = False
         """Whether the time to wait for the object store is over."""
         self.partial: Sliced[Any] | None = None
         """The unfinished search in the records of a batch, if the scheduler interrupted it to serve other requests;
@@ -106,19 +117,19 @@ class ListOffsetsCall:
         """Run the request's lookups one after the other, and respond when none is left. Returns False if the
         scheduler's work budget ran out first, so that it must call again; True if the response is sent, or the task
         waits for a read."""
-        broker, call, unseen = self.broker, self.call, self.unseen
-        turns = broker.scheduler
-        while unseen:
-            name, requested, result = unseen.popleft()
+        broker, call, unexamined = self.broker, self.call, self.unexamined
+        scheduler = broker.scheduler
+        while unexamined:
+            name, requested, result = unexamined.popleft()
             try:
                 _resolve_partition(broker, call, name, requested, result, self)
             except Refused as refused:
                 result.error_code = refused.code
-            turns.left -= PARTITION_WORK
-            if turns.left <= 0 and unseen:
+            scheduler.left -= PARTITION_WORK
+            if scheduler.left <= 0 and unexamined:
                 return False
         while self.lookups and self.reading is None:
-            if turns.left <= 0:
+            if scheduler.left <= 0:
                 return False
             try:
                 done = self._look_up(*self.lookups[0], out)
@@ -129,7 +140,7 @@ class ListOffsetsCall:
             if done:
                 self.lookups.popleft()
                 self.partial = None
-            turns.left -= PARTITION_WORK
+            scheduler.left -= PARTITION_WORK
         if self.reading is None:
             broker.unpark(call)
             broker.reply(call, self.response, out)
@@ -139,8 +150,10 @@ class ListOffsetsCall:
         """Wait for a download from the object store, and return True. If the timeout has passed or the object is lost,
         set the lookup's error and return False."""
         broker, call = self.broker, self.call
-        if self.late or awaited.download.broken:
-            self.lookups[0][2].error_code = ErrorCode.REQUEST_TIMED_OUT if self.late else ErrorCode.KAFKA_STORAGE_ERROR
+        if self.is_timed_out or awaited.download.broken:
+            self.lookups[0][2].error_code = (
+                ErrorCode.REQUEST_TIMED_OUT if self.is_timed_out else ErrorCode.KAFKA_STORAGE_ERROR
+            )
             return False
         awaited.wait(self)
         own_ms = call.body.timeout_ms if call.version >= TIMEOUT_SINCE else 0
@@ -178,7 +191,7 @@ class ListOffsetsCall:
             result.error_code = ErrorCode.REQUEST_TIMED_OUT
         elif step is not None:
             _set_result(result, step.offset, step.timestamp, step.leader_epoch, self.call.version)
-        elif leader in self.behind:
+        elif leader in self.catching_up_leaders:
             # The leader was still catching up when the lookup began, even if it is not any more.
             result.error_code = not_available(self.call.version)
         elif self.call.version == 0:
@@ -188,11 +201,11 @@ class ListOffsetsCall:
 
     def _search(self, leader: Leader, lookup: RecordSearch, candidate: CandidateBatch, out: Out) -> None:
         """Search the records of a candidate batch until the search ends or the work budget of this turn is used up."""
-        turns = self.broker.scheduler
-        before = turns.spent
+        scheduler = self.broker.scheduler
+        before = scheduler.spent
         self.partial = self.partial or candidate.search(self.broker.limits.decompressed_bytes_max)
         try:
-            record = turns.compute(self.partial)
+            record = scheduler.compute(self.partial)
         except Interrupted:
             return
         except Refused as refused:
@@ -200,7 +213,7 @@ class ListOffsetsCall:
             out.note(UNREADABLE_BATCH, level="warning", log=leader.log.name, offset=offset, why=refused.message)
             record = candidate.first_record()
         finally:
-            self.budget -= turns.spent - before + READ_WORK
+            self.budget -= scheduler.spent - before + READ_WORK
         self.partial = None
         lookup.searched(record)
 
@@ -223,7 +236,7 @@ class ListOffsetsCall:
     def expire(self, now: Now, out: Out) -> None:
         """Time out the lookups that wait for the object store. Reads of files have no time limit, because they always
         end."""
-        self.late = True
+        self.is_timed_out = True
         self.arrived(now, out)
 
     def abandon(self, out: Out) -> None:
@@ -244,7 +257,7 @@ def list_offsets(broker: Broker, call: Call, now: Now, out: Out) -> None:
         broker.local_leader(topic.name, requested.partition_index)
         for topic in body.topics
         for requested in topic.partitions
-        if requested.timestamp not in STARTS
+        if requested.timestamp not in START_TIMESTAMPS
     ]
     timeout_ms = body.timeout_ms if call.version >= TIMEOUT_SINCE else COMMIT_WAIT_MS
     then: Handler = _list
@@ -270,7 +283,7 @@ def _list(broker: Broker, call: Call, now: Now, out: Out) -> None:
             if twice and (topic.name, requested.partition_index) in twice:
                 result.error_code = ErrorCode.INVALID_REQUEST
             else:
-                task.unseen.append((topic.name, requested, result))
+                task.unexamined.append((topic.name, requested, result))
         topics.append(_topic_response(name=topic.name, partitions=tuple(results)))
     task.response.topics = tuple(topics)
     task.schedule(now, out)
@@ -302,7 +315,7 @@ def _resolve_partition(
 ) -> None:
     """Fill in the result for one partition, or queue a lookup in its files. Raises Refused."""
     timestamp = requested.timestamp
-    if timestamp < EARLIEST and (timestamp not in SINCE or call.version < SINCE[timestamp]):
+    if timestamp < EARLIEST and (timestamp not in FIRST_VERSION_OF or call.version < FIRST_VERSION_OF[timestamp]):
         raise Refused(ErrorCode.UNSUPPORTED_VERSION)
     leader = broker.leader_of(name, requested.partition_index)
     check(leader, requested.current_leader_epoch)
@@ -315,7 +328,7 @@ def _resolve_partition(
         # An earlier leader may have reported a later end, or a larger timestamp beyond this high watermark (KIP-207).
         if timestamp in (LATEST, MAX_TIMESTAMP):
             raise Refused(not_available(call.version))
-        task.behind[leader] = None
+        task.catching_up_leaders[leader] = None
     if timestamp == LATEST:
         _end(result, end, leader, requested, call.version)
     elif log.config.tiered and timestamp in (EARLIEST, LATEST_TIERED, EARLIEST_PENDING_UPLOAD) and call.version:
@@ -323,7 +336,7 @@ def _resolve_partition(
     elif log.tier is not None and (timestamp >= 0 or timestamp == MAX_TIMESTAMP):
         lookup = broker.features.remote_storage().lookup(log, timestamp if timestamp >= 0 else None, end)
         task.lookups.append((leader, lookup, result))
-    elif timestamp in STARTS:
+    elif timestamp in START_TIMESTAMPS:
         _end(result, log.start, leader, requested, call.version)
     elif timestamp == MAX_TIMESTAMP:
         task.lookups.append((leader, log.by_max_time(end), result))

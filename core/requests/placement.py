@@ -18,7 +18,7 @@ from odradek.core.metadata.converted_addresses import with_tested_addresses
 from odradek.core.metadata.elections import Callback
 from odradek.core.raft.conversion import converted_voters
 from odradek.core.raft.reconfig import FEATURE as QUORUM_FEATURE
-from odradek.core.requests.decisions import SPREAD_MS, controller_of, respond, settle
+from odradek.core.requests.decisions import SPREAD_MS, controller_of, decide_and_respond, respond
 from odradek.core.types import Now
 from odradek.core.wire.features import UpdateFeaturesResponse
 from odradek.core.wire.narrowing import narrowed
@@ -51,7 +51,7 @@ def elect_leaders(broker: Broker, call: Call, now: Now, out: Out) -> None:
     moved = {move.partition for move in wanted}
 
     def decide(now: Now, out: Out) -> None:
-        settle(
+        decide_and_respond(
             broker,
             call,
             lambda controller: controller.elect_leaders(call.body, moved),

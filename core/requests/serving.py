@@ -16,8 +16,8 @@ from odradek.core.connections.throttling import Exempt, Meter, Quota
 from odradek.core.controller.state import level
 from odradek.core.errors import Refused
 from odradek.core.kernel.broker import Broker, Handler
-from odradek.core.requests import forward, mutations, pieces
-from odradek.core.requests.declaration import Api, InPieces, Lazy, Level, Listeners, PartitionQuota
+from odradek.core.requests import forward, mutations, sub_requests
+from odradek.core.requests.declaration import Api, InSubRequests, Lazy, Level, Listeners, PartitionQuota
 from odradek.core.requests.node_traffic import node_form
 from odradek.core.requests.versions import served_range
 from odradek.core.types import Now
@@ -34,8 +34,8 @@ def for_clients(apis: Mapping[int, Api], config: BrokerConfig) -> Handlers:
         quota = _quota(api)
         for version in _versions(key):
             handler = _guarded(api, version, routed, config)
-            if isinstance(api.work, InPieces):
-                handler = pieces.in_pieces(api, api.work.entry_work, handler)
+            if isinstance(api.work, InSubRequests):
+                handler = sub_requests.in_sub_requests(api, api.work.entry_work, handler)
             served = table[key, version] = ServedApi(key, version, handler, overtakes)
             served.quota = quota
             if form := node_form(api, version, Listeners.CLIENTS):

@@ -69,8 +69,8 @@ class SplicedResponse:
     def send(self, response: Any, out: Out) -> None:
         """Send the whole response: all collected entries, and the other fields of `response`."""
         call = self._call
-        for amend in call.response_hooks:
-            amend(call, response, out)
+        for hook in call.response_hooks:
+            hook(call, response, out)
         self.add(response)
         empty = self._encoded(response)
         chunks = [empty]
@@ -103,26 +103,26 @@ class ListedResponse(NamedTuple):
     """Builds a response that has the given entries at `path`."""
 
 
-def fits_turn(turns: Scheduler, work: int) -> bool:
+def fits_turn(scheduler: Scheduler, work: int) -> bool:
     """Return whether the scheduler has enough budget left to build a response that takes `work` units right now. If so,
     the work is charged to it."""
-    if work > turns.left and work > IMMEDIATE_WORK_MAX:
+    if work > scheduler.left and work > IMMEDIATE_WORK_MAX:
         return False
-    turns.left -= work
+    scheduler.left -= work
     return True
 
 
 def reply_listed(broker: Broker, call: Call, listed: ListedResponse, work: int, out: Out) -> None:
     """Send the response that `listed` describes: at once if the scheduler has budget left for the expected `work`, and
     otherwise after building it in portions, with other requests served in between."""
-    turns = broker.scheduler
-    if fits_turn(turns, work):
+    scheduler = broker.scheduler
+    if fits_turn(scheduler, work):
         described = [listed.describe(item, out)[0] for item in listed.items()]
         broker.reply(call, listed.response(tuple([entry for entry in described if entry is not None])), out)
     elif not call.session.closing:
         task = ListingCall(broker, call, listed)
         if broker.park(call, task, None):
-            turns.add(call.session.conn, task)
+            scheduler.add(call.session.conn, task)
         else:
             close_for_bound(call.session, f"{broker.limits.parked_requests} requests wait at this node", out)
 
@@ -144,13 +144,13 @@ class ListingCall:
 
     def advance(self, now: Now, out: Out) -> bool:
         """Describe the next items of the list, until the work budget of this turn is used up."""
-        turns, listed, described = self.broker.scheduler, self.listed, []
+        scheduler, listed, described = self.broker.scheduler, self.listed, []
         if self.items is None:
             self.items = deque(listed.items())
-            turns.left -= len(self.items) // 2
-        while self.items and turns.left > 0:
+            scheduler.left -= len(self.items) // 2
+        while self.items and scheduler.left > 0:
             entry, work = listed.describe(self.items.popleft(), out)
-            turns.left -= work
+            scheduler.left -= work
             if entry is not None:
                 described.append(entry)
         self.spliced.add(listed.response(tuple(described)))

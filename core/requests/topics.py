@@ -19,8 +19,8 @@ from odradek.core.controller.state.names import INTERNAL_TOPICS, NAME_CHARS_MAX
 from odradek.core.controller.state.view import Decision
 from odradek.core.errors import ErrorCode, received_code
 from odradek.core.kernel.broker import Broker
-from odradek.core.requests.decisions import settle
-from odradek.core.requests.mirror_guard import REFUSAL, is_closed_to
+from odradek.core.requests.decisions import decide_and_respond
+from odradek.core.requests.mirror_guard import MIRROR_REFUSAL, is_protected_mirror
 from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
 from odradek.core.types import Now, TopicId
 from odradek.core.wire.topics import (
@@ -40,12 +40,12 @@ from odradek.core.wire.topics import (
 def create_topics(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle a CreateTopics request (key 19)."""
     body: CreateTopicsRequest = call.body
-    blank = tuple(CreatableTopicResult(name=topic.name) for topic in body.topics)
+    placeholder = tuple(CreatableTopicResult(name=topic.name) for topic in body.topics)
 
     def decide(controller: Controller) -> Decision[tuple[CreatableTopicResult, ...]]:
         return controller.create_topics(body.topics, body.validate_only, call.session.forwarding_id)
 
-    settle(broker, call, decide, blank, _created, now, out, body.timeout_ms)
+    decide_and_respond(broker, call, decide, placeholder, _created, now, out, body.timeout_ms)
 
 
 def _created(
@@ -65,12 +65,12 @@ def delete_topics(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle a DeleteTopics request (key 20)."""
     body: DeleteTopicsRequest = call.body
     topics = body.topics if call.version >= 6 else tuple(DeleteTopicState(name=name) for name in body.topic_names)
-    blank = tuple(DeletableTopicResult(name=topic.name, topic_id=topic.topic_id) for topic in topics)
-    settle(
+    placeholder = tuple(DeletableTopicResult(name=topic.name, topic_id=topic.topic_id) for topic in topics)
+    decide_and_respond(
         broker,
         call,
         lambda controller: controller.delete_topics(topics, now.wall),
-        blank,
+        placeholder,
         _deleted,
         now,
         out,
@@ -91,19 +91,19 @@ def _deleted(
 def create_partitions(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle a CreatePartitions request (key 37)."""
     body: CreatePartitionsRequest = call.body
-    blank = tuple(CreatePartitionsTopicResult(name=topic.name) for topic in body.topics)
+    placeholder = tuple(CreatePartitionsTopicResult(name=topic.name) for topic in body.topics)
 
     def decide(controller: Controller) -> Decision[tuple[CreatePartitionsTopicResult, ...]]:
-        closed = {topic.name: None for topic in body.topics if is_closed_to(call, controller.image, topic.name)}
+        closed = {topic.name: None for topic in body.topics if is_protected_mirror(call, controller.image, topic.name)}
         wanted = [topic for topic in body.topics if topic.name not in closed]
         decision = controller.create_partitions(wanted, body.validate_only)
         refusals = [
-            CreatePartitionsTopicResult(name=name, error_code=ErrorCode.POLICY_VIOLATION, error_message=REFUSAL)
+            CreatePartitionsTopicResult(name=name, error_code=ErrorCode.POLICY_VIOLATION, error_message=MIRROR_REFUSAL)
             for name in closed
         ]
         return Decision(decision.records, (*decision.reply, *refusals))
 
-    settle(broker, call, decide, blank, _grown, now, out, body.timeout_ms)
+    decide_and_respond(broker, call, decide, placeholder, _grown, now, out, body.timeout_ms)
 
 
 def _grown(

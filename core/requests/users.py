@@ -12,7 +12,7 @@ from odradek.core.connections.session import Call
 from odradek.core.controller.access import users
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
-from odradek.core.requests.decisions import settle
+from odradek.core.requests.decisions import decide_and_respond
 from odradek.core.security.sasl.scram import BY_CODE
 from odradek.core.types import Now
 from odradek.core.wire import scram as w
@@ -42,8 +42,10 @@ def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
 def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle an AlterUserScramCredentials request (key 51)."""
     body = call.body
-    blank = tuple(w.AlterUserScramCredentialsResult(user=name) for name in users.by_user(body))
-    settle(broker, call, lambda controller: controller.decide(users.alter, body), blank, _altered, now, out)
+    placeholder = tuple(w.AlterUserScramCredentialsResult(user=name) for name in users.by_user(body))
+    decide_and_respond(
+        broker, call, lambda controller: controller.decide(users.alter, body), placeholder, _altered, now, out
+    )
 
 
 def _altered(

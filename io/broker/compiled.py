@@ -30,7 +30,7 @@ _MODULES_BY_PACKAGE: Final = {
     "core.log.segments": "epochs index segment window",
     "core.records": "batch thin validate",
     "core.replica": "context fetcher follower followers following leader progress replicas subscription topic view",
-    "core.requests": "dispatch forward node_traffic pieces",
+    "core.requests": "dispatch forward node_traffic sub_requests",
     "core.requests.fetch": "consumer_tail follower_tail general handler replica_view sessionless tail views",
     "core.requests.produce": "fast general runs",
     "core.wire": "frames full_fetch plain_fetch primitives produce_form",

@@ -15,11 +15,11 @@ from odradek.sim.world.randomness import stream
 
 RESPONDS_FOR_THE_FIRST_PARTITION: Final = Edit(
     "odradek.core.requests.produce.general",
-    "        if self.outstanding.pop(index, None) is not None and not self.outstanding and not self.open:\n",
+    "        if self.outstanding.pop(index, None) is not None and not self.outstanding and not self.is_appending:\n",
     "        is_awaited = self.outstanding.pop(index, None) is not None\n"
-    "        if not self.open and (self.topics[1:] or self.topics[0].partition_responses[1:]):\n"
+    "        if not self.is_appending and (self.topics[1:] or self.topics[0].partition_responses[1:]):\n"
     "            self.outstanding.clear()\n"
-    "        if is_awaited and not self.outstanding and not self.open:\n",
+    "        if is_awaited and not self.outstanding and not self.is_appending:\n",
 )
 
 

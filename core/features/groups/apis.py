@@ -20,7 +20,7 @@ from odradek.core.requests.declaration import (
     Api,
     Audited,
     BoundedBy,
-    InPieces,
+    InSubRequests,
     Lazy,
     Level,
     Listeners,
@@ -188,7 +188,7 @@ APIS: Final = (
         quota=REQUEST_TIME, level=STORES_NOTHING, work=OWN_TURNS, order=IN_ORDER, audit=READS_ONLY),
     Api(ApiKey.DELETE_GROUPS, Lazy(_delete_groups), Listeners.CLIENTS, THIS_NODE,
         rights=(on_each_group(Operation.DELETE),),
-        quota=REQUEST_TIME, level=FIRST_RELEASE, work=InPieces(30), order=IN_ORDER, audit=AUDITED),
+        quota=REQUEST_TIME, level=FIRST_RELEASE, work=InSubRequests(30), order=IN_ORDER, audit=AUDITED),
 
     # Classic groups.
     Api(ApiKey.JOIN_GROUP, Lazy(_join_group), Listeners.CLIENTS, THIS_NODE,
@@ -208,7 +208,7 @@ APIS: Final = (
             on_each_group(Operation.DESCRIBE),
             checked_by_handler(Operation.DESCRIBE, ResourceType.TOPIC, "in a history, as release 0.3 requests it"),
         ),
-        quota=REQUEST_TIME, level=STORES_NOTHING, work=InPieces(30), order=IN_ORDER, audit=READS_ONLY),
+        quota=REQUEST_TIME, level=STORES_NOTHING, work=InSubRequests(30), order=IN_ORDER, audit=READS_ONLY),
     Api(ApiKey.DESCRIBE_GROUP_HISTORY, Lazy(_describe_group_history), Listeners.CLIENTS, THIS_NODE,
         rights=(
             on_group(Operation.DESCRIBE),
@@ -230,7 +230,7 @@ APIS: Final = (
             on_each_group(Operation.DESCRIBE),
             checked_by_handler(Operation.DESCRIBE, ResourceType.TOPIC, "that is assigned"),
         ),
-        quota=REQUEST_TIME, level=_CONSUMER_LEVEL, work=InPieces(30), order=IN_ORDER, audit=READS_ONLY),
+        quota=REQUEST_TIME, level=_CONSUMER_LEVEL, work=InSubRequests(30), order=IN_ORDER, audit=READS_ONLY),
 
     # Share groups (KIP-932).
     Api(ApiKey.SHARE_GROUP_HEARTBEAT, Lazy(_share_group_heartbeat), Listeners.CLIENTS, THIS_NODE,
@@ -244,7 +244,7 @@ APIS: Final = (
             on_each_group(Operation.DESCRIBE),
             checked_by_handler(Operation.DESCRIBE, ResourceType.TOPIC, "that is assigned"),
         ),
-        quota=REQUEST_TIME, level=_SHARE_LEVEL, work=InPieces(30), order=IN_ORDER, audit=READS_ONLY),
+        quota=REQUEST_TIME, level=_SHARE_LEVEL, work=InSubRequests(30), order=IN_ORDER, audit=READS_ONLY),
 
     # Streams groups (KIP-1071).
     Api(ApiKey.STREAMS_GROUP_HEARTBEAT, Lazy(_streams_group_heartbeat), Listeners.CLIENTS, THIS_NODE,
@@ -260,6 +260,6 @@ APIS: Final = (
             on_each_group(Operation.DESCRIBE),
             checked_by_handler(Operation.DESCRIBE, ResourceType.TOPIC, "of the topology"),
         ),
-        quota=REQUEST_TIME, level=_STREAMS_LEVEL, work=InPieces(30), order=IN_ORDER, audit=READS_ONLY),
+        quota=REQUEST_TIME, level=_STREAMS_LEVEL, work=InSubRequests(30), order=IN_ORDER, audit=READS_ONLY),
 )
 # fmt: on

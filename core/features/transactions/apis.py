@@ -21,7 +21,7 @@ from odradek.core.requests.declaration import (
     Api,
     Audited,
     BoundedBy,
-    InPieces,
+    InSubRequests,
     Lazy,
     Level,
     Listeners,
@@ -124,7 +124,7 @@ APIS: Final = (
             Need(Operation.DESCRIBE, ResourceType.TRANSACTIONAL_ID, "", Without.ENTRY),
             Need(Operation.DESCRIBE, ResourceType.TOPIC, "transaction_states.topics.topic", Without.HIDDEN),
         ),
-        quota=REQUEST_TIME, level=STORES_NOTHING, work=InPieces(10), order=IN_ORDER, audit=READS_ONLY),
+        quota=REQUEST_TIME, level=STORES_NOTHING, work=InSubRequests(10), order=IN_ORDER, audit=READS_ONLY),
     Api(ApiKey.LIST_TRANSACTIONS, Lazy(_list_transactions), Listeners.CLIENTS, THIS_NODE,
         rights=(
             Need(Operation.DESCRIBE, ResourceType.TRANSACTIONAL_ID, "transaction_states.transactional_id",

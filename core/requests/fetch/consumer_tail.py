@@ -8,9 +8,9 @@ from odradek.core.connections.fetch_sessions import CachedPartition, FetchSessio
 from odradek.core.connections.session import Call, Session
 from odradek.core.kernel.broker import Broker
 from odradek.core.replica.leader import Leader
-from odradek.core.requests.fetch.replica_view import BY_CLIENTS
+from odradek.core.requests.fetch.replica_view import FETCH_CONSUMER
 from odradek.core.requests.fetch.tail import TailFetch
-from odradek.core.requests.fetch.views import ANYWHERE, ClientView, visible_end
+from odradek.core.requests.fetch.views import ANY_REPLICA_VIEW, ClientView, visible_end
 from odradek.core.types import NO_EPOCH, Now
 
 
@@ -18,7 +18,7 @@ class ConsumerTailFetch(TailFetch):
     """This class serves the plain fetches of one consumer in a fetch session."""
 
     def __init__(self, broker: Broker, call: Call, session: FetchSession) -> None:
-        super().__init__(broker, call, broker.fetch_sessions, session, BY_CLIENTS)
+        super().__init__(broker, call, broker.fetch_sessions, session, FETCH_CONSUMER)
         self.checks_topics = broker.authorizer.enabled
         self._response_hooks = ()  # A consumer has only those of its quotas, which each fetch gets in `begin`.
 
@@ -27,15 +27,15 @@ class ConsumerTailFetch(TailFetch):
         were acknowledged before their commit."""
         return self.session.isolation_level == self._body.isolation_level and not self.broker.replicas.context.promised
 
-    def new_slot(self, leader: Leader, wanted: CachedPartition) -> Slot | None:
+    def new_slot(self, leader: Leader, cached: CachedPartition) -> Slot | None:
         """Return a slot, unless the consumer names another leader epoch, or wants its last epoch to be compared."""
-        requested = wanted.partition
+        requested = cached.partition
         if requested.current_leader_epoch not in (leader.epoch, NO_EPOCH) or requested.last_fetched_epoch != NO_EPOCH:
             return None
         return Slot(leader, leader, None, leader.log.traffic)
 
     def view(self) -> ClientView:
-        return ANYWHERE
+        return ANY_REPLICA_VIEW
 
     def begin(self, now: Now, out: Out) -> None:
         """Respond if a changed partition has committed records for the consumer, and otherwise begin to wait."""
@@ -43,12 +43,12 @@ class ConsumerTailFetch(TailFetch):
             self._apply_quotas(out)
         session = self.session
         has_records = False
-        for key, wanted in session.dirty.items():
-            slot = self.slot_of(key, wanted)
+        for key, cached in session.dirty.items():
+            slot = self.slot_of(key, cached)
             if slot is None:
                 self.general().begin(now, out)
                 return
-            if wanted.partition.fetch_offset < visible_end(slot.leader, self.reads_committed):
+            if cached.partition.fetch_offset < visible_end(slot.leader, self.reads_committed):
                 has_records = True
             else:
                 session.watch(slot.watched, key)

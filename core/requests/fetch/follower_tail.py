@@ -9,7 +9,7 @@ from odradek.core.connections.session import Call, Session
 from odradek.core.kernel.broker import Broker
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.progress import Progress
-from odradek.core.requests.fetch.replica_view import BY_REPLICAS, ReplicaView, report_fetch_offsets
+from odradek.core.requests.fetch.replica_view import FETCH_FOLLOWER, ReplicaView, report_fetch_offsets
 from odradek.core.requests.fetch.tail import TailFetch
 from odradek.core.requests.node_traffic import has_node_right
 from odradek.core.types import Now
@@ -19,7 +19,7 @@ class FollowerTailFetch(TailFetch):
     """This class serves the plain fetches of one follower, each of which reports how far the follower has got."""
 
     def __init__(self, broker: Broker, call: Call, session: FetchSession, view: ReplicaView) -> None:
-        super().__init__(broker, call, broker.replica_sessions, session, BY_REPLICAS)
+        super().__init__(broker, call, broker.replica_sessions, session, FETCH_FOLLOWER)
         self.repeats_high_watermarks = True
         self._node = view.node
         self._broker_epoch = view.epoch
@@ -31,10 +31,10 @@ class FollowerTailFetch(TailFetch):
             return False
         return not self.broker.authorizer.enabled or has_node_right(self.broker, connection)
 
-    def new_slot(self, leader: Leader, wanted: CachedPartition) -> Slot | None:
+    def new_slot(self, leader: Leader, cached: CachedPartition) -> Slot | None:
         """Return a slot if the leader has recorded progress from this session, and the follower's last record is from
         the current leader epoch. Its log is then a prefix of the leader's, so the two cannot diverge."""
-        followers, requested = leader.followers, wanted.partition
+        followers, requested = leader.followers, cached.partition
         progress = None if followers is None else followers.by_node.get(self._node)
         if followers is None or progress is None or not self._is_recorded(leader, progress):
             return None
@@ -61,16 +61,16 @@ class FollowerTailFetch(TailFetch):
         session = self.session
         self.broker.replica_fetches[self.call.version] += 1
         has_records = False
-        for key, wanted in list(session.dirty.items()):
-            slot = self.slot_of(key, wanted)
+        for key, cached in list(session.dirty.items()):
+            slot = self.slot_of(key, cached)
             if slot is None or slot.progress is None or not self._is_recorded(slot.leader, slot.progress):
-                wanted.slot = None
+                cached.slot = None
                 # This reports the earlier partitions of the loop again, which changes nothing.
                 if report_fetch_offsets(self.broker, self.call.session, session, self.view(), now, out):
                     self.general().begin(now, out)
                 return
-            slot.leader.record_progress(slot.progress, wanted.partition, now, out)
-            if wanted.partition.fetch_offset < slot.leader.log.written:
+            slot.leader.record_progress(slot.progress, cached.partition, now, out)
+            if cached.partition.fetch_offset < slot.leader.log.written:
                 has_records = True
             else:
                 session.watch(slot.watched, key)

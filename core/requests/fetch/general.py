@@ -71,7 +71,7 @@ has.
 Each round finds one exact file position in a log, so a fetch needs no more rounds than it has partitions.
 """
 
-FULL_PART: Final = 64
+FULL_DIVISOR: Final = 64
 """A response above 1 MiB counts as full when its remaining budget is less than its size divided by this number. Filling
 the rest would read every partition."""
 
@@ -94,11 +94,11 @@ class FetchCall:
         "compacted",
         "confirmations",
         "confirmed",
-        "further",
         "has_logged_offset",
         "incremental",
         "is_full",
         "max_bytes",
+        "next_slices",
         "noted_offsets",
         "overdue",
         "passed_over",
@@ -108,8 +108,8 @@ class FetchCall:
         "rounds",
         "searches",
         "session",
-        "since",
         "to_confirm",
+        "trusted_since",
         "unchecked",
         "view",
     )
@@ -137,7 +137,7 @@ class FetchCall:
         """The file reads, by ticket, that must complete before the fetch reads its partitions again."""
         self.compacted: dict[Replica, CompactedRead] = {}
         """The read state of each partition in which the client reads the compacted range of the log."""
-        self.further: list[tuple[Log, Offset, int]] = []
+        self.next_slices: list[tuple[Log, Offset, int]] = []
         """For read-ahead: the log, offset and byte limit with which the client will continue after each large slice."""
         self.passed_over: list[tuple[Log, Offset, int]] = []
         """For read-ahead: the partitions that did not fit into the response. They come first in the client's next
@@ -147,7 +147,7 @@ class FetchCall:
         self.rounds = 0
         self.overdue = False
         """Whether the fetch must respond as soon as its reads are complete, without waiting for more records."""
-        self.since: Instant = call.received - broker.limits.fetch_trust_ms * MS
+        self.trusted_since: Instant = call.received - broker.limits.fetch_trust_ms * MS
         """Bytes whose last write or CRC check was before this time are checked again before they are sent."""
         self.unchecked: deque[FileToken] = deque()
         """The tokens of the reads for CRC checks that have not been started yet."""
@@ -162,9 +162,11 @@ class FetchCall:
 
     def serve(self, now: Now, out: Out) -> None:
         """Begin a client's fetch, first waiting until the records that were already acknowledged in its partitions are
-        committed (see `committing`)."""
+        committed (see `committing.py`)."""
         promised = self.broker.replicas.context.promised
-        ends = promised and {leader: promised[leader] for leader in self.among(promised) if leader.is_committing}
+        ends = promised and {
+            leader: promised[leader] for leader in self.fetched_among(promised) if leader.is_committing
+        }
         if ends:
             when_reached(self.broker, self.call, ends, self.body.max_wait_ms, self._committed, now, out)
         else:
@@ -173,22 +175,22 @@ class FetchCall:
     def _committed(self, broker: Broker, call: Call, now: Now, out: Out) -> None:
         self.begin(now, out)
 
-    def among(self, leaders: Collection[Leader]) -> list[Leader]:
+    def fetched_among(self, leaders: Collection[Leader]) -> list[Leader]:
         """Return those of `leaders` whose partitions this fetch reads. It iterates over the smaller collection."""
-        wanted = self.session.cached
-        if len(wanted) < len(leaders):
-            return led_among(self.broker, wanted, leaders)
+        cached = self.session.cached
+        if len(cached) < len(leaders):
+            return led_among(self.broker, cached, leaders)
         if self.session.by_id:
-            return [leader for leader in leaders if ("", *leader.partition) in wanted]
-        return [leader for leader in leaders if (leader.name, NO_TOPIC_ID, leader.partition.partition) in wanted]
+            return [leader for leader in leaders if ("", *leader.partition) in cached]
+        return [leader for leader in leaders if (leader.name, NO_TOPIC_ID, leader.partition.partition) in cached]
 
     def begin(self, now: Now, out: Out) -> None:
         """Respond at once if possible. Otherwise wait up to `max_wait_ms` for more records in any partition."""
-        self.since = now.mono - self.broker.limits.fetch_trust_ms * MS
+        self.trusted_since = now.mono - self.broker.limits.fetch_trust_ms * MS
         results = self.collect(out)
         if self.to_confirm and self.broker.park(self.call, self, now.mono + CONFIRM_MS * MS):
             self._confirm(now, out)
-        elif self.probes or self.enough(results) or self.body.max_wait_ms <= 0:
+        elif self.probes or self.has_enough(results) or self.body.max_wait_ms <= 0:
             if not self.probes:
                 self.respond(results, out)
             elif not self.broker.park(self.call, self, now.mono + max(1, self.body.max_wait_ms) * MS):
@@ -255,26 +257,26 @@ class FetchCall:
         self.replicas.clear()
         self.available.clear()
         self.is_full = False
-        self.further.clear()
+        self.next_slices.clear()
         self.passed_over.clear()
         results = []
         taken = 0
         aborted = () if self.body.isolation_level == READ_COMMITTED else None
-        for key, wanted in self.session.dirty.items():
+        for key, cached in self.session.dirty.items():
             data = _data(partition_index=key[2], high_watermark=-1, aborted_transactions=aborted, records=NO_RECORDS)
             try:
-                taken += self._read(key, wanted, data, taken, out)
+                taken += self._read(key, cached, data, taken, out)
             except Refused as refused:
                 data.error_code = refused.code
-            results.append((key, wanted, data))
+            results.append((key, cached, data))
         if self.unchecked:
             self.read_some(out)
         return results
 
-    def _read(self, key: Key, wanted: CachedPartition, data: PartitionData, taken: int, out: Out) -> int:
+    def _read(self, key: Key, cached: CachedPartition, data: PartitionData, taken: int, out: Out) -> int:
         """Fill in the response for one partition, and return the bytes that it takes from the budget. `taken` is what
         earlier partitions have taken. Raises Refused."""
-        partition = wanted.partition
+        partition = cached.partition
         if self.broker.authorizer.enabled and isinstance(self.view, ClientView) and not self.call.is_node_traffic:
             self._authorize(key, out)
         replica = self.view.find(self.broker, key, partition)
@@ -285,7 +287,7 @@ class FetchCall:
         data.last_stable_offset = log.last_stable_offset(replica.high_watermark)
         end = self.view.end(replica, self.body.isolation_level == READ_COMMITTED)
         data.log_start_offset = log.earliest
-        self.replicas[replica.partition] = (replica, key, wanted)
+        self.replicas[replica.partition] = (replica, key, cached)
         data.preferred_read_replica = self.view.preferred_replica(replica, partition.fetch_offset)
         if data.preferred_read_replica >= 0:
             return 0
@@ -309,23 +311,25 @@ class FetchCall:
         bytes_left = self.max_bytes - taken
         partition_max_bytes = max(0, partition.partition_max_bytes)
         budget, at_least_one = max(0, min(bytes_left, partition_max_bytes)), taken == 0
-        if not at_least_one and (budget <= 0 or (taken > MIB and bytes_left * FULL_PART < taken)):
+        if not at_least_one and (budget <= 0 or (taken > MIB and bytes_left * FULL_DIVISOR < taken)):
             self.passed_over.append((log, partition.fetch_offset, partition_max_bytes))
             self.is_full = True
             return 0
         if partition.fetch_offset < log.cleaned.end and not is_client and log.committer.resume_points.has_level:
             data.clean_end = log.cleaned.end
-        whole = self.rounds < PROBES_MAX // 2
+        checks_all = self.rounds < PROBES_MAX // 2
         result: Slice | SelectedBatches | Probe | Unchecked
         if log.start <= partition.fetch_offset < log.cleaned.thinned_end and is_client:
             result = self._compacted_read(replica, partition.fetch_offset).read(
-                budget, end, at_least_one, self.since, whole
+                budget, end, at_least_one, self.trusted_since, checks_all
             )
         else:
-            result = checked.read(log, partition.fetch_offset, budget, end, at_least_one, self.since, whole)
+            result = checked.read(
+                log, partition.fetch_offset, budget, end, at_least_one, self.trusted_since, checks_all
+            )
         if isinstance(result, (Slice, SelectedBatches)):
             if result.size >= self.broker.limits.read_ahead_bytes_min and result.next < end:
-                self.further.append((log, result.next, partition_max_bytes))
+                self.next_slices.append((log, result.next, partition_max_bytes))
             if (taken or result.size) and _fills(result, budget, end):
                 self.is_full = True
             return self._take(replica, result, data)
@@ -429,10 +433,10 @@ class FetchCall:
         if read is None or not read.begins_inside(probe, data):
             self._learn(ticket, data, True, now, out)
             return
-        turns = self.broker.scheduler
-        search = Computation(turns, partial(reaching, data, read.offset), partial(self._learn, ticket, data))
+        scheduler = self.broker.scheduler
+        search = Computation(scheduler, partial(reaching, data, read.offset), partial(self._learn, ticket, data))
         self.searches += (search,)
-        turns.run(self.call.session.conn, search, now, out)
+        scheduler.run(self.call.session.conn, search, now, out)
 
     def _learn(self, ticket: int, data: bytes, reaches: bool, now: Now, out: Out) -> None:
         replica, probe = self.probes.pop(ticket)
@@ -450,7 +454,7 @@ class FetchCall:
     def _has_read(self, probe: Probe | Unchecked, now: Now, out: Out) -> None:
         self.reading -= isinstance(probe, Unchecked)
         if self.unchecked and not self.reading:
-            self.broker.timers.set(Reading(self), now.mono)
+            self.broker.timers.set(NextReads(self), now.mono)
         self._next_round(out)
 
     def _next_round(self, out: Out) -> None:
@@ -463,7 +467,7 @@ class FetchCall:
             return
         self.overdue |= bool(self.probes)
         self._forget_probes()
-        if self.overdue or self.enough(results) or not self._reserve_wait(out):
+        if self.overdue or self.has_enough(results) or not self._reserve_wait(out):
             self.respond(results, out)
         else:
             self.listen()
@@ -477,26 +481,26 @@ class FetchCall:
         self.unchecked.clear()
         self.reading = 0
 
-    def enough(self, results: list[tuple[Key, CachedPartition, PartitionData]]) -> bool:
+    def has_enough(self, results: list[tuple[Key, CachedPartition, PartitionData]]) -> bool:
         """Whether the client need not wait: the response is full, or there are enough bytes, an error, or no
         partitions at all."""
         if self.is_full or not self.session.cached or sum(self.available.values()) >= self.body.min_bytes:
             return True
-        for _, wanted, data in results:
-            if _needs_action(data) or data.high_watermark > wanted.partition.high_watermark:
+        for _, cached, data in results:
+            if _needs_action(data) or data.high_watermark > cached.partition.high_watermark:
                 return True
-            if self._start_moved(wanted, data.log_start_offset):
+            if self._start_moved(cached, data.log_start_offset):
                 return True
         return False
 
-    def wanted_at(self, partition: TopicPartition) -> CachedPartition | None:
+    def cached_at(self, partition: TopicPartition) -> CachedPartition | None:
         """Return the client's request for a partition that this fetch waits for."""
         known = self.replicas.get(partition)
         return self.session.cached_at(partition) if known is None else known[2]
 
-    def _start_moved(self, wanted: CachedPartition, start: Offset) -> bool:
+    def _start_moved(self, cached: CachedPartition, start: Offset) -> bool:
         """Whether the log start offset has moved since it was last sent to the client."""
-        return self.incremental and wanted.start not in (-1, start)
+        return self.incremental and cached.start not in (-1, start)
 
     def listen(self) -> None:
         """Register for a `poke` when a partition has more to read: with each replica, or with the session."""
@@ -521,20 +525,20 @@ class FetchCall:
         """Handle the notification that a partition has more to read or is no longer served here. Respond if it fills
         its part of the response, or if all partitions together now have enough bytes."""
         replica = self.broker.replicas.by_partition.get(partition)
-        wanted = self.wanted_at(partition)
+        cached = self.cached_at(partition)
         if self.probes:
             return
-        if replica is not None and replica.failure is None and wanted is not None and self._waits_on(replica, wanted):
+        if replica is not None and replica.failure is None and cached is not None and self._waits_on(replica, cached):
             return
         self.unlisten()
         results = self.collect(out)
         if not self.probes:
             self.respond(results, out)
 
-    def _waits_on(self, replica: Replica, wanted: CachedPartition) -> bool:
+    def _waits_on(self, replica: Replica, cached: CachedPartition) -> bool:
         """Update the count of bytes available in one partition, and return whether the fetch must keep waiting for
         more."""
-        log, requested = replica.log, wanted.partition
+        log, requested = replica.log, cached.partition
         if requested.fetch_offset < log.start and log.remote is not None:
             return isinstance(self.view, ClientView) and log.remote.is_awaited(log, requested.fetch_offset)
         end = self.view.end(replica, self.body.isolation_level == READ_COMMITTED)
@@ -549,7 +553,7 @@ class FetchCall:
         if not isinstance(result, Slice) or (result.size and _fills(result, budget, end)):
             return False
         self.available[replica.partition] = result.size
-        has_new_offsets = replica.high_watermark > requested.high_watermark or self._start_moved(wanted, log.earliest)
+        has_new_offsets = replica.high_watermark > requested.high_watermark or self._start_moved(cached, log.earliest)
         return of_others + result.size < self.body.min_bytes and not has_new_offsets
 
     def expire(self, now: Now, out: Out) -> None:
@@ -580,13 +584,13 @@ class FetchCall:
         topics: ByTopic = {}
         refused = []
         updates_session = self.session.id and not (self.rounds and self._is_overtaken())
-        for key, wanted, data in results:
+        for key, cached, data in results:
             if updates_session:
-                included = self._must_include(wanted, data)
+                included = self._must_include(cached, data)
                 if data.records != NO_RECORDS:
                     self.session.served(key)
-                elif self._is_at_end(wanted, data) and not _needs_action(data):
-                    self._quieten(key, wanted)
+                elif self._is_at_end(cached, data) and not _needs_action(data):
+                    self._mark_up_to_date(key, cached)
                 if not included:
                     continue
             topics.setdefault((key[0], key[1]), []).append(data)
@@ -594,7 +598,7 @@ class FetchCall:
                 refused.append((self.broker.topic_of(key[0], key[1], not key[0]), key[2], data))
         if results:
             self.view.count_sent(self.broker, self.replicas, self.available)
-            if self.further or self.passed_over:
+            if self.next_slices or self.passed_over:
                 self._read_ahead()
         responses = []
         for (name, topic_id), partitions in topics.items():
@@ -621,25 +625,25 @@ class FetchCall:
 
     def _read_ahead(self) -> None:
         if sum(self.available.values()) >= self.broker.limits.read_ahead_bytes_min:
-            self.broker.read_ahead.expect(self.passed_over + self.further, self.max_bytes, self.call.received)
+            self.broker.read_ahead.expect(self.passed_over + self.next_slices, self.max_bytes, self.call.received)
 
-    def _is_at_end(self, wanted: CachedPartition, data: PartitionData) -> bool:
+    def _is_at_end(self, cached: CachedPartition, data: PartitionData) -> bool:
         """Whether the reader has all committed records of a partition that its isolation level lets it read."""
         reads_committed = self.body.isolation_level == READ_COMMITTED and isinstance(self.view, ClientView)
         end = data.last_stable_offset if reads_committed else data.high_watermark
-        return end <= wanted.partition.fetch_offset <= data.high_watermark
+        return end <= cached.partition.fetch_offset <= data.high_watermark
 
-    def _quieten(self, key: Key, wanted: CachedPartition) -> None:
+    def _mark_up_to_date(self, key: Key, cached: CachedPartition) -> None:
         """Mark a partition that the client has read to its end as up to date, so that the session skips it until it has
         more to read."""
-        replica = self.view.find(self.broker, key, wanted.partition)
-        if self.view.is_quiet(replica, self.session, wanted.partition.fetch_offset):
+        replica = self.view.find(self.broker, key, cached.partition)
+        if self.view.is_up_to_date(replica, self.session, cached.partition.fetch_offset):
             self.session.mark_up_to_date(key, self.view.watched(replica))
 
-    def _must_include(self, wanted: CachedPartition, data: PartitionData) -> bool:
+    def _must_include(self, cached: CachedPartition, data: PartitionData) -> bool:
         """Whether the response must include this partition. Records in the session what is sent (KIP-227)."""
-        last_sent = (wanted.high_watermark, wanted.start, wanted.last_error)
-        wanted.high_watermark, wanted.start, wanted.last_error = (
+        last_sent = (cached.high_watermark, cached.start, cached.last_error)
+        cached.high_watermark, cached.start, cached.last_error = (
             data.high_watermark,
             data.log_start_offset,
             data.error_code,
@@ -649,7 +653,7 @@ class FetchCall:
         return last_sent != (data.high_watermark, data.log_start_offset, data.error_code)
 
 
-class Reading(NamedTuple):
+class NextReads(NamedTuple):
     """A timer by which a fetch continues to read after other requests were served."""
 
     fetching: FetchCall

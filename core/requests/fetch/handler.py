@@ -18,9 +18,9 @@ from odradek.core.replica.leadership import is_confirmation_request
 from odradek.core.requests.fetch.consumer_tail import ConsumerTailFetch
 from odradek.core.requests.fetch.follower_tail import FollowerTailFetch
 from odradek.core.requests.fetch.general import NO_RECORDS, FetchCall
-from odradek.core.requests.fetch.replica_view import BY_REPLICAS, ReplicaView, report_fetch_offsets
+from odradek.core.requests.fetch.replica_view import FETCH_FOLLOWER, ReplicaView, report_fetch_offsets
 from odradek.core.requests.fetch.tail import needs_tail_fetch
-from odradek.core.requests.fetch.views import ANYWHERE, view_of
+from odradek.core.requests.fetch.views import ANY_REPLICA_VIEW, view_of
 from odradek.core.types import NodeId, Now
 from odradek.core.wire.fetch import FetchableTopicResponse, FetchRequest, FetchResponse, PartitionData
 
@@ -51,7 +51,7 @@ def _serve_consumer(broker: Broker, call: Call, now: Now, out: Out) -> None:
     if not is_confirmation_request(call.body):  # The fast path would give the next ones the rules of a client.
         _prepare_sessionless(broker, call)
     view = view_of(broker, call)
-    if incremental and view is ANYWHERE and needs_tail_fetch(call, session):
+    if incremental and view is ANY_REPLICA_VIEW and needs_tail_fetch(call, session):
         ConsumerTailFetch(broker, call, session).attach()
     FetchCall(broker, call, session, incremental, view).serve(now, out)
 
@@ -90,7 +90,7 @@ def _count(broker: Broker, call: Call) -> None:
     counts = broker.replica_fetches
     counts[call.version] = counts.get(call.version, 0) + 1
     if call.session.timed is not None and call.session.timed.call is call:
-        call.session.timed.name = BY_REPLICAS
+        call.session.timed.name = FETCH_FOLLOWER
 
 
 def _resend_high_watermarks(session: FetchSession, body: FetchRequest) -> None:

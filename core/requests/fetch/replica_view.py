@@ -23,8 +23,8 @@ from odradek.core.requests.fetch.views import Replica
 from odradek.core.types import NO_EPOCH, Instant, NodeId, Now, Offset, TopicPartition
 from odradek.core.wire.fetch import FetchPartition
 
-BY_CLIENTS: Final = "FetchConsumer"
-BY_REPLICAS: Final = "FetchFollower"
+FETCH_CONSUMER: Final = "FetchConsumer"
+FETCH_FOLLOWER: Final = "FetchFollower"
 """The name under which metrics report the fetches of followers, as distinct from those of consumers."""
 
 OUTDATED_FETCH_DROPPED: Final = "fetch of a follower that has a newer connection dropped"
@@ -136,7 +136,7 @@ class ReplicaView:
         """Return the leader's `Followers`, which notifies its listeners of every write."""
         return _followers(replica)
 
-    def is_quiet(self, replica: Replica, session: FetchSession, offset: Offset) -> bool:
+    def is_up_to_date(self, replica: Replica, session: FetchSession, offset: Offset) -> bool:
         """The session can ignore the partition if `offset` is the end of the log, and the leader has learned that from
         this session. A late request of an older session may have moved the follower's offset back while this fetch
         waited; then this session must report the offset again."""
@@ -167,16 +167,16 @@ def report_fetch_offsets(
     connection. This connection is then closed, so a follower that does still use it connects again, and is served.
     """
     clock = None if session.id == NO_SESSION else session
-    for key, wanted in list(session.dirty.items()):
+    for key, cached in list(session.dirty.items()):
         try:
             leader = broker.leader_by_key(key)
-            follower = leader.admit(view.node, view.epoch, wanted.partition.current_leader_epoch)
+            follower = leader.admit(view.node, view.epoch, cached.partition.current_leader_epoch)
             if not follower.use_connection(connection.conn):
                 out.note(OUTDATED_FETCH_DROPPED, conn=connection.conn, follower=view.node)
                 connection.close_at_once(out)
                 return False
-            if not view.must_reset_empty_log(broker, leader, wanted.partition):
-                leader.fetched(view.node, view.epoch, wanted.partition, clock, now, out)
+            if not view.must_reset_empty_log(broker, leader, cached.partition):
+                leader.fetched(view.node, view.epoch, cached.partition, clock, now, out)
         except Refused:
             continue
     return True

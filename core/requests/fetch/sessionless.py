@@ -31,9 +31,9 @@ from odradek.core.limits import MIB
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.view import divergence
 from odradek.core.requests.fetch.general import FetchCall
-from odradek.core.requests.fetch.replica_view import BY_CLIENTS
+from odradek.core.requests.fetch.replica_view import FETCH_CONSUMER
 from odradek.core.requests.fetch.tail import newest_batches
-from odradek.core.requests.fetch.views import ANYWHERE, READ_COMMITTED, Replica, view_of, visible_end
+from odradek.core.requests.fetch.views import ANY_REPLICA_VIEW, READ_COMMITTED, Replica, view_of, visible_end
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import MS, NO_EPOCH, Now, Offset
 from odradek.core.wire.fetch import FetchableTopicResponse, FetchRequest, FetchResponse, PartitionData
@@ -77,7 +77,7 @@ class SessionlessFetch:
         self.call = call
         """The last fetch, which may still be in progress."""
         self.positions = FetchPositions(layout_of(call.version))
-        self.view = ANYWHERE
+        self.view = ANY_REPLICA_VIEW
         self._served = served
         self._api = FETCH.to_bytes(2, "big") + call.version.to_bytes(2, "big")
         self._settings = b""
@@ -129,7 +129,7 @@ class SessionlessFetch:
             broker.throttler.charge(call, served.quota, len(frame), out)
         served.calls_until_timed -= 1
         if not served.calls_until_timed:
-            connection.time(served, call, BY_CLIENTS)
+            connection.time(served, call, FETCH_CONSUMER)
         self.view = view_of(broker, call)
         if not self._respond_or_wait(now, out):
             ChangedFetchCall(self).serve(now, out)
@@ -312,8 +312,8 @@ class SessionlessFetch:
         self.positions.waiter = None
         self.broker.unpark(call)
         if response is not None:
-            for amend in call.response_hooks:  # A quota charges the records, and sets the throttle time.
-                amend(call, response, out)
+            for hook in call.response_hooks:  # A quota charges the records, and sets the throttle time.
+                hook(call, response, out)
             response.responses = ()
         call.session.finish(call, self.positions.encode_response(call.correlation_id, response), out)
 

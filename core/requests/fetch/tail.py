@@ -8,8 +8,8 @@ packed directly (`wire/plain_fetch.py`). The subclasses have the rules for follo
 consumers (`consumer_tail.py`).
 
 A fetch looks only at the *changed* partitions (`FetchSession.dirty`): those that a request has named, or whose leader
-has reported something new, and with which the reader is not up to date yet. For each, a `CachedPartition`, which is
-called `wanted` here, has the reader's request (`wanted.partition`) and the offsets that it was last sent. Note that
+has reported something new, and with which the reader is not up to date yet. For each, a `CachedPartition` has the
+reader's request (`cached.partition`) and the offsets that it was last sent. Note that
 `Call.session` is a connection, while `TailFetch.session` is the fetch session.
 
 The fast path handles no errors, and reads no file. It shares all its state with the general path, so it can hand a
@@ -152,8 +152,8 @@ class TailFetch(ABC):
         the connection, the session and the leaders of deleted topics can be freed."""
         connection = self.call.session
         connection.tail_fetch = self.session.tail_fetch = None
-        for wanted in self.session.cached.values():
-            wanted.slot = None
+        for cached in self.session.cached.values():
+            cached.slot = None
 
     def is_made_for(self, call: Call) -> bool:
         """Whether a fetch has the version, the reader and the settings of the fetches that this object serves."""
@@ -172,7 +172,7 @@ class TailFetch(ABC):
         """Whether the fast path may serve this reader now."""
 
     @abstractmethod
-    def new_slot(self, leader: Leader, wanted: CachedPartition) -> Slot | None:
+    def new_slot(self, leader: Leader, cached: CachedPartition) -> Slot | None:
         """Return a slot for a partition of this serving leader, unless the reader's request for it needs the general
         path, whatever its offset is."""
 
@@ -201,10 +201,10 @@ class TailFetch(ABC):
         named = []
         for topic_id, (index, leader_epoch, offset, last_epoch, start, bytes_max, _) in positions:
             key = ("", topic_id, index)
-            wanted = session.cached.get(key)
-            if wanted is None:
+            cached = session.cached.get(key)
+            if cached is None:
                 return False
-            old = wanted.partition
+            old = cached.partition
             if (
                 leader_epoch != old.current_leader_epoch
                 or last_epoch != old.last_fetched_epoch
@@ -212,16 +212,16 @@ class TailFetch(ABC):
                 or old.high_watermark != INT64_MAX  # A plain request has the default of this tagged field.
             ):
                 return False
-            named.append((key, wanted, offset, start))
+            named.append((key, cached, offset, start))
         if not self._sessions.advance(session, session_epoch, now.mono):
             return False
 
-        for key, wanted, offset, start in named:
-            session.dirty[key] = wanted
-            wanted.partition.fetch_offset = offset
-            wanted.partition.log_start_offset = start
+        for key, cached, offset, start in named:
+            session.dirty[key] = cached
+            cached.partition.fetch_offset = offset
+            cached.partition.log_start_offset = start
             if self.repeats_high_watermarks:
-                wanted.high_watermark = -1  # This means that none was sent.
+                cached.high_watermark = -1  # This means that none was sent.
         self._body.session_epoch = session_epoch
         served = self._served
         self.call = call = Call(
@@ -235,31 +235,31 @@ class TailFetch(ABC):
         self.begin(now, out)
         return True
 
-    def slot_of(self, key: Key, wanted: CachedPartition) -> Slot | None:
+    def slot_of(self, key: Key, cached: CachedPartition) -> Slot | None:
         """Return the slot of a partition if the reader's position in it is *ordinary*, and otherwise None.
 
         A position is ordinary if it has a slot (see `new_slot`), if it lies after the first record and within the
         written records of a leader that still serves and is not throttled, if the reader may read those records, and if
         the last response had the current log start offset and no error.
         """
-        slot = wanted.slot
+        slot = cached.slot
         if slot is None or slot.leader.failure is not None:
             replica = self.broker.replicas.by_partition.get(TopicPartition(key[1], key[2]))
-            is_plain = wanted.partition.partition_max_bytes > 0 and wanted.partition.high_watermark == INT64_MAX
-            wanted.slot = None
+            is_plain = cached.partition.partition_max_bytes > 0 and cached.partition.high_watermark == INT64_MAX
+            cached.slot = None
             if is_plain and isinstance(replica, Leader) and replica.failure is None:
-                wanted.slot = self.new_slot(replica, wanted)
-            slot = wanted.slot
+                cached.slot = self.new_slot(replica, cached)
+            slot = cached.slot
             if slot is None:
                 return None
         leader = slot.leader
         log = leader.log
-        if leader.throttle is not None or log.quarantined or wanted.last_error:
+        if leader.throttle is not None or log.quarantined or cached.last_error:
             return None
         if self.checks_topics and not self.broker.authorizer.allows(self.call.session, _READ, _TOPIC, leader.name):
             return None
         start = log.start if log.tier is None else log.earliest
-        return slot if start == wanted.start and log.start < wanted.partition.fetch_offset <= log.written else None
+        return slot if start == cached.start and log.start < cached.partition.fetch_offset <= log.written else None
 
     def respond_or_wait(self, has_records: bool, now: Now, out: Out) -> None:
         """Go on with a fetch whose positions are all ordinary, and whose partitions without records are watched."""
@@ -281,12 +281,12 @@ class TailFetch(ABC):
         if found is None:
             return False
         topics: dict[bytes, list[SentResult]] = {}
-        for key, wanted, (leader, watched, progress, traffic), records in found:
+        for key, cached, (leader, watched, progress, traffic), records in found:
             log, high_watermark = leader.log, leader.high_watermark
             log.traffic.fetches += 1
-            if records is not None or high_watermark != wanted.high_watermark:
-                wanted.high_watermark = high_watermark
-                result = (key[2], high_watermark, log.last_stable_offset(high_watermark), wanted.start, records)
+            if records is not None or high_watermark != cached.high_watermark:
+                cached.high_watermark = high_watermark
+                result = (key[2], high_watermark, log.last_stable_offset(high_watermark), cached.start, records)
                 topics.setdefault(key[1], []).append(result)
             if records is not None:
                 session.served(key)
@@ -294,10 +294,12 @@ class TailFetch(ABC):
                 if progress is None:  # The reader is a consumer.
                     leader.consumed(call.session.conn, call.received)
             elif progress is None:
-                offset = wanted.partition.fetch_offset
-                if offset == high_watermark or (offset < high_watermark and log.rebuild is None):  # See `is_quiet`.
+                offset = cached.partition.fetch_offset
+                if offset == high_watermark or (
+                    offset < high_watermark and log.rebuild is None
+                ):  # See `is_up_to_date`.
                     session.mark_up_to_date(key, watched)
-            elif high_watermark == wanted.partition.fetch_offset and progress.session is session:
+            elif high_watermark == cached.partition.fetch_offset and progress.session is session:
                 session.mark_up_to_date(key, watched)
         self._send(topics, out)
         return True
@@ -318,19 +320,19 @@ class TailFetch(ABC):
         since = self.call.received - self.broker.limits.fetch_trust_ms * MS
         bytes_left = self._bytes_max
         found: list[Found] = []
-        for key, wanted in dirty.items():
-            slot = self.slot_of(key, wanted)
+        for key, cached in dirty.items():
+            slot = self.slot_of(key, cached)
             if slot is None:
                 return None
-            log, offset = slot.leader.log, wanted.partition.fetch_offset
+            log, offset = slot.leader.log, cached.partition.fetch_offset
             end = visible_end(slot.leader, self.reads_committed) if slot.progress is None else log.written
             records = None
             if offset < end:
-                records = newest_batches(log, wanted.partition, end, since, self.reads_committed)
+                records = newest_batches(log, cached.partition, end, since, self.reads_committed)
                 if records is None or records.size >= bytes_left:
                     return None
                 bytes_left -= records.size
-            found.append((key, wanted, slot, records))
+            found.append((key, cached, slot, records))
         return found if bytes_left < self._bytes_max else None
 
     # Waiting: the methods of `SessionFetch` and `Parked` ---------------------------------------------------------
@@ -385,6 +387,6 @@ def _charge(call: Call, topics: dict[bytes, list[SentResult]], out: Out) -> int:
         ]
         responses.append(FetchableTopicResponse(topic_id=topic_id, partitions=tuple(partitions)))
     response = FetchResponse(responses=tuple(responses))
-    for amend in call.response_hooks:
-        amend(call, response, out)
+    for hook in call.response_hooks:
+        hook(call, response, out)
     return response.throttle_time_ms

@@ -54,7 +54,7 @@ class FetchView(Protocol):
     def watched(self, replica: Replica) -> WatchedReplica:
         """Return the object that notifies its listeners when there is more to read."""
 
-    def is_quiet(self, replica: Replica, session: FetchSession, offset: Offset) -> bool:
+    def is_up_to_date(self, replica: Replica, session: FetchSession, offset: Offset) -> bool:
         """Whether a session that reads on from `offset` can ignore this partition until there is more to read."""
 
 
@@ -129,7 +129,7 @@ class ClientView:
         """The replica itself notifies clients, when its high watermark moves."""
         return replica
 
-    def is_quiet(self, replica: Replica, session: FetchSession, offset: Offset) -> bool:
+    def is_up_to_date(self, replica: Replica, session: FetchSession, offset: Offset) -> bool:
         """A client's session can ignore the partition if `offset` has reached the visible end. While the producer
         state is rebuilt, the last stable offset is provisional, so only the high watermark counts."""
         return visible_end(replica, session.isolation_level == READ_COMMITTED and replica.log.rebuild is None) <= offset
@@ -138,12 +138,12 @@ class ClientView:
 FOLLOWERS_SINCE: Final = 11
 """The first version of Fetch in which clients can read from followers."""
 
-AT_LEADERS, ANYWHERE = ClientView(False), ClientView(True)
+LEADER_ONLY_VIEW, ANY_REPLICA_VIEW = ClientView(False), ClientView(True)
 
 
 def view_of(broker: Broker, call: Call) -> ClientView:
     """Return the view for a client's fetch, which depends on its version and its rack."""
     rack = call.body.rack_id
     if call.version < FOLLOWERS_SINCE:
-        return AT_LEADERS
-    return ClientView(True, rack) if rack and broker.config.replica_selector_class == RACK_AWARE else ANYWHERE
+        return LEADER_ONLY_VIEW
+    return ClientView(True, rack) if rack and broker.config.replica_selector_class == RACK_AWARE else ANY_REPLICA_VIEW

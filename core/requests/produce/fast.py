@@ -59,7 +59,7 @@ _WRITE: Final = int(Operation.WRITE)
 _TOPIC: Final = int(ResourceType.TOPIC)
 
 
-def learn(broker: Broker, call: Call, served: ServedApi, frame_bytes: int) -> None:
+def learn_form(broker: Broker, call: Call, served: ServedApi, frame_bytes: int) -> None:
     """Count a Produce request that was decoded in full, and from time to time keep a template of it (`ProduceForm`), so
     that similar requests on its connection need not be decoded."""
     session, body = call.session, call.body
@@ -265,7 +265,7 @@ class ExpectedProduce:
         task.results = request.pass_waits_to(task.pending)
         task.timeout_ms_min = request.timeout_ms_min
         if not broker.scheduler.run(call.session.conn, task, now, out):
-            task.crowded = not broker.park(call, task, None)
+            task.too_many_parked = not broker.park(call, task, None)
 
     def _admit_bulk(self, call: Call, topic: Topic, first_partition: int, now: Now, out: Out) -> bool:
         """Have a large request measured, if offset commits may need to go ahead of such requests (`commit_priority`).

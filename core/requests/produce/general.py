@@ -55,12 +55,12 @@ NEW_LEADERS_SINCE: Final = 10
 ABORTABLE_SINCE: Final = 11
 TOPIC_IDS_SINCE: Final = 13
 
-FINAL: Final = (ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,)
+FINAL_ERRORS: Final = (ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,)
 """Errors after which a producer gives up, but which a newer leader might not return, because it knows later batches.
 They are sent only after the leader has confirmed that it still leads. (INVALID_PRODUCER_EPOCH is not among them: an
 epoch that is too old is too old for every leader.)"""
 
-EXPECTED: Final = (
+EXPECTED_ERRORS: Final = (
     ErrorCode.CORRUPT_MESSAGE,
     ErrorCode.INVALID_REQUIRED_ACKS,
     ErrorCode.INVALID_TOPIC_EXCEPTION,
@@ -73,7 +73,7 @@ EXPECTED: Final = (
 """Errors that Kafka does not count as failed produce requests, because that metric is meant to show faults of the
 broker."""
 
-ROUTINE: Final = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.CONCURRENT_TRANSACTIONS)
+ROUTINE_ERRORS: Final = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.CONCURRENT_TRANSACTIONS)
 """Errors that belong to the normal life of a producer, which retries. They are logged only with acks=0."""
 
 SOLE_REPLICA_TIMEOUT_MS_MIN = 1_000
@@ -90,12 +90,12 @@ RECORD_ERRORS_PER_CALL: Final = 1000
 """Once a response holds this many per-record errors, its remaining partitions get only an error message, without
 per-record errors."""
 
-CLOSED: Final = ConnId(-1)
+CLOSED_LANE: Final = ConnId(-1)
 """The id of the scheduler queue for Produce requests with acks=0 whose connections closed before their records were
 appended. Such a client may close without waiting, and still expects its records to be written."""
 
 UNCHECKED: Final = "the records of a batch were not checked"
-CROWDED: Final = "too many requests are waiting, nothing was appended; try again"
+TOO_MANY_PARKED: Final = "too many requests are waiting, nothing was appended; try again"
 OVER_BUDGET: Final = (
     "the earlier batches of this request took too long to check, this one was not appended; try again, or send fewer"
     " batches in a request"
@@ -124,7 +124,7 @@ _partition_response: Final = maker(PartitionProduceResponse)
 class ProduceCall:
     """This is a Produce request whose records are appended, but not all as safe as `acks` requires yet."""
 
-    __slots__ = ("acks", "broker", "call", "count", "misdirected", "open", "outstanding", "topics")
+    __slots__ = ("acks", "broker", "call", "count", "has_other_leaders", "is_appending", "outstanding", "topics")
 
     def __init__(self, broker: Broker, call: Call, acks: int) -> None:
         self.broker = broker
@@ -135,9 +135,9 @@ class ProduceCall:
         """The results of the partitions that are still awaited, by their number in this call."""
         self.count = 0
         """The number that the next awaited partition gets."""
-        self.open = True
+        self.is_appending = True
         """True while batches are still being appended, so that more partitions may be awaited."""
-        self.misdirected = False
+        self.has_other_leaders = False
         """Whether another node leads some of the partitions."""
 
     def await_partition(self, result: PartitionProduceResponse) -> int:
@@ -150,7 +150,7 @@ class ProduceCall:
 
     def reached(self, index: int, out: Out) -> None:
         """Record that one partition's records are as safe as `acks` requires, and respond if it was the last."""
-        if self.outstanding.pop(index, None) is not None and not self.outstanding and not self.open:
+        if self.outstanding.pop(index, None) is not None and not self.outstanding and not self.is_appending:
             self.respond(out)
 
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:
@@ -159,8 +159,8 @@ class ProduceCall:
         if result is None:
             return
         _fail(result, code, None)
-        self.misdirected |= code is ErrorCode.NOT_LEADER_OR_FOLLOWER
-        if not self.outstanding and not self.open:
+        self.has_other_leaders |= code is ErrorCode.NOT_LEADER_OR_FOLLOWER
+        if not self.outstanding and not self.is_appending:
             self.respond(out)
 
     def expire(self, now: Now, out: Out) -> None:
@@ -186,7 +186,7 @@ class ProduceCall:
         broker, call = self.broker, self.call
         broker.unpark(call)
         response = _response(responses=tuple(self.topics))
-        if self.misdirected and call.version >= NEW_LEADERS_SINCE:
+        if self.has_other_leaders and call.version >= NEW_LEADERS_SINCE:
             results = self._results()
             response.node_endpoints = name_leaders(broker, call.session, results, LeaderIdAndEpoch, NodeEndpoint)
         broker.reply(call, response, out)
@@ -217,7 +217,7 @@ def serve(broker: Broker, call: Call, now: Now, out: Out, guard: TxnGuard | None
         return
     if guard is not None:
         guard.pause()
-    task.crowded = not broker.park(call, task, None)
+    task.too_many_parked = not broker.park(call, task, None)
 
 
 def _yield_to_commits(broker: Broker, call: Call, now: Now, out: Out) -> None:
@@ -236,8 +236,19 @@ class ProduceTask:
     """This is the task that validates and appends the batches of one Produce request (see `work.Task`)."""
 
     __slots__ = (
-        "body", "broker", "crowded", "guard", "is_timed", "lane", "partial", "pending", "record_errors", "results",
-        "schemas", "timeout_ms_min", "work",
+        "body",
+        "broker",
+        "guard",
+        "is_timed",
+        "lane",
+        "partial",
+        "pending",
+        "record_errors",
+        "results",
+        "schemas",
+        "timeout_ms_min",
+        "too_many_parked",
+        "work",
     )  # fmt: skip
 
     def __init__(self, broker: Broker, call: Call, guard: TxnGuard | None) -> None:
@@ -251,7 +262,7 @@ class ProduceTask:
         self.partial: Sliced[Any] | None = None
         """The unfinished validation of a batch's records, if the scheduler interrupted it to serve other requests;
         otherwise None."""
-        self.crowded = self.body.acks != 0 and broker.parked_limit_reached
+        self.too_many_parked = self.body.acks != 0 and broker.parked_limit_reached
         """Whether too many requests are waiting on this node. The remaining batches are then rejected."""
         self.work = self.record_errors = 0
         self.timeout_ms_min = SOLE_REPLICA_TIMEOUT_MS_MIN
@@ -304,7 +315,7 @@ class ProduceTask:
 
     def _rules(self, topic: Topic | None) -> Rules | None:
         """Return the rules for this request's batches in a topic, or None if all of them get the `_refusal`."""
-        if topic is None or self.crowded or self.pending.acks not in ACKS:
+        if topic is None or self.too_many_parked or self.pending.acks not in ACKS:
             return None
         return topic.rules if self.pending.call.version >= ZSTD_PRODUCE_VERSION else topic.rules_before_zstd
 
@@ -407,8 +418,8 @@ class ProduceTask:
         partition."""
         if topic is None:
             return Refused(_unknown(self.pending.call.version))
-        if self.crowded:
-            return Refused(ErrorCode.REQUEST_TIMED_OUT, CROWDED)
+        if self.too_many_parked:
+            return Refused(ErrorCode.REQUEST_TIMED_OUT, TOO_MANY_PARKED)
         return Refused(ErrorCode.INVALID_REQUIRED_ACKS, f"acks is {self.pending.acks}, it must be -1, 0 or 1")
 
     def _refused(
@@ -429,13 +440,13 @@ class ProduceTask:
                 for error in refused.errors
             )
         _count_refusal(topic, data, refused.code)
-        if pending.acks == 0 or not (refused.code in ROUTINE or isinstance(refused, RoutineRefusal)):
+        if pending.acks == 0 or not (refused.code in ROUTINE_ERRORS or isinstance(refused, RoutineRefusal)):
             self._log_rejection(topic, data.index, refused, out)
-            if topic is not None and refused.code not in ROUTINE:
+            if topic is not None and refused.code not in ROUTINE_ERRORS:
                 self._note_rejection(topic, data, refused, now)
-        pending.misdirected |= refused.code is ErrorCode.NOT_LEADER_OR_FOLLOWER
-        if refused.code in FINAL and pending.acks != 0:
-            assert topic is not None, "a leader gave this verdict"
+        pending.has_other_leaders |= refused.code is ErrorCode.NOT_LEADER_OR_FOLLOWER
+        if refused.code in FINAL_ERRORS and pending.acks != 0:
+            assert topic is not None, "only a leader gives this error"
             leader = broker.leader_at(topic, data.index)
             broker.replicas.leadership.confirm(leader, pending, pending.await_partition(result), now, out)
         return result
@@ -516,10 +527,10 @@ class ProduceTask:
 
     def _finish(self, now: Now, out: Out) -> None:
         broker, pending, call = self.broker, self.pending, self.pending.call
-        pending.open = False
+        pending.is_appending = False
         if self.guard is not None:
             self.guard.end()
-        if self.lane == CLOSED:
+        if self.lane == CLOSED_LANE:
             broker.backlog.add(call.pool, -call.size)
         elif pending.acks == 0:
             broker.unpark(call)
@@ -549,9 +560,9 @@ class ProduceTask:
         if self.guard is not None:
             self.guard.end()
         elif self.pending.acks == 0 and not broker.backlog.is_full(self.pending.call.pool):
-            self.lane = CLOSED
+            self.lane = CLOSED_LANE
             broker.backlog.add(self.pending.call.pool, self.pending.call.size)
-            broker.scheduler.add(CLOSED, self)
+            broker.scheduler.add(CLOSED_LANE, self)
 
 
 def _view(records: Records) -> memoryview:
@@ -564,7 +575,7 @@ def _count_refusal(topic: Topic | None, data: PartitionProduceData, code: ErrorC
     if topic is None:
         return
     topic.traffic.produces += 1
-    if code not in EXPECTED:
+    if code not in EXPECTED_ERRORS:
         topic.traffic.produces_failed += 1
     if code is ErrorCode.MESSAGE_TOO_LARGE and data.records is not None:
         topic.traffic.bytes_rejected += len(data.records)

@@ -222,4 +222,4 @@ def _set_results(pending: ProduceCall, form: ProduceForm, results: list[Partitio
     """Give a converted request the results of all its batches. Those that it awaits may still fail."""
     topic = TopicProduceResponse(name=form.name, topic_id=form.topic_id, partition_responses=tuple(results))
     pending.topics.append(topic)
-    pending.open = False
+    pending.is_appending = False

@@ -17,7 +17,7 @@ from odradek.core.metrics.durations import Durations
 from odradek.core.metrics.metric import Kind, Metric, Table
 from odradek.core.metrics.own import MEMORY, Held
 from odradek.core.node import Node
-from odradek.core.requests.fetch.replica_view import BY_CLIENTS, BY_REPLICAS
+from odradek.core.requests.fetch.replica_view import FETCH_CONSUMER, FETCH_FOLLOWER
 from odradek.core.types import Instant
 from odradek.io.broker.driver import Hub
 
@@ -27,7 +27,7 @@ PERIOD_TICKS = 30
 """The length of one measuring period, in timer ticks of `TICK_S` seconds. Reported percentiles cover the current period
 and the one before it."""
 
-ALWAYS_SHOWN = ("Produce", BY_CLIENTS, BY_REPLICAS)
+ALWAYS_SHOWN = ("Produce", FETCH_CONSUMER, FETCH_FOLLOWER)
 """The APIs whose request times are reported even before their first request. Cruise Control drops the sample of a
 broker that lacks one of them."""
 
@@ -151,7 +151,7 @@ def _of_requests(name: str, span: str, field: str) -> tuple[Metric, ...]:
 
 def _requests(meter: Meter) -> list[tuple[str, RequestTimes]]:
     """List the request times of each API, and add `Fetch`, which sums the fetches of clients and of replicas."""
-    fetch, (client, replica) = RequestTimes(), (meter.requests[name] for name in (BY_CLIENTS, BY_REPLICAS))
+    fetch, (client, replica) = RequestTimes(), (meter.requests[name] for name in (FETCH_CONSUMER, FETCH_FOLLOWER))
     fetch.queue, fetch.local, fetch.total = (
         client.queue + replica.queue,
         client.local + replica.local,

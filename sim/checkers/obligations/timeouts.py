@@ -12,7 +12,7 @@ from typing import Final
 OBLIGED: Final[dict[str, str]] = {
     # Connections and requests
     "WaitHasATimer": "Acceptor AddressDelay ConnectionRate Links Login Muted ShardHost",
-    "ParkedCallEnds": """ProduceCall ProduceRun FetchCall SessionlessFetch TailFetch Reading DeleteRecordsCall
+    "ParkedCallEnds": """ProduceCall ProduceRun FetchCall SessionlessFetch TailFetch NextReads DeleteRecordsCall
         ListOffsetsCall CommitWait StableOffsetWait ForwardedCall LeaderlessCall MarkersCall MarkerWait TxnListings
         CommitByName OffsetFetchCall ShareCall LateRefusal WaitsCall MirrorAppendCall RequestCheck Lookups
         MultiPartitionProduce""",
@@ -57,7 +57,7 @@ OBLIGED: Final[dict[str, str]] = {
 
 WITHOUT_OBLIGATION: Final[dict[str, str]] = {
     "It is an interface.": "Parked Clocked HostedShard",
-    "It is never called, because the request has no time-out.": "PiecewiseCall ProduceTask ListingCall StoreReload",
+    "It is never called, because the request has no time-out.": "SplitCall ProduceTask ListingCall StoreReload",
     "It only frees memory or descriptors, which no client can observe.": """FetchSessions SeriesExpiry Observations
         ShareShard Descriptors""",
     "It only writes a line or a report for the operator.": """LeaderlessWarning FloodLimiter AuditedRequest LossReports

@@ -11,7 +11,7 @@ from odradek.core.features.telemetry.readings import Readings
 from odradek.core.kernel.broker import Broker
 from odradek.core.metadata.admission import NodeAdmission
 from odradek.core.metadata.first_election import FirstElection
-from odradek.core.requests.produce.general import CLOSED, ProduceTask
+from odradek.core.requests.produce.general import CLOSED_LANE, ProduceTask
 from odradek.sim.checkers.totals.recount import Instances, Total, recounts, tally
 
 
@@ -20,7 +20,11 @@ def backlog(instances: Instances) -> Iterator[Total]:
     """The requests in progress are those of the open connections, and those with acks=0 that outlast theirs."""
     for broker in instances.of(Broker):
         calls = [call for session in broker.sessions.values() for call in session.calls]
-        calls += [task.pending.call for task in instances.of(ProduceTask) if task.lane == CLOSED and task.pending.open]
+        calls += [
+            task.pending.call
+            for task in instances.of(ProduceTask)
+            if task.lane == CLOSED_LANE and task.pending.is_appending
+        ]
         yield Total("the bytes of the backlog", broker.backlog.bytes, sum(call.size for call in calls))
         for pool in instances.of(RequestPool):
             yield Total("the bytes of a pool", pool.bytes, sum(call.size for call in calls if call.pool is pool))

@@ -271,10 +271,10 @@ def test_records_that_rot_are_never_sent() -> None:
     assert values(fetch(client, "t", 0, 1)) == [b"other"]
 
 
-def old_records(pieces_of: int) -> tuple[Lab, Client]:
+def old_records(read_bytes: int) -> tuple[Lab, Client]:
     """Three partitions with a batch of more than 200 bytes each, written long ago; others wait for no more than
-    `pieces_of` bytes to be read."""
-    lab, client = booted(limits=Limits(recovery_read_bytes=pieces_of))
+    `read_bytes` bytes to be read."""
+    lab, client = booted(limits=Limits(recovery_read_bytes=read_bytes))
     create(client, "t", 3)
     for index in range(3):
         produce(client, "t", batch(b"%d" % index * 200), index)
@@ -283,8 +283,8 @@ def old_records(pieces_of: int) -> tuple[Lab, Client]:
     return lab, client
 
 
-def test_records_are_checked_in_pieces_between_which_others_have_their_turn() -> None:
-    lab, client = old_records(pieces_of=300)
+def test_records_are_checked_in_chunks_between_which_others_have_their_turn() -> None:
+    lab, client = old_records(read_bytes=300)
     client.send(fetching("t", (0, 0), (1, 0), (2, 0)), 12)
     for _ in range(3):
         assert len(lab.held) == 1

@@ -9,7 +9,7 @@ from odradek.core import events as ev
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.key import GROUPS
 from odradek.core.limits import Limits
-from odradek.core.requests.metadata import COORDINATED, TOO_FEW, TOO_FEW_MS
+from odradek.core.requests.metadata import COORDINATOR_TOPICS, TOO_FEW_BROKERS, TOO_FEW_MS
 from odradek.core.types import ConnId
 from odradek.core.wire.membership import FindCoordinatorRequest
 from odradek.core.wire.metadata import (
@@ -146,9 +146,9 @@ def test_coordinators_of_transactions_are_refused_for_good_before_the_upgrade(ve
     assert "odradek cluster upgrade" in found.error_message
 
 
-@pytest.mark.parametrize("kind", COORDINATED)
+@pytest.mark.parametrize("kind", COORDINATOR_TOPICS)
 def test_too_few_brokers_for_a_coordinator_are_told_of_once_it_lasts(kind: int) -> None:
-    why = TOO_FEW.format(*COORDINATED[kind][2:])
+    why = TOO_FEW_BROKERS.format(*COORDINATOR_TOPICS[kind][2:])
     lab, client = booted(config={"offsets.topic.replication.factor": "3"})
 
     def answer() -> tuple[int, int]:
@@ -171,7 +171,7 @@ def test_when_there_are_brokers_enough_that_is_told_too() -> None:
     create(client, "__consumer_offsets")
     find(client, "g")
     told = [note.text for note in lab.notes if note.fields.get("level") in ("warning", "error")]
-    assert told == [TOO_FEW.format("consumer groups", "offsets.topic"), "consumer groups can be used now"]
+    assert told == [TOO_FEW_BROKERS.format("consumer groups", "offsets.topic"), "consumer groups can be used now"]
 
 
 def test_two_clients_find_a_coordinator_at_once() -> None:

@@ -46,7 +46,9 @@ OF_NODES = {
     "end offset": (listing("t", -1), 10),
     "marker": example("WriteTxnMarkers"),
     "transaction state": example("DescribeTransactions"),
-    "transaction states in pieces": example("DescribeTransactions", transactional_ids=tuple(map(str, range(800)))),
+    "transaction states in sub-requests": example(
+        "DescribeTransactions", transactional_ids=tuple(map(str, range(800)))
+    ),
 }
 OF_CLIENTS = {
     "produce": (production("t", batch(b"record")), 12),

@@ -1,4 +1,4 @@
-"""Requests with long lists are served in pieces, and their clients do not notice."""
+"""Requests with long lists are served as sub-requests, and their clients do not notice."""
 
 from itertools import pairwise
 
@@ -36,7 +36,7 @@ def describing(names: list[str]) -> DescribeConfigsRequest:
 
 
 @pytest.mark.parametrize("version", [2, 7])
-def test_many_topics_are_created_a_piece_in_each_turn_and_one_that_is_named_twice_is_refused(version: int) -> None:
+def test_many_topics_are_created_over_several_turns_and_one_that_is_named_twice_is_refused(version: int) -> None:
     lab, client = booted()
     lab.gives_turns = False
     client.send(creating([*NAMES, "t0", "t0"]), version)
@@ -51,7 +51,7 @@ def test_many_topics_are_created_a_piece_in_each_turn_and_one_that_is_named_twic
     assert (lab.node.broker.backlog.bytes, lab.node.broker.parked) == (0, {})
 
 
-def test_pieces_are_forwarded_to_the_controller() -> None:
+def test_sub_requests_are_forwarded_to_the_controller() -> None:
     cluster = LabCluster()
     assert cluster.run(20_000, lambda: cluster.ready)
     other = next(node for node, lab in cluster.labs.items() if lab.node.broker.metadata.controller is None)
@@ -126,7 +126,7 @@ def test_the_cap_on_objects_leaves_room_to_name_each_partition_of_the_cluster(pa
 
 
 @pytest.mark.parametrize("version", [0, 1])
-def test_many_quotas_are_set_a_piece_in_each_turn_and_an_entity_that_is_named_twice_is_refused(version: int) -> None:
+def test_many_quotas_are_set_over_several_turns_and_an_entity_that_is_named_twice_is_refused(version: int) -> None:
     def entry(user: str) -> AlterClientQuotasRequestEntryData:
         parts = {"user": user, "client-id": "c"}.items()
         entity = tuple(AlterClientQuotasRequestEntityData(entity_type=kind, entity_name=name) for kind, name in parts)
