@@ -8,7 +8,7 @@
 (*  - After a commit, the leader stores a receipt for the new manifest.    *)
 (*    The janitor deletes only under a tier that has its receipt.          *)
 (*  - After each start, nothing is uploaded, receipted, deleted or         *)
-(*    described before an inventory of the bucket.  The leader may append. *)
+(*    backed up before an inventory of the bucket.  The leader may append. *)
 (*  - The inventory takes the manifest of the newest receipt, if that is   *)
 (*    ahead of the metadata, under a number above all in the bucket.  It   *)
 (*    may take a later manifest without a receipt, too.                    *)
@@ -27,7 +27,7 @@ VARIABLES
     log,        \* the leader's records; each is the value that `starts` had at its append
     tier,       \* [number, manifest]; a manifest is [number, recs]
     saved,      \* [log, tier]: the state to which the disks may go back
-    manifests, receipts, described,     \* the bucket; a receipt and the description are tiers
+    manifests, receipts, described,     \* the bucket; a receipt and the backup are tiers
     settled,    \* the inventory is done
     starts
 

@@ -113,7 +113,7 @@ REMOTE: Final = (
         ConfigType.STRING,
         None,
         "The storage class of the objects with the records of tiered topics, such as STANDARD_IA (S3), NEARLINE (GCS) "
-        "or Cool (Azure). Indexes, manifests and descriptions keep the bucket's default." + _OURS,
+        "or Cool (Azure). Indexes, manifests and the cluster's backup keep the bucket's default." + _OURS,
     ),
     Setting(
         CA_FILE,
@@ -139,7 +139,7 @@ REMOTE: Final = (
         "remote.storage.description.interval.ms",
         ConfigType.INT,
         "60000",
-        "Milliseconds between two updates of the cluster's description in the bucket, from which a lost cluster is "
+        "Milliseconds between two updates of the cluster's backup in the bucket, from which a lost cluster is "
         "restored; 0 is never. The same on all brokers." + _OURS,
         minimum=0,
     ),

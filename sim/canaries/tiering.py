@@ -25,11 +25,11 @@ EAGER: Final = {
     "remote.storage.upload.interval.ms": "300",
 }
 SLOW_HEARTBEATS: Final = {"broker.session.timeout.ms": "9000", "broker.heartbeat.interval.ms": "2000"}
-DESCRIPTION: Final = "remote.storage.description.interval.ms"
+BACKUP_INTERVAL: Final = "remote.storage.description.interval.ms"
 TIERED: Final = {"remote.storage.enable": "true", "local.retention.bytes": "0", "local.retention.ms": "-2"}
 
 
-def _eager(kinds: str, fault: str, tied: bool, described_ms: int, plan: Plan) -> Plan:
+def _eager(kinds: str, fault: str, tied: bool, backup_interval_ms: int, plan: Plan) -> Plan:
     """Return a short plan in which tiered records are deleted from the local disks at once. It has only the given kinds
     of clients and of faults."""
     unsynced = {"durability": "replicated", "segment.bytes": "1000000", "local.retention.bytes": "-2"}
@@ -47,7 +47,7 @@ def _eager(kinds: str, fault: str, tied: bool, described_ms: int, plan: Plan) ->
         attrs.evolve(client, gap_ms=min(client.gap_ms, 150)) for client in plan.clients if client.kind in kinds.split()
     ]
     return attrs.evolve(
-        configured(plan, EAGER | {DESCRIPTION: str(described_ms)}, {"tier_scan_ms": 1000}),
+        configured(plan, EAGER | {BACKUP_INTERVAL: str(backup_interval_ms)}, {"tier_scan_ms": 1000}),
         topics=tuple(topics),
         clients=tuple(clients),
         faults=tuple(faults),
@@ -59,10 +59,10 @@ def _eager(kinds: str, fault: str, tied: bool, described_ms: int, plan: Plan) ->
 
 
 def _bugs(
-    kinds: str, fault: str = "", tied: bool = True, more: str = "", described_ms: int = 0
+    kinds: str, fault: str = "", tied: bool = True, more: str = "", backup_interval_ms: int = 0
 ) -> Callable[..., Canary]:
     def bug(name: str, what: str, rules: str, module: str, old: str, new: str) -> Canary:
-        edit, shape = Edit(f"odradek.core.{module}", old, new), partial(_eager, kinds, fault, tied, described_ms)
+        edit, shape = Edit(f"odradek.core.{module}", old, new), partial(_eager, kinds, fault, tied, backup_interval_ms)
         return Canary(name, what, tuple(rules.split()), list, shape, 1, ("tiering", *more.split()), edit)
 
     return bug
@@ -110,7 +110,7 @@ _written = _bugs("plain")
 _read = _bugs("plain consumer admin", tied=False)
 _flaky = _bugs("plain", FLAKY)
 _powerless = _bugs("plain", "power")
-_described = _bugs("plain", tied=False, described_ms=3000)
+_backed_up = _bugs("plain", tied=False, backup_interval_ms=3000)
 _aborting = _bugs("source copier observer", tied=False, more="transactions")
 
 ABORTED: Final = "ReadCommitted"
@@ -136,9 +136,9 @@ TIERING_CANARIES: Final = (
               "features.tiering.caching.cache", "txn.first < entry.next and", "txn.marker < entry.next and"),
     _read("TS8", "a search by time sees only the disk (redpanda#28642)", "TimeLookup",
           "features.tiering.reading.lookup", "wanted = self._found is None or self._target is None", "wanted = False"),
-    _described("TS9", "objects are removed that the newest description names", "DescriptionWhole",
+    _backed_up("TS9", "objects are removed that the newest backup names", "DescriptionWhole",
                "features.tiering.service",
-               "if self.describer is None:", "if self.describer is None or self._started:"),
+               "if self.backup_writer is None:", "if self.backup_writer is None or self._started:"),
     _written("TS10", "records leave the disk that were not read from the bucket", "DiscardedOnEvidence",
              "log.partition.retention", "gate.removable_until(log, expired, now)", "expired"),
     _endless("TS11", "a move of more partitions than slots never ends", Purpose.MOVE, backlog.MOVE, 3),

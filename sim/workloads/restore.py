@@ -13,7 +13,7 @@ from typing import Final
 
 import attrs
 
-from odradek.core.offline.restore.lost_logs import TIERED, LostLogs, newest_description
+from odradek.core.offline.restore.lost_logs import TIERED, LostLogs, newest_backup
 from odradek.core.offline.restore.remains import Gone, Remains
 from odradek.sim.checkers.account.evidence import Partition
 from odradek.sim.checkers.account.stored import Records, records_in
@@ -31,7 +31,7 @@ RESTORES: Final = 12
 
 
 def fits(plan: Plan) -> bool:
-    """Return whether the brokers describe their cluster in a bucket, and no damage can reach that."""
+    """Return whether the brokers back up their cluster to a bucket, and no damage can reach that."""
     return not plan.beyond and plan.nodes[0].lives[0].config.get("remote.storage.description.interval.ms", "0") != "0"
 
 
@@ -60,7 +60,7 @@ def restorer(run: Simulation, client: Client) -> Program:
         spoiled = _spoil(copy, client.rng)
         remains = Remains(copy, incarnation)
         try:
-            if (newest := newest_description(remains)) is not None:
+            if (newest := newest_backup(remains)) is not None:
                 logs = LostLogs(remains, *newest)
                 for partition in run.ledger.evidence.partitions.values():
                     _check(run, logs, partition, spoiled)

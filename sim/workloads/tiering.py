@@ -10,7 +10,7 @@ from typing import Final
 import attrs
 
 from odradek.core.config.tiering import ENABLE
-from odradek.sim.checkers.described import Described
+from odradek.sim.checkers.backups import BackupChecker
 from odradek.sim.checkers.false_losses import FalseLosses
 from odradek.sim.checkers.refinement.tiering import Tiers
 from odradek.sim.clients.client import Client, Program
@@ -30,9 +30,10 @@ SWITCH_GAP_MS: Final = 8000
 
 def extend(plan: Plan, rng: Random) -> Plan:
     """The plan with a bucket, in which some of the standard topics are tiered."""
-    described_ms = chosen(stream(plan.seed, "description"), (0, 1000, 3000))
+    backup_interval_ms = chosen(stream(plan.seed, "description"), (0, 1000, 3000))
     nodes = [
-        attrs.evolve(node, lives=tuple(_life(rng, life, described_ms) for life in node.lives)) for node in plan.nodes
+        attrs.evolve(node, lives=tuple(_life(rng, life, backup_interval_ms) for life in node.lives))
+        for node in plan.nodes
     ]
     names = [name for name in STANDARD if rng.random() < 0.6] or [STANDARD[0]]
     topics = [tiered(rng, topic) if topic.name in names else topic for topic in plan.topics]
@@ -57,7 +58,7 @@ def tiered(rng: Random, topic: TopicPlan) -> TopicPlan:
     return attrs.evolve(topic, config=topic.config | config)
 
 
-def _life(rng: Random, life: Life, described_ms: int) -> Life:
+def _life(rng: Random, life: Life, backup_interval_ms: int) -> Life:
     config = {
         "remote.storage.request.timeout.ms": (2000, 5000),
         "remote.list.offsets.request.timeout.ms": (1500,),
@@ -75,7 +76,7 @@ def _life(rng: Random, life: Life, described_ms: int) -> Life:
         "tier_scan_ms": (20_000, 3_600_000),
     }
     drawn = {name: str(chosen(rng, values)) for name, values in config.items()}
-    drawn["remote.storage.description.interval.ms"] = str(described_ms)
+    drawn["remote.storage.description.interval.ms"] = str(backup_interval_ms)
     return Life(
         config=life.config | drawn | {"remote.storage.url": "file:///bucket"},
         limits=life.limits | {name: chosen(rng, values) for name, values in limits.items()},
@@ -97,7 +98,7 @@ def attach(run: Simulation) -> None:
     bucket = SimulatedBucket(run.world, lines)
     for host in run.hosts.values():
         host.bucket = bucket
-    Described(bucket)
+    BackupChecker(bucket)
     run.watch.others.append(FalseLosses(bucket, run.hosts.values()))
     run.programs[SWITCH] = switch
     if run.plan.tied:

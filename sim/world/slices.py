@@ -14,7 +14,7 @@ from types import ModuleType
 from typing import Final, NamedTuple
 
 from odradek.core.features.gate import service as gate
-from odradek.core.features.tiering.describing import copies, describer, janitor
+from odradek.core.features.tiering.backup import copies, describer, janitor
 from odradek.core.features.tiering.evidence import evidence, inspections, read_backs
 from odradek.core.features.tiering.reconciling import proposals, receipts, reconciler
 from odradek.core.features.tiering.uploading import upload

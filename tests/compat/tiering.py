@@ -127,7 +127,7 @@ class Trial:
             are_current = all((row["as_of_ms"] or 0) > since_ms for row in rows)
             return len(rows) == 2 + len(self.written) and are_current and not listed.get("bad_objects")
 
-        wait_until(lambda: self.restore("--list"), "a description of everything in the bucket", accept=has_everything)
+        wait_until(lambda: self.restore("--list"), "a backup of everything in the bucket", accept=has_everything)
         self.logs += "".join(node.log() for node in self.cluster.nodes)
         self.cluster.close()
         for worker in self.workers.values():
@@ -173,7 +173,7 @@ def _terminated(number: int, frame: object) -> None:
 
 if __name__ == "__main__":
     signal.signal(signal.SIGTERM, _terminated)
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(backup=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--records", type=int, default=40_000, help="in each topic (40000)")
     parser.add_argument("--kills", type=int, default=4, help="each has a topic of its own (4)")
     parser.add_argument("--seed", type=int, default=1)

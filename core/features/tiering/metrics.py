@@ -61,8 +61,8 @@ CONDITION = Table(
         Metric(f"{OWN}_cache_bytes", "Bytes of the cache of records from the bucket.", attrgetter("cache.bytes")),
         Metric(
             f"{OWN}_described_timestamp_seconds",
-            "When this broker last stored its part of the description; 0 for never.",
-            lambda tiering: None if tiering.describer is None else tiering.describer.described_at // 1000,
+            "When this broker last stored its part of the cluster's backup; 0 for never.",
+            lambda tiering: None if tiering.backup_writer is None else tiering.backup_writer.backed_up_at // 1000,
         ),
     ),
 )

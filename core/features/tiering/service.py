@@ -19,13 +19,13 @@ from odradek.core.controller.state import level
 from odradek.core.controller.state.era import Origin
 from odradek.core.controller.state.image import PartitionImage
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.tiering.backup.describer import BackupWriter
+from odradek.core.features.tiering.backup.janitor import Horizon, Janitor
 from odradek.core.features.tiering.bucket.store_requests import Completion, StoreCalls
 from odradek.core.features.tiering.caching.cache import ChunkCache
 from odradek.core.features.tiering.caching.cache_cleaner import CacheCleaner
 from odradek.core.features.tiering.caching.downloads import DownloadQueue
 from odradek.core.features.tiering.caching.pages import TierPages
-from odradek.core.features.tiering.describing.describer import Describer
-from odradek.core.features.tiering.describing.janitor import Horizon, Janitor
 from odradek.core.features.tiering.evidence.evidence import BucketChecks
 from odradek.core.features.tiering.reading.lookup import TieredLookup
 from odradek.core.features.tiering.reading.reading import RemoteReader
@@ -82,7 +82,7 @@ class Tiering:
         )
         self.janitor = Janitor(broker, self.calls, self.pages, self.receipts, self.reconciler, lambda: self.is_disputed)
         self.backlog = UploadBacklog(broker, self.led)
-        self.describer: Describer | None = None
+        self.backup_writer: BackupWriter | None = None
         self.throttle = Throttle()
         """Limits the bytes per second of uploads."""
         self.tiered: dict[TopicPartition, None] = {}
@@ -102,9 +102,11 @@ class Tiering:
 
     @property
     def is_disputed(self) -> bool:
-        """Whether another history of this cluster has written to its folder in the bucket: a clone (see `rivals`), or a
-        later era."""
-        return self.reconciler.is_superseded or (self.describer is not None and bool(self.describer.rivals.evidence))
+        """Whether another history of this cluster has written to its folder in the bucket: a clone (see
+        `backup/clones.py`), or a later era."""
+        return self.reconciler.is_superseded or (
+            self.backup_writer is not None and bool(self.backup_writer.clone_detector.evidence)
+        )
 
     def traffic_of(self, log: Log) -> TierTraffic:
         """The counters of a log's topic."""
@@ -311,7 +313,7 @@ class Tiering:
             self._started = True
             self.cache.remove_leftovers(out)
             if config.remote_storage_url and config.remote_storage_description_interval_ms:
-                self.describer = Describer(broker, self.calls, self.reconciler, self.janitor.release, now)
+                self.backup_writer = BackupWriter(broker, self.calls, self.reconciler, self.janitor.release, now)
         self.throttle.limit(config.remote_log_manager_copy_max_bytes_per_second)
         self.cache.downloads.queue.throttle.limit(config.remote_log_manager_fetch_max_bytes_per_second)
         self.traffic = {
@@ -325,7 +327,7 @@ class Tiering:
             out.note("tiered topics need remote.storage.url: this node neither uploads nor reads them", level="error")
         if config.remote_storage_url and not image.incarnation and level.reached(image, level.TIERED_STORAGE):
             self.proposals.want_incarnation(now)
-        if self.describer is None:
+        if self.backup_writer is None:
             self._release(now, out)
         self.backlog.measure(now, out)
         self._cache_cleaner.clean_if_due(self.tiered, now, out)

@@ -8,8 +8,8 @@ from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
 from odradek.core.controller.state.image import TopicImage
-from odradek.core.features.tiering.layout.description import CLUSTER, DescribedCluster, folder_of
-from odradek.core.offline.restore import undescribed
+from odradek.core.features.tiering.layout.backup_objects import CLUSTER, MetadataBackup, folder_of
+from odradek.core.offline.restore import without_backup
 from odradek.core.offline.restore.copied_log import CopyReader
 from odradek.core.offline.restore.damage import BadObject, PartitionDamage
 from odradek.core.offline.restore.remains import Remains
@@ -52,13 +52,13 @@ class LostLog(NamedTuple):
 
 
 class LostLogs:
-    """The partitions of a lost cluster whose metadata is `described`, up to the metadata offset `applied`."""
+    """The partitions of a lost cluster whose metadata is in `backup`, up to the metadata offset `applied`."""
 
-    def __init__(self, remains: Remains, applied: int, described: DescribedCluster) -> None:
+    def __init__(self, remains: Remains, applied: int, backup: MetadataBackup) -> None:
         self.remains = remains
-        self.image = described.image
+        self.image = backup.image
         self._ends = remains.ends()
-        self.at = max([described.at, *(report.at for report in self._ends if report.applied <= applied)])
+        self.at = max([backup.at, *(report.at for report in self._ends if report.applied <= applied)])
         """The last time at which the metadata is known to have been as in `image`."""
 
     def _reported_span(self, partition: TopicPartition) -> range:
@@ -84,7 +84,7 @@ class LostLogs:
             end = max(end, tier.end + len(remote.markers))
             log = LostLog(TIERED, start, tier.end, end, tier.size, None, remote.batches, remote.check_sizes)
         elif reader is not None and (copy := reader.copy) is not None and max(start, copy.start) < copy.end:
-            size = sum(piece.size for piece in copy.pieces)
+            size = sum(part.size for part in copy.parts)
             start = max(start, copy.start)
             end = max(end, copy.end)
             log = LostLog(COPIED, start, copy.end, end, size, copy.at, reader.batches, reader.check_sizes)
@@ -97,7 +97,7 @@ class LostLogs:
         return log._replace(at=max([*complete, log.at or 0]) or None)
 
 
-def newest_description(remains: Remains, all_uploads: bool = False) -> tuple[int, DescribedCluster] | None:
+def newest_backup(remains: Remains, all_uploads: bool = False) -> tuple[int, MetadataBackup] | None:
     """Return the metadata that a cluster has stored, after the offset up to which it reaches (-1 if unknown). If the
     newest metadata is missing or damaged, or with `all_uploads`, it is completed from the names of the objects. Return
     None if the cluster has stored nothing to restore yet."""
@@ -106,10 +106,10 @@ def newest_description(remains: Remains, all_uploads: bool = False) -> tuple[int
         return (newest[0].stamp.applied, newest[1])
     if not remains.sizes and not all_uploads:
         return None
-    described = undescribed.completed(remains, None if newest is None else newest[1])
+    backup = without_backup.completed(remains, None if newest is None else newest[1])
     if newest is None and not remains.newest_first(CLUSTER, CLUSTER):
-        if not described.image.topics:
+        if not backup.image.topics:
             return None  # Its brokers have only just begun.
         folder = f"{folder_of(remains.incarnation)}/{CLUSTER}/"
         remains.damage.bad_objects[folder] = BadObject(folder, "is missing")
-    return (-1 if newest is None else newest[0].stamp.applied, described)
+    return (-1 if newest is None else newest[0].stamp.applied, backup)

@@ -1,4 +1,4 @@
-"""This module finds the description that a cluster has left in its bucket.
+"""This module finds the backup that a cluster has left in its bucket.
 
 Invariant: a restore goes past an object only if it is proven to be absent or damaged (`Gone`).
 """
@@ -6,8 +6,8 @@ Invariant: a restore goes past an object only if it is proven to be absent or da
 from collections.abc import Callable, Iterable, Iterator
 from typing import Protocol, TypeVar
 
-from odradek.core.features.tiering.layout import description, formats
-from odradek.core.features.tiering.layout.description import DescribedCluster, DescriptionName, LeaderEnds
+from odradek.core.features.tiering.layout import backup_objects, formats
+from odradek.core.features.tiering.layout.backup_objects import BackupObjectName, LeaderOffsets, MetadataBackup
 from odradek.core.offline.restore.damage import BadObject, DamageReport
 
 T = TypeVar("T")
@@ -46,7 +46,7 @@ class ReadableBucket(Protocol):
 
 
 class Remains:
-    """`Remains` reads the objects in which one cluster, identified by its `incarnation` id, described itself in the
+    """`Remains` reads the backup that one cluster, identified by its `incarnation` id, has stored in the
     bucket: its metadata, its reports of log end offsets, and its copies of compacted partitions. `damage` collects all
     that a restore finds wrong with that cluster's objects."""
 
@@ -54,55 +54,55 @@ class Remains:
         self.bucket = bucket
         self.incarnation = incarnation
         self.damage = DamageReport()
-        self.sizes: dict[str, dict[DescriptionName, int]] = {}
-        """The size of each object that describes the cluster, as of the last listing, grouped by subject. A subject is
-        the folder for one described thing, such as the metadata or one compacted partition."""
-        for name, size in self._listed(description.folder_of(incarnation)):
+        self.sizes: dict[str, dict[BackupObjectName, int]] = {}
+        """The size of each object of the backup, as of the last listing, grouped by subject. A subject is
+        the folder for one thing in the backup, such as the metadata or one compacted partition."""
+        for name, size in self._listed(backup_objects.folder_of(incarnation)):
             self.sizes.setdefault(name.subject, {})[name] = size
 
     def refresh(self, subject: str) -> None:
         """List the objects in the folder `subject` again, and update `sizes` with the result."""
-        self.sizes[subject] = dict(self._listed(f"{description.folder_of(self.incarnation)}/{subject}"))
+        self.sizes[subject] = dict(self._listed(f"{backup_objects.folder_of(self.incarnation)}/{subject}"))
 
-    def _listed(self, folder: str) -> Iterator[tuple[DescriptionName, int]]:
+    def _listed(self, folder: str) -> Iterator[tuple[BackupObjectName, int]]:
         for text, size in self.bucket.listing(folder):
-            if (name := description.parse_name(text)) is not None:
+            if (name := backup_objects.parse_name(text)) is not None:
                 yield name, size
 
-    def newest_first(self, subject: str, kind: str) -> list[DescriptionName]:
+    def newest_first(self, subject: str, kind: str) -> list[BackupObjectName]:
         """Return the names of the objects of this kind in the folder `subject`, the newest first."""
         return sorted((name for name in self.sizes.get(subject, ()) if name.kind == kind), reverse=True)
 
-    def read(self, name: DescriptionName, decode: Callable[[bytes], T]) -> T:
+    def read(self, name: BackupObjectName, decode: Callable[[bytes], T]) -> T:
         """Read a listed object, as `ReadableBucket.read` does."""
         try:
             return self.bucket.read(name.text, max(1, self.sizes[name.subject][name]), decode)
         except Gone as gone:
-            if name.kind != description.PIECE and gone.data and gone.data == formats.with_crc(gone.data[:-4]):
+            if name.kind != backup_objects.PART and gone.data and gone.data == formats.with_crc(gone.data[:-4]):
                 why = "its checksum is right, but this release cannot read it: use the release of the lost cluster"
                 raise self.bucket.failure(f"cannot read {name.text}: {why}") from None
             raise
 
-    def cluster(self) -> tuple[DescriptionName, DescribedCluster] | None:
+    def cluster(self) -> tuple[BackupObjectName, MetadataBackup] | None:
         """Return the name and the content of the newest intact copy of the cluster's metadata in the bucket, or None if
         there is none. Newer copies that are missing or damaged are reported in `damage`."""
-        for name in self.newest_first(description.CLUSTER, description.CLUSTER):
+        for name in self.newest_first(backup_objects.CLUSTER, backup_objects.CLUSTER):
             try:
-                return name, self.read(name, description.decode_cluster)
+                return name, self.read(name, backup_objects.decode_cluster)
             except Gone as gone:
                 problem = f"{gone.problem}; the latest changes of topics, users and settings may be lost"
                 self.damage.bad_objects[name.text] = BadObject(name.text, problem)
         return None
 
-    def ends(self) -> list[LeaderEnds]:
+    def ends(self) -> list[LeaderOffsets]:
         """Return all reports of log end offsets that the brokers left in the bucket, oldest first.
 
         Older reports are needed too, because a partition that had just moved may appear in no newer one.
         """
         reports = []
-        for name in sorted(name for names in self.sizes.values() for name in names if name.kind == description.ENDS):
+        for name in sorted(name for names in self.sizes.values() for name in names if name.kind == backup_objects.ENDS):
             try:
-                reports.append(self.read(name, description.decode_ends))
+                reports.append(self.read(name, backup_objects.decode_ends))
             except Missing:
                 continue  # A broker that still runs has replaced it.
             except Gone as gone:

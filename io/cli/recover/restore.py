@@ -135,7 +135,7 @@ def _options(argv: list[str]) -> argparse.Namespace:
     add("--store-config", metavar="FILE", help="for a bucket: a node's file, with the endpoint and the keys")
     add("--incarnation", default="", metavar="ID", help="for a bucket that several clusters used: which one")
     add("--list", action="store_true", help="for a bucket: only show what it has, and how old; needs no cluster")
-    add("--all-uploads", action="store_true", help="for a bucket: also the uploads that its description lacks")
+    add("--all-uploads", action="store_true", help="for a bucket: also the uploads that its backup lacks")
     add("--no-acls", action="store_true", help="for a bucket: leave out the ACLs, which are restored by default")
     output_option(parser, "one object")
     add_cluster_options(parser, streams=True)

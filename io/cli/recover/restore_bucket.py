@@ -13,7 +13,7 @@ from odradek.core.config.remote import KEYS, REMOTE, TIMEOUT, URL, bucket_addres
 from odradek.core.config.setting import ConfigError, read
 from odradek.core.offline.restore.damage import OffsetRange
 from odradek.core.offline.restore.lost_logs import NOTHING, LostLog
-from odradek.core.offline.restore.undescribed import RECOVERED
+from odradek.core.offline.restore.without_backup import RECOVERED
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.properties import BadProperties, read_properties
 from odradek.io.base.text import lasting, plural, shown, sized
@@ -77,7 +77,7 @@ def restore(args: argparse.Namespace, choice: Choice) -> int:
             status.show("")
             warn(damage_lines(lost.remains.damage))
     if any(topic.folder.startswith(RECOVERED) for topic in plan.manifest.topics.values()) and plan.damage:
-        warn([f"no intact description names the topics {RECOVERED}ID: check their settings and replicas"])
+        warn([f"no intact backup names the topics {RECOVERED}ID: check their settings and replicas"])
     result = "intact" if args.verify else "listed" if args.list else "restored"
     _report(args.output, plan, result, progress.records)
     return show_errors(errors) or int(bool(plan.damage) and not args.list)
@@ -120,7 +120,7 @@ def _select_cluster(bucket: Bucket, beginning: str, connected: Client | None, al
             if connected
             else "of a cluster"
         )
-        raise Failed(f"the bucket has no description {which}: name the URL that was its {URL}")
+        raise Failed(f"the bucket has no backup {which}: name the URL that was its {URL}")
     if len(clusters) > 1:
         rows = [
             (

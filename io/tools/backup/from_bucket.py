@@ -10,7 +10,7 @@ from typing import NamedTuple
 from odradek.core.config.tiering import ENABLE
 from odradek.core.controller.state.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE, Image, Resource
 from odradek.core.offline.restore.damage import DamageReport, PartitionDamage
-from odradek.core.offline.restore.lost_logs import LostLog, newest_description
+from odradek.core.offline.restore.lost_logs import LostLog, newest_backup
 from odradek.core.offline.restore.remains import Remains
 from odradek.core.security.sasl.records import UserScramCredentialRecord
 from odradek.core.security.sasl.scram import BY_CODE
@@ -71,17 +71,17 @@ class Restoration(NamedTuple):
 def clusters_in(
     bucket: Bucket, beginning: str, connected: Client | None, all_uploads: bool = False
 ) -> Iterator[LostCluster]:
-    """Yield the clusters that have described themselves in the bucket, and whose incarnation id (the name of their
+    """Yield the clusters that have stored a backup in the bucket, and whose incarnation id (the name of their
     folder, in hex) starts with `beginning`. The cluster of the client `connected` is left out. Its id is requested
     after the bucket is listed, because it may get its id during the listing.
 
-    `all_uploads` adds the uploads that a description lacks. A cluster may restore those from its own folder."""
+    `all_uploads` adds the uploads that a backup lacks. A cluster may restore those from its own folder."""
     incarnations = bucket.incarnations()
     own = "" if connected is None or all_uploads else _incarnation_of(connected)
     for incarnation in incarnations:
         if incarnation.hex().startswith(beginning) and incarnation.hex() != own:
             remains = Remains(bucket, incarnation)
-            if (newest := newest_description(remains, all_uploads)) is not None:
+            if (newest := newest_backup(remains, all_uploads)) is not None:
                 yield LostCluster(remains, *newest)
 
 
@@ -99,7 +99,7 @@ def planned(lost: LostCluster, choice: Choice, acls: bool, reporter: Reporter) -
     for warning in dropped_dead_letters(saved, manifest, choice):
         reporter.warn(warning)
     for name, topic in manifest.topics.items():
-        reporter.show(f"reading the description of {name}")
+        reporter.show(f"reading the backup of {name}")
         logs[name] = lost.logs(topic.folder, name)
     reporter.show("")
     rest = lost.image if is_whole else Image("")

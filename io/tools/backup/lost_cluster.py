@@ -13,7 +13,7 @@ from odradek.core.controller.state.names import INTERNAL_TOPICS, OFFSETS_TOPIC, 
 from odradek.core.errors import Refused
 from odradek.core.features.groups.ledger import schema
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare, read_state_key, state_after
-from odradek.core.features.tiering.layout.description import CopiedLog, DescribedCluster, LeaderEnds
+from odradek.core.features.tiering.layout.backup_objects import CopiedLog, LeaderOffsets, MetadataBackup
 from odradek.core.log.producers.producer_txns import read_marker
 from odradek.core.offline.restore.copied_log import CopyReader
 from odradek.core.offline.restore.damage import PartitionDamage
@@ -38,9 +38,9 @@ class LostCluster(LostLogs):
     """A lost cluster, as its bucket describes it. In the result of `manifest`, the folder of a topic is its old
     name."""
 
-    def __init__(self, remains: Remains, applied: int, described: DescribedCluster) -> None:
-        super().__init__(remains, applied, described)
-        self._described = described
+    def __init__(self, remains: Remains, applied: int, backup: MetadataBackup) -> None:
+        super().__init__(remains, applied, backup)
+        self._backup = backup
         self.groups_at: WallMs | None = None
         self._committed: dict[TopicPartition, list[int]] = {}
 
@@ -50,8 +50,8 @@ class LostCluster(LostLogs):
 
         `with_shared` means that the cluster-wide broker settings are restored too.
         """
-        inherited, topics = _inherited(self._described, with_shared), {}
-        compacts = "compact" in _vital(self._described.defaults, self.image.settings(BROKER_RESOURCE, ""))[POLICY]
+        inherited, topics = _inherited(self._backup, with_shared), {}
+        compacts = "compact" in _vital(self._backup.defaults, self.image.settings(BROKER_RESOURCE, ""))[POLICY]
         for name, topic in sorted(self.image.topics.items()):
             if name not in INTERNAL_TOPICS:
                 own = self.image.settings(TOPIC_RESOURCE, name)
@@ -116,7 +116,7 @@ class LostCluster(LostLogs):
             self._committed.setdefault(partition, []).append(committed.offset)
 
 
-def _complete_at(ends: Iterable[LeaderEnds], partition: ById, copy: CopiedLog | None) -> WallMs:
+def _complete_at(ends: Iterable[LeaderOffsets], partition: ById, copy: CopiedLog | None) -> WallMs:
     """Return the last time at which the copy in the bucket had all records of the partition's log, or 0 if no such time
     is known."""
     at, saved = (0, 0) if copy is None else (copy.at, copy.end)
@@ -125,11 +125,11 @@ def _complete_at(ends: Iterable[LeaderEnds], partition: ById, copy: CopiedLog | 
     )
 
 
-def _inherited(described: DescribedCluster, with_shared: bool) -> dict[str, str]:
+def _inherited(backup: MetadataBackup, with_shared: bool) -> dict[str, str]:
     """Return the topic settings that the lost cluster's topics inherited from its brokers, and that must be set
     explicitly because the restored topics would otherwise lose or change records."""
-    shared = described.image.settings(BROKER_RESOURCE, "")
-    old, usual = _vital(described.defaults, shared), _vital({}, shared if with_shared else {})
+    shared = backup.image.settings(BROKER_RESOURCE, "")
+    old, usual = _vital(backup.defaults, shared), _vital({}, shared if with_shared else {})
     return {name: text for name, text in old.items() if text != usual[name]}
 
 

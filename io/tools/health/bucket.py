@@ -110,7 +110,7 @@ def conflicts_with_bucket(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:
             yield _held(node, bucket, topic, number, why or "its uploads do not reach the local log")
         if waiting := [f"{topic}:{number}" for topic, number in bucket.unreconciled if (topic, number) not in held]:
             listed = ", ".join(waiting[:RANGES_MAX])
-            text = f"node {node} deletes no objects and stores no description: the bucket is ahead of {listed}"
+            text = f"node {node} deletes no objects and stores no backup: the bucket is ahead of {listed}"
             advice = "Each of these partitions needs a leader that can read the bucket."
             yield Finding(kinds.BUCKET_HELD, text, advice, [node])
         unserved |= dict.fromkeys(bucket.unserved, node)
@@ -131,7 +131,7 @@ def _disputed(node: int, bucket: BucketState) -> Finding:
     advice = (
         "If there is a copy, stop it, and give it a folder of its own with `odradek log fork`. When only this cluster "
         "uses the folder, delete description/ there, and restart the brokers one by one. "
-        "Until they have stored a new description, the cluster cannot be restored from the bucket."
+        "Until they have stored a new backup, the cluster cannot be restored from the bucket."
     )
     return Finding(kinds.BUCKET_HELD, text, advice, [node])
 

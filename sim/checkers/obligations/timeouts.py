@@ -66,7 +66,9 @@ WITHOUT_OBLIGATION: Final[dict[str, str]] = {
     "It is due after a day by default, which is longer than a run; a walkthrough shortens it.": "ProducerExpiry",
     "It ends a grace for the previous password of a node, which no plan changes.": "Authenticator",
     "It only moves a silent connection out of the reserve, from which a new connection would displace it.": "Newcomer",
-    "It writes a backup or repairs an object, for which the manual promises no time.": "Describer LogCopy PartRepair",
+    "It writes a backup or repairs an object, for which the manual promises no time.": (
+        "BackupWriter LogCopy PartRepair"
+    ),
     "It fails a request at once, on a broker that was configured without a bucket.": "NoStore",
 }
 """By reason, the classes for which only `TimerFires` holds."""

@@ -5,10 +5,10 @@ from functools import partial
 
 from odradek.core.features.mirroring.client.copies import PartitionCopy
 from odradek.core.features.mirroring.client.state import MirrorState
+from odradek.core.features.tiering.backup.copies import CompactedLogCopies, LogCopy
 from odradek.core.features.tiering.caching.cache import ChunkCache
 from odradek.core.features.tiering.caching.downloads import ChunkDownload, DownloadQueue
 from odradek.core.features.tiering.caching.pages import TierPages
-from odradek.core.features.tiering.describing.copies import Copies, LogCopy
 from odradek.core.features.tiering.evidence.evidence import ReplicaEvidence
 from odradek.core.features.tiering.service import Tiering
 from odradek.core.features.tiering.uploading.leader import LedTier
@@ -32,20 +32,22 @@ def bucket_caches(instances: Instances) -> Iterator[Total]:
         yield Total("the memory of cached indexes", pages.bytes, sum(size for _, size in pages._kept.values()))
 
 
-@recounts("features/tiering/describing/janitor._busy", "features/tiering/describing/describer._deleting")
+@recounts("features/tiering/backup/janitor._busy", "features/tiering/backup/describer._deleting")
 def bucket_deletions(instances: Instances) -> Iterator[Total]:
     for tiering in instances.of(Tiering):
         callbacks = [then for then, _, _ in tiering.calls.waiting.values()]
-        janitor, describer = tiering.janitor, tiering.describer
+        janitor, backup_writer = tiering.janitor, tiering.backup_writer
         of_janitor = callbacks.count(janitor._deleted) + callbacks.count(janitor._got_list)
         yield Total("the requests of the janitor", janitor._busy, of_janitor)
-        if describer is not None:
-            yield Total("the deletions of old backups", describer._deleting, callbacks.count(describer._deleted))
+        if backup_writer is not None:
+            yield Total(
+                "the deletions of old backups", backup_writer._deleting, callbacks.count(backup_writer._deleted)
+            )
 
 
 @recounts(
     "features/tiering/service.uploads",
-    "features/tiering/describing/copies.busy",
+    "features/tiering/backup/copies.busy",
     "features/tiering/evidence/evidence._running",
     "features/tiering/caching/downloads._running",
     "features/tiering/caching/downloads._running_bytes",
@@ -63,7 +65,7 @@ def bucket_slots(instances: Instances) -> Iterator[Total]:
             sizes = [download.key[2] for download in downloads if download.owner.queue is queue]
             yield Total("the downloads", queue._running, len(sizes))
             yield Total("the bytes of the downloads", queue._running_bytes, sum(sizes))
-    for copies in instances.of(Copies):
+    for copies in instances.of(CompactedLogCopies):
         running = [copy for copy in instances.of(LogCopy) if copy._copies is copies and copy.running]
         yield Total("the backups of compacted logs", copies.busy, sum(copy not in copies.waiting for copy in running))
 

@@ -15,7 +15,7 @@ from odradek.sim.walkthroughs.tiering.bucket import ScriptedBucket, TieredCluste
 TOPIC: Final = "events"
 EVENTS: Final = (TOPIC, 0)
 ENABLE: Final = "remote.storage.enable"
-UPLOAD_INTERVAL, DESCRIPTION_INTERVAL = "remote.storage.upload.interval.ms", "remote.storage.description.interval.ms"
+UPLOAD_INTERVAL, BACKUP_INTERVAL = "remote.storage.upload.interval.ms", "remote.storage.description.interval.ms"
 TASK_INTERVAL: Final = "remote.log.manager.task.interval.ms"
 CACHE_SIZE: Final = "remote.log.index.file.cache.total.size.bytes"
 TIERED_TOPIC: Final = {ENABLE: "true", "segment.bytes": 1024}
@@ -50,7 +50,7 @@ class TieredClient(SandboxClient):
         self.records: list[Record] = []
         """The records that `fill` has produced."""
         settings: dict[str, object] = {TASK_INTERVAL: 500, "remote.storage.request.timeout.ms": 2000}
-        settings |= {UPLOAD_INTERVAL: -1, DESCRIPTION_INTERVAL: 0, **(of_brokers or {})}
+        settings |= {UPLOAD_INTERVAL: -1, BACKUP_INTERVAL: 0, **(of_brokers or {})}
         drawn = {"tier_page_entries": sandbox.rng.choice((2, 64)), "tier_chunk_bytes": sandbox.rng.choice((450, 4096))}
         limits = {**drawn, "tier_scan_ms": SCAN_MS, **(limits or {})}
         super().__init__(cluster_type(sandbox, settings, nodes, limits, self.bucket))

@@ -15,7 +15,7 @@ from odradek.sim.walkthroughs.connections import ControllerConnections, errors_i
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.tiering.bucket import LOST_LINE
 from odradek.sim.walkthroughs.tiering.client import (
-    DESCRIPTION_INTERVAL,
+    BACKUP_INTERVAL,
     ENABLE,
     EVENTS,
     LITTLE_ON_DISK,
@@ -131,7 +131,7 @@ def _check_late_proposals(client: TieredClient) -> None:
 def _check_without_bucket(client: TieredClient) -> None:
     """A node that has lost its `remote.storage.url` says so once, and keeps its records."""
     sandbox, cluster = client.sandbox, client.cluster
-    cluster.restart(settings={"remote.storage.url": None, DESCRIPTION_INTERVAL: 1000})
+    cluster.restart(settings={"remote.storage.url": None, BACKUP_INTERVAL: 1000})
     requests = len(client.bucket.requests)
     client.fill(1)
     sandbox.sleep(TASKS_MS)
@@ -145,7 +145,7 @@ def _check_without_bucket(client: TieredClient) -> None:
     sandbox.require(
         cluster.metric("odradek_bucket_requests_total", operation="get", result=UNAVAILABLE), "nothing fails"
     )
-    cluster.restart(settings={"remote.storage.url": "file:///bucket", DESCRIPTION_INTERVAL: 0})
+    cluster.restart(settings={"remote.storage.url": "file:///bucket", BACKUP_INTERVAL: 0})
     client.await_local_start(6)
 
 

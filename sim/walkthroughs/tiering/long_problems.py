@@ -6,13 +6,13 @@ from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
 from odradek.core.events import DENIED
-from odradek.core.features.tiering.layout import description, names
+from odradek.core.features.tiering.layout import backup_objects, names
 from odradek.core.wire import placement
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.tiering.bucket import LOST_LINE
 from odradek.sim.walkthroughs.tiering.client import (
+    BACKUP_INTERVAL,
     BATCH_BYTES,
-    DESCRIPTION_INTERVAL,
     ENABLE,
     EVENTS,
     LITTLE_ON_DISK,
@@ -28,7 +28,7 @@ from odradek.sim.walkthroughs.tiering.recovery import ClusterWithController, obj
 MINUTE_MS: Final = 60_000
 SLOW_TASKS: Final = {
     TASK_INTERVAL: 10_000,
-    DESCRIPTION_INTERVAL: 30_000,
+    BACKUP_INTERVAL: 30_000,
     "broker.heartbeat.interval.ms": 20_000,
     "broker.session.timeout.ms": MINUTE_MS,
     "log.retention.check.interval.ms": MINUTE_MS,
@@ -44,7 +44,7 @@ def lasting_problems_are_logged_again(sandbox: Sandbox) -> None:
     client.fill(2)
     client.await_upload(2)
     bucket.fail("put", why=DENIED)
-    bucket.objects[description.mark_of(client.cluster.image.incarnation)] = b"disputed"
+    bucket.objects[backup_objects.mark_of(client.cluster.image.incarnation)] = b"disputed"
     client.fill(1)
     lines = ("the bucket fails", "a copy of this cluster", "uploads to the bucket are behind")
     for minutes, counts in ((4, [1, 1, 0]), (3, [2, 2, 1]), (5, [3, 3, 2])):
@@ -63,8 +63,8 @@ def _check_dispute_stops_the_janitor(client: TieredClient) -> None:
     kept = objects_of(client, TOPIC, ".log")
     client.delete_records(EVENTS, 20)
     sandbox.sleep(2 * TASKS_MS)
-    foreign = [f"{description.folder_of(incarnation)}/m{number}" for number in range(500)]
-    foreign.append(description.mark_of(incarnation))
+    foreign = [f"{backup_objects.folder_of(incarnation)}/m{number}" for number in range(500)]
+    foreign.append(backup_objects.mark_of(incarnation))
     bucket.objects |= dict.fromkeys(foreign, b"foreign")
     sandbox.eventually("the dispute is reported", lambda: client.health("disputed"))
     bucket.release()
@@ -105,7 +105,7 @@ def large_losses_are_followed_to_their_end(sandbox: Sandbox) -> None:
     deletes none of them during a dispute."""
     count = 80
     of_topic = {"segment.bytes": 20 * BATCH_BYTES}
-    client = TieredClient(sandbox, of_topic, {DESCRIPTION_INTERVAL: 1000}, 1, {"tier_chunk_bytes": BATCH_BYTES})
+    client = TieredClient(sandbox, of_topic, {BACKUP_INTERVAL: 1000}, 1, {"tier_chunk_bytes": BATCH_BYTES})
     objects = client.bucket.objects
     client.fill(count // 2 + 1)
     client.await_upload(count)
@@ -169,7 +169,7 @@ def moves_end_on_a_slow_line(sandbox: Sandbox) -> None:
     downloads each record once, and reports the long wait."""
     partitions, batches = 12, 66
     settings = SLOW_TASKS | {"default.replication.factor": 1, "min.insync.replicas": 1, UPLOAD_INTERVAL: 5000}
-    settings |= {DESCRIPTION_INTERVAL: 0, "replica.fetch.wait.max.ms": 10_000}
+    settings |= {BACKUP_INTERVAL: 0, "replica.fetch.wait.max.ms": 10_000}
     client = TieredClient(sandbox, None, settings, 2, {"tier_chunk_bytes": BATCH_BYTES})
     cluster, bucket = client.cluster, client.bucket
 

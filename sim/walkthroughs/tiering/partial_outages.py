@@ -4,15 +4,15 @@
 from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.tiering.layout import description, names
+from odradek.core.features.tiering.layout import backup_objects, names
 from odradek.core.wire.offsets import OffsetForLeaderEpochRequest
 from odradek.core.wire.tiers import AlterTiersRequest, TierProposal
 from odradek.sim.clients.contents import filled
 from odradek.sim.walkthroughs.connections import ControllerConnections
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.tiering.client import (
+    BACKUP_INTERVAL,
     BATCH_BYTES,
-    DESCRIPTION_INTERVAL,
     ENABLE,
     EVENTS,
     FOR_EVER_MS,
@@ -169,25 +169,25 @@ def reports_end_with_their_topics(sandbox: Sandbox) -> None:
 
 
 def restarted_broker_deletes_with_care(sandbox: Sandbox) -> None:
-    """A broker deletes no records before it has searched the description for a copy of the cluster. It keeps the
+    """A broker deletes no records before it has searched the backup for a copy of the cluster. It keeps the
     backup of a topic that is compacted by default until it has stored a newer one."""
-    of_broker = {DESCRIPTION_INTERVAL: 1000, "log.cleanup.policy": "compact"}
+    of_broker = {BACKUP_INTERVAL: 1000, "log.cleanup.policy": "compact"}
     client = TieredClient(sandbox, {**LITTLE_ON_DISK, "cleanup.policy": "delete"}, of_broker, 1, {"tier_scan_ms": 5000})
     bucket = client.bucket
     client.create_topic("table")
     client.produce(("table", 0))
     client.fill(3)
     client.await_local_start(4)
-    sandbox.eventually("the lists of the backup", lambda: len(objects_of(client, "table", description.COPY)), 1)
+    sandbox.eventually("the lists of the backup", lambda: len(objects_of(client, "table", backup_objects.COPY)), 1)
     backup = objects_of(client, "table")
     parts = client.parts()
 
     bucket.hold("put", ".log")
-    bucket.fail("list", description.folder_of(client.cluster.image.incarnation))
+    bucket.fail("list", backup_objects.folder_of(client.cluster.image.incarnation))
     client.cluster.crash()
     client.delete_records(EVENTS, 2)
     sandbox.sleep(2 * TASKS_MS)
-    sandbox.expect("the objects with records while the description cannot be listed", client.parts(), parts)
+    sandbox.expect("the objects with records while the backup cannot be listed", client.parts(), parts)
     bucket.heal()
     client.check_no_leftovers()
     sandbox.sleep(TASKS_MS)

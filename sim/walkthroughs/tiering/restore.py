@@ -6,9 +6,9 @@ from itertools import pairwise
 from typing import Final, NamedTuple
 
 from odradek.core.controller.state.image import TOPIC_RESOURCE
-from odradek.core.features.tiering.layout import description, formats, names
+from odradek.core.features.tiering.layout import backup_objects, formats, names
 from odradek.core.offline.restore.damage import DamageReport, OffsetRange
-from odradek.core.offline.restore.lost_logs import COPIED, NOTHING, TIERED, LostLog, LostLogs, newest_description
+from odradek.core.offline.restore.lost_logs import COPIED, NOTHING, TIERED, LostLog, LostLogs, newest_backup
 from odradek.core.offline.restore.remains import Remains
 from odradek.core.records.batch import Header, parse
 from odradek.core.types import TopicPartition
@@ -16,7 +16,7 @@ from odradek.sim.operating.bucket_copy import BucketCopy
 from odradek.sim.walkthroughs.mirror.batches import PlacedTopic
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.tiering.bucket import needed_objects
-from odradek.sim.walkthroughs.tiering.client import DESCRIPTION_INTERVAL, TASKS_MS, TIERED_TOPIC, TOPIC, TieredClient
+from odradek.sim.walkthroughs.tiering.client import BACKUP_INTERVAL, TASKS_MS, TIERED_TOPIC, TOPIC, TieredClient
 from odradek.sim.walkthroughs.tiering.history import draw_batches, split, transactions_in
 from odradek.sim.world import Violation
 from odradek.sim.world.bucket import damaged
@@ -81,7 +81,7 @@ class LostCluster:
 
     def open(self, changes: Changes) -> LostLogs:
         remains = self.remains(changes)
-        return LostLogs(remains, *newest_description(remains) or self.sandbox.fail("the bucket has no description"))
+        return LostLogs(remains, *newest_backup(remains) or self.sandbox.fail("the bucket has no backup"))
 
     def log(self, logs: LostLogs, name: str, committed: Iterable[int] = ()) -> LostLog:
         return logs.log(logs.image.topics_by_id[self.image.topics[name].topic_id], 0, name, committed)
@@ -156,8 +156,8 @@ def _check_tiered(lost: LostCluster) -> None:
 
 def _check_compacted(lost: LostCluster) -> None:
     sandbox = lost.sandbox
-    (piece_list,) = lost.names(description.COPY)
-    for name in [name for name in lost.objects if name.startswith(piece_list.rpartition("/")[0])]:
+    (part_list,) = lost.names(backup_objects.COPY)
+    for name in [name for name in lost.objects if name.startswith(part_list.rpartition("/")[0])]:
         data = lost.objects[name]
         for spoiling in _spoilings(name, data):
             # The header of a damaged batch between intact ones shows that it was no marker.
@@ -165,40 +165,40 @@ def _check_compacted(lost: LostCluster) -> None:
                 not parse(batch).is_control and batch in split(data)[1:-1] for batch in spoiling.destroyed
             )
             report = lost.check(TABLE, spoiling, knows_outcomes=is_harmless)
-            is_unlisted = spoiling.changes == {piece_list: None}
+            is_unlisted = spoiling.changes == {part_list: None}
             sandbox.expect(
                 "the bad objects", list(report.bad_objects), [name.rpartition("/")[0] + "/" if is_unlisted else name]
             )
             if spoiling.destroyed and (parse(spoiling.destroyed[-1]).next_offset == lost.end or sandbox.happens(0.2)):
                 lost.check(
                     TABLE,
-                    Spoiling(spoiling.changes | {piece_list: None}, spoiling.destroyed, False),
+                    Spoiling(spoiling.changes | {part_list: None}, spoiling.destroyed, False),
                     knows_outcomes=False,
                 )
 
 
-def _check_descriptions(lost: LostCluster, older: dict[str, bytes]) -> None:
-    """Check the restore without the newest metadata. `older` has a description from before the last uploads."""
+def _check_metadata_backups(lost: LostCluster, older: dict[str, bytes]) -> None:
+    """Check the restore without the newest metadata. `older` has a backup from before the last uploads."""
     sandbox = lost.sandbox
-    (newest,) = lost.names(description.CLUSTER)
+    (newest,) = lost.names(backup_objects.CLUSTER)
     broken: Changes = {newest: damaged(lost.objects[newest])}
     all_changes: list[Changes] = [{newest: None}, broken, {**older, **broken}]
     for changes in all_changes:
         image = lost.open(changes).image
         for name, policy in ((TOPIC, "delete"), (TABLE, "compact")):
             report = lost.check(name, Spoiling(changes, []), knows_outcomes=True)
-            sandbox.expect("the number of bad descriptions", len(report.bad_objects), 1)
+            sandbox.expect("the number of bad backups", len(report.bad_objects), 1)
             topic = image.topics_by_id[lost.image.topics[name].topic_id]
             actual = (topic.name, len(topic.partitions), image.settings(TOPIC_RESOURCE, topic.name)["cleanup.policy"])
-            is_described = name == TOPIC and len(changes) > 1
+            is_in_backup = name == TOPIC and len(changes) > 1
             sandbox.expect(
-                "a restored topic", actual, (name if is_described else f"recovered-{topic.topic_id.hex()}", 2, policy)
+                "a restored topic", actual, (name if is_in_backup else f"recovered-{topic.topic_id.hex()}", 2, policy)
             )
         sandbox.expect("the number of restored topics", len(image.topics), 2)
-    reports = lost.names(description.ENDS)
+    reports = lost.names(backup_objects.ENDS)
     for kept in ([], reports):
         remains = lost.remains({name: None for name in lost.objects if name not in kept})
-        sandbox.expect("the description of a cluster that has only begun", newest_description(remains), None)
+        sandbox.expect("the backup of a cluster that has only begun", newest_backup(remains), None)
     logs = lost.open({name: damaged(lost.objects[name]) for name in reports})
     sandbox.expect("the damaged reports of offsets", sorted(logs.remains.damage.bad_objects), reports)
     for name, saved in lost.saved.items():
@@ -209,23 +209,23 @@ def _check_descriptions(lost: LostCluster, older: dict[str, bytes]) -> None:
 def _check_misplaced(lost: LostCluster) -> None:
     """Check objects that are empty, have the bytes of another one or of a later release, or were replaced."""
     sandbox, objects = lost.sandbox, lost.objects
-    (piece_list,) = lost.names(description.COPY)
-    pieces = [name for name in lost.names(".log") if description.parse_name(name)]
-    parts = [name for name in lost.names(".log") if name not in pieces]
+    (part_list,) = lost.names(backup_objects.COPY)
+    copy_parts = [name for name in lost.names(".log") if backup_objects.parse_name(name)]
+    parts = [name for name in lost.names(".log") if name not in copy_parts]
     first_index, second_index, *_ = lost.names(names.INDEX)
-    for data in (b"", objects[pieces[0]]):
+    for data in (b"", objects[copy_parts[0]]):
         lost.check(
             TABLE,
-            Spoiling({pieces[1]: data}, split(objects[pieces[1]]), len(data) != len(objects[pieces[1]])),
+            Spoiling({copy_parts[1]: data}, split(objects[copy_parts[1]]), len(data) != len(objects[copy_parts[1]])),
             knows_outcomes=False,
         )
     changes: Changes = {first_index: objects[second_index], f"{first_index}~": b"foreign"}
     report = lost.check(TOPIC, Spoiling(changes | dict.fromkeys(lost.names(names.MANIFEST)), []), knows_outcomes=True)
     sandbox.require(first_index in report.bad_objects, "the index of another segment is not reported")
 
-    logs = lost.open(dict.fromkeys([parts[0], parts[-1], pieces[0]]))
+    logs = lost.open(dict.fromkeys([parts[0], parts[-1], copy_parts[0]]))
     promised = []
-    for topic, gone in ((TOPIC, [parts[0], parts[-1]]), (TABLE, pieces[:1])):
+    for topic, gone in ((TOPIC, [parts[0], parts[-1]]), (TABLE, copy_parts[:1])):
         list(lost.log(logs, topic).batches(0))
         for batches in (split(objects[name]) for name in gone):
             promised.append(
@@ -240,17 +240,17 @@ def _check_misplaced(lost: LostCluster) -> None:
             return str(stop)
         return ""
 
-    later_format = formats.with_crc(b"ODC9", objects[piece_list][4:-4])
-    why = why_it_stops(lambda: lost.log(lost.open({piece_list: later_format}), TABLE))
+    later_format = formats.with_crc(b"ODC9", objects[part_list][4:-4])
+    why = why_it_stops(lambda: lost.log(lost.open({part_list: later_format}), TABLE))
     sandbox.require(
         "use the release of the lost cluster" in why, f"at an object of a later release, the error is {why!r}"
     )
-    logs = lost.open({pieces[0]: None})
+    logs = lost.open({copy_parts[0]: None})
     log = lost.log(logs, TABLE)
     assert isinstance(logs.remains.bucket, BucketCopy)
-    logs.remains.bucket[piece_list] = description.encode_copy(description.CopiedLog(0, lost.end, ()))
+    logs.remains.bucket[part_list] = backup_objects.encode_copy(backup_objects.CopiedLog(0, lost.end, ()))
     why = why_it_stops(lambda: list(log.batches(0)))
-    sandbox.require("its cluster still runs" in why, f"at a piece that was replaced, the error is {why!r}")
+    sandbox.require("its cluster still runs" in why, f"at a part that was replaced, the error is {why!r}")
 
 
 def _check_intact(lost: LostCluster) -> None:
@@ -280,13 +280,13 @@ def restore_goes_past_damage(sandbox: Sandbox) -> None:
     """A restore returns every intact batch, and names exactly the bad objects and lost offsets. A transaction keeps its
     outcome, or is reported if no index shows it. A resumed restore returns the same batches."""
     limits = {"tier_page_entries": 3, "tier_chunk_bytes": 400, "tier_part_bytes": 900}
-    client = TieredClient(sandbox, None, {DESCRIPTION_INTERVAL: 1000}, 1, limits)
+    client = TieredClient(sandbox, None, {BACKUP_INTERVAL: 1000}, 1, limits)
     batches = draw_batches(client, 30, gap_share=0)
     start = parse(batches[0]).last_offset
     tiered = PlacedTopic(client, TOPIC, {**TIERED_TOPIC, "cleanup.policy": "delete"}, num_partitions=2)
     tiered.append(batches[:16])
     sandbox.sleep(TASKS_MS)
-    older = {name: data for name, data in client.bucket.objects.items() if name.endswith(description.CLUSTER)}
+    older = {name: data for name, data in client.bucket.objects.items() if name.endswith(backup_objects.CLUSTER)}
     for topic in (tiered, PlacedTopic(client, TABLE, {"cleanup.policy": "compact"}, num_partitions=2)):
         topic.append(batches)
         topic.append([], source_start=start)
@@ -296,7 +296,7 @@ def restore_goes_past_damage(sandbox: Sandbox) -> None:
 
     lost = LostCluster(client, batches, start)
     _check_intact(lost)
-    _check_descriptions(lost, older)
+    _check_metadata_backups(lost, older)
     _check_tiered(lost)
     _check_compacted(lost)
     _check_misplaced(lost)

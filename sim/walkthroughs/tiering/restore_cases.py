@@ -5,9 +5,9 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from odradek.core.controller.state.image import BROKER_RESOURCE
-from odradek.core.features.tiering.layout import description, formats, names
+from odradek.core.features.tiering.layout import backup_objects, formats, names
 from odradek.core.offline.restore.damage import DamageReport
-from odradek.core.offline.restore.lost_logs import LostLog, LostLogs, newest_description
+from odradek.core.offline.restore.lost_logs import LostLog, LostLogs, newest_backup
 from odradek.core.offline.restore.remains import Remains
 from odradek.core.records.batch import parse
 from odradek.core.records.build import Record
@@ -19,8 +19,8 @@ from odradek.sim.operating.bucket_copy import BucketCopy
 from odradek.sim.walkthroughs.client import OpenTransaction
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.tiering.client import (
+    BACKUP_INTERVAL,
     BATCH_BYTES,
-    DESCRIPTION_INTERVAL,
     ENABLE,
     EVENTS,
     LITTLE_ON_DISK,
@@ -63,7 +63,7 @@ def _restore(client: TieredClient, topic: str, changes: Changes) -> Restored:
     image = client.cluster.image
     objects = {name: data for name, data in {**client.bucket.objects, **changes}.items() if data is not None}
     remains = Remains(BucketCopy(objects), image.incarnation)
-    logs = LostLogs(remains, *newest_description(remains) or client.sandbox.fail("the bucket has no description"))
+    logs = LostLogs(remains, *newest_backup(remains) or client.sandbox.fail("the bucket has no backup"))
     log = logs.log(logs.image.topics_by_id[image.topics[topic].topic_id], 0, topic, ())
     log.check_sizes()
     return Restored(log, b"".join(log.batches(log.start)), remains.damage)
@@ -80,7 +80,7 @@ def _malformed(data: bytes) -> list[bytes]:
 
 def _check_generations(client: TieredClient, earlier_objects: dict[str, bytes]) -> None:
     """Without the newest metadata, the restore takes the uploads since tiering was last switched on."""
-    broken = {name: damaged(data) for name, data in _stored(client, description.CLUSTER).items()}
+    broken = {name: damaged(data) for name, data in _stored(client, backup_objects.CLUSTER).items()}
     foreign = {names.logs_of(client.cluster.image.incarnation) + "notes.txt": b"foreign"}
     earlier_uploads = {name: data for name, data in earlier_objects.items() if names.parse_name(name)}
     for leftovers in (earlier_uploads, earlier_objects):
@@ -88,7 +88,7 @@ def _check_generations(client: TieredClient, earlier_objects: dict[str, bytes]) 
         client.sandbox.expect("the records beside an ended tier", restored.records, client.records[4:8])
 
     # The intact metadata is newer than any manifest that is left.
-    newest = description.parse_name(max(broken))
+    newest = backup_objects.parse_name(max(broken))
     assert newest is not None
     newer = newest._replace(stamp=newest.stamp._replace(applied=newest.stamp.applied + 1))
     manifest = objects_of(client, TOPIC, names.MANIFEST)[-1]
@@ -110,9 +110,9 @@ def _check_malformed_uploads(client: TieredClient) -> None:
 
 
 def _check_malformed_lists(client: TieredClient, records: list[Record]) -> None:
-    """A list of pieces with a right checksum and a wrong form stops the restore. An empty one is only damaged."""
+    """A list of parts with a right checksum and a wrong form stops the restore. An empty one is only damaged."""
     sandbox = client.sandbox
-    (name,) = objects_of(client, TABLE, description.COPY)
+    (name,) = objects_of(client, TABLE, backup_objects.COPY)
     for data in _malformed(client.bucket.objects[name]):
         try:
             _restore(client, TABLE, {name: data})
@@ -123,7 +123,7 @@ def _check_malformed_lists(client: TieredClient, records: list[Record]) -> None:
     sandbox.expect("the records past an empty list", _restore(client, TABLE, {name: b""}).records, records)
     first, second, *_ = objects_of(client, TABLE, ".log")
     restored = _restore(client, TABLE, {second: client.bucket.objects[first]})
-    sandbox.expect("the bad objects if a piece has the bytes of another", list(restored.damage.bad_objects), [second])
+    sandbox.expect("the bad objects if a part has the bytes of another", list(restored.damage.bad_objects), [second])
 
 
 def _upload_open_transaction(client: TieredClient, topic: str, marker: int) -> None:
@@ -164,13 +164,13 @@ def _check_abandoned_upload(client: TieredClient) -> None:
     client.sandbox.expect("the marker and the outcome of the transaction", outcomes, [(offsets[-1], False)])
 
 
-def _check_overlapping_pieces(client: TieredClient) -> None:
-    """Without its list, a backup is restored from pieces that may overlap. No batch comes twice."""
-    pieces = objects_of(client, TABLE, ".log")
-    batches = [client.bucket.objects[name] for name in pieces]
-    changes: dict[str, bytes | None] = dict.fromkeys(objects_of(client, TABLE, description.COPY))
-    changes |= {name: b"".join(batches[first : first + 2]) for first, name in enumerate(pieces)}
-    client.sandbox.expect("the batches of overlapping pieces", split(_restore(client, TABLE, changes).data), batches)
+def _check_overlapping_parts(client: TieredClient) -> None:
+    """Without its list, a backup is restored from parts that may overlap. No batch comes twice."""
+    parts = objects_of(client, TABLE, ".log")
+    batches = [client.bucket.objects[name] for name in parts]
+    changes: dict[str, bytes | None] = dict.fromkeys(objects_of(client, TABLE, backup_objects.COPY))
+    changes |= {name: b"".join(batches[first : first + 2]) for first, name in enumerate(parts)}
+    client.sandbox.expect("the batches of overlapping parts", split(_restore(client, TABLE, changes).data), batches)
 
 
 def _check_emptied_logs(client: TieredClient) -> None:
@@ -179,7 +179,7 @@ def _check_emptied_logs(client: TieredClient) -> None:
     client.delete_records(EVENTS, 8)
     client.delete_records((TABLE, 0), 4)
     client.sandbox.sleep(TASKS_MS)
-    changes = dict.fromkeys(client.bucket.objects) | older_objects | _stored(client, description.ENDS)
+    changes = dict.fromkeys(client.bucket.objects) | older_objects | _stored(client, backup_objects.ENDS)
     for topic, end in ((TOPIC, 10), (TABLE, 4)):
         log, data, _ = _restore(client, topic, changes)
         client.sandbox.expect(f"the start and the bytes of {topic}", (log.new_start, log.bytes, data), (end, 0, b""))
@@ -206,7 +206,7 @@ def restore_ignores_leftovers(sandbox: Sandbox) -> None:
     """A restore returns the current records, whatever ended tiers, deleted records and malformed objects the bucket
     still has."""
     of_topic = {**LITTLE_ON_DISK, "remote.log.delete.on.disable": "true"}
-    of_broker = {DESCRIPTION_INTERVAL: 1000, **AUTHORIZER}
+    of_broker = {BACKUP_INTERVAL: 1000, **AUTHORIZER}
     client = TieredClient(sandbox, of_topic, of_broker, 1, {"tier_part_bytes": BATCH_BYTES})
     client.configure("1", {"plugin.password": SECRET}, BROKER_RESOURCE)
     client.fill(3)
@@ -230,7 +230,7 @@ def restore_ignores_leftovers(sandbox: Sandbox) -> None:
     _check_malformed_uploads(client)
     _check_malformed_lists(client, table)
     _check_open_transaction(client)
-    _check_overlapping_pieces(client)
+    _check_overlapping_parts(client)
     _check_abandoned_upload(client)
     _check_emptied_logs(client)
     _check_secrets(client)

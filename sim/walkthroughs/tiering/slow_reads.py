@@ -8,12 +8,12 @@ from itertools import product
 from typing import Final
 
 from odradek.core.effects import Append, DeleteObject, PutObject, Read
-from odradek.core.features.tiering.layout import description
+from odradek.core.features.tiering.layout import backup_objects
 from odradek.core.log.partition.log import Log
 from odradek.core.log.partition.tier import CACHE
 from odradek.core.records.build import Record
 from odradek.core.types import TopicPartition
-from odradek.sim.checkers.described import Described
+from odradek.sim.checkers.backups import BackupChecker
 from odradek.sim.clients import messages
 from odradek.sim.walkthroughs.client import share_reset
 from odradek.sim.walkthroughs.cluster import Settings
@@ -23,9 +23,9 @@ from odradek.sim.walkthroughs.sandbox import WAIT_MS, Sandbox
 from odradek.sim.walkthroughs.storage.devices import Calls, ScriptedDisk
 from odradek.sim.walkthroughs.tiering.bucket import TieredCluster, cache_files
 from odradek.sim.walkthroughs.tiering.client import (
+    BACKUP_INTERVAL,
     BATCH_BYTES,
     CACHE_SIZE,
-    DESCRIPTION_INTERVAL,
     ENABLE,
     EVENTS,
     LITTLE_ON_DISK,
@@ -222,16 +222,16 @@ class BackedUpTable:
         self.client = client
         self.backups: list[Table] = []
         self._subject = ""
-        """The name of the partition's folder in the cluster's description."""
+        """The name of the partition's folder in the cluster's backup."""
         client.bucket.on_change.append(self._object_changed)
 
     def _object_changed(self, effect: PutObject | DeleteObject) -> None:
-        name = description.parse_name(effect.name)
-        if isinstance(effect, PutObject) and name and (name.subject, name.kind) == (self._subject, description.COPY):
+        name = backup_objects.parse_name(effect.name)
+        if isinstance(effect, PutObject) and name and (name.subject, name.kind) == (self._subject, backup_objects.COPY):
             objects = self.client.bucket.objects
-            copy = description.decode_copy(objects[name.text])
-            pieces = [objects[name._replace(stamp=piece.stamp, kind=description.PIECE).text] for piece in copy.pieces]
-            self.backups.append(_table_of(record for record, _ in messages.fetched(b"".join(pieces), copy.start)))
+            copy = backup_objects.decode_copy(objects[name.text])
+            parts = [objects[name._replace(stamp=part.stamp, kind=backup_objects.PART).text] for part in copy.parts]
+            self.backups.append(_table_of(record for record, _ in messages.fetched(b"".join(parts), copy.start)))
 
     def write(self, keys: str, *, deletes: bool = False) -> None:
         """Write a value or a tombstone for each letter of `keys`. Two values fill a segment."""
@@ -245,7 +245,7 @@ class BackedUpTable:
         The backup stores an object after every second segment."""
         client = self.client
         client.replace_topic({ENABLE: "false", "min.compaction.lag.ms": 10**8})
-        self._subject = description.subject_of(client.partition)
+        self._subject = backup_objects.subject_of(client.partition)
         self.backups.clear()
         self.write("abcdefghijk")
         client.sandbox.sleep(TRUST_MS)
@@ -291,8 +291,8 @@ def _check_abandoned_backups(table: BackedUpTable) -> None:
 def backups_show_one_moment(sandbox: Sandbox) -> None:
     """The backup of a compacted log has the values of one moment, whatever is compacted or deleted while it is made.
     A backup that cannot go on frees its slot, and reports a disk that it cannot read."""
-    client = SlowDiskClient(sandbox, {DESCRIPTION_INTERVAL: 1000}, {"tier_part_bytes": 4 * BATCH_BYTES})
-    Described(client.bucket)
+    client = SlowDiskClient(sandbox, {BACKUP_INTERVAL: 1000}, {"tier_part_bytes": 4 * BATCH_BYTES})
+    BackupChecker(client.bucket)
     table = BackedUpTable(client)
     table.begin_backup(500)  # The next call deletes this topic during its read.
     for _ in range(BACKUPS_AT_ONCE):

@@ -4,7 +4,7 @@ from typing import Final
 
 from odradek.sim.walkthroughs.sandbox import ScriptsByFeature
 from odradek.sim.walkthroughs.tiering import (
-    descriptions,
+    backups,
     interruptions,
     long_problems,
     losses,
@@ -35,7 +35,7 @@ SCRIPTS: Final[ScriptsByFeature] = {
         uploads.disputed_bucket_is_kept,
         uploads.clusters_share_a_bucket,
         uploads.transfers_keep_their_bounds,
-        descriptions.description_keeps_one_copy,
+        backups.description_keeps_one_copy,
         losses.reports_name_lost_offsets,
         losses.local_records_repair_the_bucket,
         losses.long_listings_are_paged,

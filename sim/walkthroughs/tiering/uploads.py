@@ -2,9 +2,9 @@
 
 from odradek.core.controller.state.image import TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
-from odradek.core.features.tiering.layout import description, names
+from odradek.core.features.tiering.layout import backup_objects, names
 from odradek.core.types import TopicPartition
-from odradek.sim.checkers.described import Described
+from odradek.sim.checkers.backups import BackupChecker
 from odradek.sim.clients import messages
 from odradek.sim.clients.operators import alteration
 from odradek.sim.clients.scripted.requests import topic_creation
@@ -12,7 +12,7 @@ from odradek.sim.walkthroughs.client import OpenTransaction
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.tiering.client import (
-    DESCRIPTION_INTERVAL,
+    BACKUP_INTERVAL,
     EARLIEST_LOCAL,
     ENABLE,
     EVENTS,
@@ -83,14 +83,12 @@ def clients_notice_no_tiering(sandbox: Sandbox) -> None:
 
 def retention_covers_both_tiers(sandbox: Sandbox) -> None:
     """Retention and DeleteRecords remove exactly what is due, and its objects leave the bucket."""
-    client = TieredClient(
-        sandbox, {"local.retention.bytes": 1000}, {DESCRIPTION_INTERVAL: sandbox.rng.choice((0, 2000))}
-    )
+    client = TieredClient(sandbox, {"local.retention.bytes": 1000}, {BACKUP_INTERVAL: sandbox.rng.choice((0, 2000))})
     client.fill(2, age_ms=7_200_000)
     client.fill(6)
     client.await_upload(14)
     client.await_local_start(12)
-    sandbox.sleep(2 * TASKS_MS)  # What expires before a broker's first descriptions waits for its full scan.
+    sandbox.sleep(2 * TASKS_MS)  # What expires before a broker's first backups waits for its full scan.
     segment_bytes = client.tier().size // 7
 
     def check_start(start: int) -> None:
@@ -302,21 +300,21 @@ def new_replica_copies_local_part(sandbox: Sandbox) -> None:
     sandbox.expect("the result of a retry", client.append(EVENTS, batch, None, **producer), client.records[2:4])
 
 
-def _newest_description(bucket: SimulatedBucket, subject: str, kind: str) -> description.DescriptionName | None:
-    parsed = filter(None, map(description.parse_name, bucket.objects))
+def _newest_backup_object(bucket: SimulatedBucket, subject: str, kind: str) -> backup_objects.BackupObjectName | None:
+    parsed = filter(None, map(backup_objects.parse_name, bucket.objects))
     return max((name for name in parsed if (name.subject, name.kind) == (subject, kind)), default=None)
 
 
 def description_is_current(sandbox: Sandbox) -> None:
     """The bucket soon has the metadata, the ends of the partitions, and the records of compacted logs."""
     interval_ms = 2000
-    client = TieredClient(sandbox, {}, {DESCRIPTION_INTERVAL: interval_ms})
+    client = TieredClient(sandbox, {}, {BACKUP_INTERVAL: interval_ms})
     cluster, objects = client.cluster, client.bucket.objects
-    Described(client.bucket)
+    BackupChecker(client.bucket)
     client.create_topic("table", 1, {"cleanup.policy": "compact"})
 
-    def newest(subject: str, kind: str) -> description.DescriptionName:
-        return _newest_description(client.bucket, subject, kind) or sandbox.fail(f"{subject} has no object .{kind}")
+    def newest(subject: str, kind: str) -> backup_objects.BackupObjectName:
+        return _newest_backup_object(client.bucket, subject, kind) or sandbox.fail(f"{subject} has no object .{kind}")
 
     for number in range(2):
         client.create_topic(f"topic{number}")
@@ -327,34 +325,36 @@ def description_is_current(sandbox: Sandbox) -> None:
         client.await_upload(len(client.records) - 2)
         sandbox.sleep(interval_ms + TASKS_MS)
 
-        image = description.decode_cluster(objects[newest(description.CLUSTER, description.CLUSTER).text]).image
+        image = backup_objects.decode_cluster(
+            objects[newest(backup_objects.CLUSTER, backup_objects.CLUSTER).text]
+        ).image
         sandbox.expect("the described topics", sorted(image.topics), sorted(client.topics()))
         sandbox.expect("the described uploads", image.tiers, cluster.image.tiers)
         keys = {name: TopicPartition(topic.topic_id, 0) for name, topic in image.topics.items()}
-        leader = description.subject_of_node(cluster.image.topics[TOPIC].partitions[0].leader)
-        spans = description.decode_ends(objects[newest(leader, description.ENDS).text]).spans
+        leader = backup_objects.subject_of_node(cluster.image.topics[TOPIC].partitions[0].leader)
+        spans = backup_objects.decode_ends(objects[newest(leader, backup_objects.ENDS).text]).spans
         sandbox.expect("the described offsets", spans.get(keys[TOPIC]), client.span(EVENTS))
         for name in ("table", GROUP_COORDINATOR[0]):
-            copy = newest(description.subject_of(keys[name]), description.COPY)
-            pieces = description.decode_copy(objects[copy.text]).pieces
-            data = b"".join(objects[copy._replace(stamp=piece.stamp, kind=description.PIECE).text] for piece in pieces)
+            copy = newest(backup_objects.subject_of(keys[name]), backup_objects.COPY)
+            parts = backup_objects.decode_copy(objects[copy.text]).parts
+            data = b"".join(objects[copy._replace(stamp=part.stamp, kind=backup_objects.PART).text] for part in parts)
             copied = [record for record, _ in messages.fetched(data, 0)]
             sandbox.expect(f"the copied records of {name}", copied, client.read((name, 0)))
-    kept = [name for name in objects if name.endswith(f".{description.ENDS}")]
-    sandbox.require(len(kept) <= 3 * cluster.size, f"old descriptions stay in the bucket: {len(kept)} lists of offsets")
+    kept = [name for name in objects if name.endswith(f".{backup_objects.ENDS}")]
+    sandbox.require(len(kept) <= 3 * cluster.size, f"old backups stay in the bucket: {len(kept)} lists of offsets")
 
 
 def disputed_bucket_is_kept(sandbox: Sandbox) -> None:
-    """A broker that finds a description by a copy of itself deletes nothing, until the operator has removed it."""
-    client = TieredClient(sandbox, LITTLE_ON_DISK, {DESCRIPTION_INTERVAL: 1000}, nodes=1)
+    """A broker that finds a backup by a copy of itself deletes nothing, until the operator has removed it."""
+    client = TieredClient(sandbox, LITTLE_ON_DISK, {BACKUP_INTERVAL: 1000}, nodes=1)
     objects = client.bucket.objects
     client.fill(3)
     client.await_local_start(4)
     sandbox.sleep(TASKS_MS)
-    own = _newest_description(client.bucket, "node-1", description.ENDS) or sandbox.fail("the node has no description")
-    later = description.WriterStamp(own.stamp.applied + 10, own.stamp.applied + 5, 1)
+    own = _newest_backup_object(client.bucket, "node-1", backup_objects.ENDS) or sandbox.fail("the node has no backup")
+    later = backup_objects.WriterStamp(own.stamp.applied + 10, own.stamp.applied + 5, 1)
     objects[own._replace(stamp=later).text] = objects[own.text]
-    sandbox.eventually("the bucket is marked as disputed", lambda: description.mark_of(own.incarnation) in objects)
+    sandbox.eventually("the bucket is marked as disputed", lambda: backup_objects.mark_of(own.incarnation) in objects)
     client.cluster.maybe_crash()
     before = set(objects)
     client.delete_records(EVENTS, 2)
@@ -365,7 +365,7 @@ def disputed_bucket_is_kept(sandbox: Sandbox) -> None:
     sandbox.expect("the report of the dispute", client.health("disputed"), True)
     client.check_records(2)
 
-    for name in [name for name in objects if name.startswith(description.folder_of(own.incarnation))]:
+    for name in [name for name in objects if name.startswith(backup_objects.folder_of(own.incarnation))]:
         del objects[name]
     client.cluster.crash()
     sandbox.sleep(2 * TASKS_MS)

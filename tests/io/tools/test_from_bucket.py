@@ -36,8 +36,8 @@ from odradek.io.web.registry.rules.state import State
 from odradek.io.web.registry.topic import Tail, prepare
 from odradek.sim.walkthroughs.mirror.batches import marker_at
 from tests.support import seaweed, secured, sharing
+from tests.support.backups import ROUND_MS, WITH_BACKUP, lost
 from tests.support.compacting import keyed
-from tests.support.described import DESCRIBING, ROUND_MS, lost
 from tests.support.exchanges import alter, commit, coordinating, create, find, produce
 from tests.support.scraping import get, http_port
 from tests.support.stored_offsets import stored_topic_ids
@@ -57,7 +57,7 @@ VALUES = ("-e", "-f", "%o:%v ")
 @pytest.fixture(scope="module")
 def objects():
     """Of topic `t` the first five records are uploaded, but not the markers of their transactions."""
-    lab = tiered_lab(DESCRIBING | secured.SETTINGS | ONE_LOG)
+    lab = tiered_lab(WITH_BACKUP | secured.SETTINGS | ONE_LOG)
     client = lab.connect()
     create(client, "t", **TIERED)
     for name, settings in {"old": TIERED, "table": {"cleanup_policy": "compact"}, "plain": {}}.items():
@@ -110,7 +110,7 @@ def test_a_cluster_comes_back_and_then_comes_back_again(odradek, objects, bucket
     with Broker(config=config) as new, Client(new.bootstrap_servers) as client:
         at = ("-b", new.bootstrap_servers)
         wait_until(
-            lambda: len(list(bucket.glob("*/description/cluster"))) == 2, "the new cluster's description in the bucket"
+            lambda: len(list(bucket.glob("*/description/cluster"))) == 2, "the new cluster's backup in the bucket"
         )
         (report,) = odradek.ok(*restoring(bucket, "--json", *at)).objects
 
@@ -227,7 +227,7 @@ def test_a_topic_that_comes_without_the_settings_for_all_brokers_has_them_as_its
 
 
 def test_a_tiered_topic_comes_back_although_the_brokers_default_has_become_compact(odradek, tmp_path):
-    lab, client = filled(11, tiered_lab(DESCRIBING))
+    lab, client = filled(11, tiered_lab(WITH_BACKUP))
     assert alter(client, BROKER_RESOURCE, "", log_cleanup_policy="compact").error_code == 0
     lab.sleep(3 * ROUND_MS)
     bucket = written(lab.objects, tmp_path)
@@ -238,7 +238,7 @@ def test_a_tiered_topic_comes_back_although_the_brokers_default_has_become_compa
 
 
 def test_a_share_group_goes_on_at_its_start_offset(odradek, tmp_path):
-    lab, client, member = sharing.queue(10, config=STORE | DESCRIBING, share_delivery_count_limit="3")
+    lab, client, member = sharing.queue(10, config=STORE | WITH_BACKUP, share_delivery_count_limit="3")
     assert member.take() == [(0, 9, 1)]
     assert member.ack((0, 3, sharing.ACCEPT), (6, 6, sharing.ACCEPT)) == 0
     sharing.Sharer(lab, member.topic_id, group="never-read").join()
@@ -260,7 +260,7 @@ def test_a_share_group_goes_on_at_its_start_offset(odradek, tmp_path):
             assert {one.name: one.value for one in entries}["share.delivery.count.limit"] == "3"
 
 
-def test_a_cluster_whose_description_is_damaged_is_not_passed_over(odradek, bucket):
+def test_a_cluster_whose_backup_is_damaged_is_not_passed_over(odradek, bucket):
     (intact,) = bucket.iterdir()
     for file in shutil.copytree(intact, bucket / ("0" * 32)).rglob("*.cluster"):
         file.write_bytes(b"damaged")
@@ -295,7 +295,7 @@ def test_a_restore_goes_past_damage_and_a_resumed_one_still_names_it(odradek, bu
 @pytest.fixture(scope="module")
 def transactions():
     """Two producers take turns.  The values of aborted records begin with `no`."""
-    lab = tiered_lab(DESCRIBING | ONE_LOG)
+    lab = tiered_lab(WITH_BACKUP | ONE_LOG)
     client = lab.connect()
     create(client, "t", **TIERED)
     client.request(coordinating("a", 4, kind=1), 4)
@@ -369,12 +369,12 @@ def test_a_lost_commit_is_replaced_although_another_transaction_is_open_at_the_e
     assert ([header.producer_id for _, header in scan(marker)], read_marker(marker).commit) == ([1], True)
 
 
-def test_records_come_back_without_a_description_and_without_the_list_of_a_compacted_log(objects):
+def test_records_come_back_without_a_backup_and_without_the_list_of_a_compacted_log(objects):
     cluster = lost({name: data for name, data in objects.items() if not name.endswith((".cluster", ".copy"))})
-    described = lost(objects)
+    backed_up = lost(objects)
     for name in ("old", "table"):
-        (log,) = cluster.logs(f"recovered-{described.image.topics[name].topic_id.hex()}")
-        (whole,) = described.logs(name)
+        (log,) = cluster.logs(f"recovered-{backed_up.image.topics[name].topic_id.hex()}")
+        (whole,) = backed_up.logs(name)
         assert b"".join(log.batches(log.start)) == b"".join(whole.batches(whole.start))
     assert (len(cluster.remains.damage.bad_objects), cluster.remains.damage.lost) == (2, {})
 
@@ -423,7 +423,7 @@ def test_verify_names_every_object_that_is_damaged_or_missing(odradek, bucket):
         (("--from-bucket", "bucket"), "--from-bucket must be s3://"),
         (("--from-bucket", "s3://bucket"), "in the file of --store-config"),
         (("--from-bucket", "file://{}/none", "--timeout", "0.1"), "No such file"),
-        (("--from-bucket", "file://{}"), "has no description"),
+        (("--from-bucket", "file://{}"), "has no backup"),
         (("--from-bucket", "file://{}", "--store-config", "{}/none"), "cannot read"),
         (("{}", "--from-bucket", "file://{}"), "either DIR or --from-bucket"),
         (("{}",), "--list needs --from-bucket"),

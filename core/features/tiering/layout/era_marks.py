@@ -12,7 +12,7 @@ from bisect import insort
 from typing import Final, NamedTuple
 
 from odradek.core.controller.state.era import NO_ERA_ID, Era
-from odradek.core.features.tiering.layout import description
+from odradek.core.features.tiering.layout import backup_objects
 
 MARKS_MAX: Final = 256
 CONTENT: Final = b"The metadata of the era in the name of this object was reconciled with this folder.\n"
@@ -34,7 +34,7 @@ class EraMarks:
     """The newest marks in the folder of one cluster, as seen by a node in `era`."""
 
     def __init__(self, incarnation: bytes, era: Era) -> None:
-        self.folder = f"{description.folder_of(incarnation)}/eras/"
+        self.folder = f"{backup_objects.folder_of(incarnation)}/eras/"
         self._era = era
         self._marks: list[EraMark] = []
 

@@ -14,7 +14,7 @@ during an outage of the bucket must not stop the cluster. So the wait for the in
 recovery. A replica that leads without that comparison first has the metadata record where its log ends
 (`CopyEvidence.unverified_from`). So no restart and no election forgets which records the bucket cannot know.
 
-Invariant: a partition uploads nothing before it is settled. The broker deletes no object, and stores no description of
+Invariant: a partition uploads nothing before it is settled. The broker deletes no object, and stores no backup of
 the cluster, before all tiered partitions are settled.
 """
 

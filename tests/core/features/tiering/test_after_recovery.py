@@ -10,8 +10,8 @@ from odradek.core.config.values import parse_broker
 from odradek.core.controller.state.identity import Identity
 from odradek.core.controller.state.image import TOPIC_RESOURCE
 from odradek.core.events import UNAVAILABLE
+from odradek.core.features.tiering.backup import janitor
 from odradek.core.features.tiering.bucket.listing import BACKOFF
-from odradek.core.features.tiering.describing import janitor
 from odradek.core.features.tiering.key import TIERING
 from odradek.core.features.tiering.layout import names
 from odradek.core.features.tiering.reconciling import reconciler

@@ -12,8 +12,8 @@ from odradek.core.features.tiering.bucket import listing
 from odradek.core.features.tiering.reconciling import reconciler
 from odradek.core.features.tiering.reconciling.reconciliation import DIVERGED
 from odradek.core.wire.tiers import KEEP_LOCAL
+from tests.support.backups import WITH_BACKUP, lost
 from tests.support.bucket_findings import findings
-from tests.support.described import DESCRIBING, lost
 from tests.support.exchanges import batch, create, produce
 from tests.support.lab import Lab
 from tests.support.tiers import (
@@ -45,7 +45,7 @@ def any_bucket(request, monkeypatch):
         monkeypatch.setattr(level, "RECEIPTS", level.NEWEST + 1)
 
 
-def with_snapshot(config=DESCRIBING):
+def with_snapshot(config=WITH_BACKUP):
     """Return a node that has uploaded 60 records, its client, and its files from the time when it had 22."""
     lab, client = filled(22, tiered_lab(config))
     files = deepcopy(lab.files)
@@ -55,7 +55,7 @@ def with_snapshot(config=DESCRIBING):
     return lab, client, files
 
 
-def put_back(original, files, config=DESCRIBING, failure=None):
+def put_back(original, files, config=WITH_BACKUP, failure=None):
     lab = Lab(config=STORE | config, limits=SMALL, files=files, objects=original.objects)
     lab.fail = fails(failure)
     lab.boot().sleep(SCAN_MS)
@@ -63,11 +63,11 @@ def put_back(original, files, config=DESCRIBING, failure=None):
 
 
 def about_records(lab):
-    """Return the health findings, without the one which says that the bucket has a later description."""
+    """Return the health findings, without the one which says that the bucket has a later backup."""
     return [finding for finding in findings(lab) if "put back from a snapshot" not in finding.text]
 
 
-@pytest.mark.parametrize("config", [DESCRIBING, {}], ids=["described", "not described"])
+@pytest.mark.parametrize("config", [WITH_BACKUP, {}], ids=["backup", "no backup"])
 def test_all_uploads_are_served_and_new_records_follow_them(any_bucket, config):
     original, _, files = with_snapshot(config)
 
@@ -79,7 +79,7 @@ def test_all_uploads_are_served_and_new_records_follow_them(any_bucket, config):
     assert about_records(lab) == []
 
 
-def test_a_restore_finds_all_uploads_whatever_the_node_has_described_since(any_bucket):
+def test_a_restore_finds_all_uploads_whatever_the_node_has_backed_up_since(any_bucket):
     original, _, files = with_snapshot()
 
     lab, client = put_back(original, files)
@@ -165,7 +165,7 @@ def test_records_that_took_uploaded_offsets_hold_the_partition_until_an_operator
 
     lab.fail = fails(None)
     if restarts:
-        lab, client = restarted(lab, config=DESCRIBING)
+        lab, client = restarted(lab, config=WITH_BACKUP)
     lab.sleep(SCAN_MS)
 
     (finding,) = findings(lab)

@@ -7,8 +7,8 @@ from odradek.core import events as ev
 from odradek.core.features.tiering.bucket import bucket_health
 from odradek.core.features.tiering.key import TIERING
 from odradek.core.features.tiering.uploading import backlog
+from tests.support.backups import WITH_BACKUP
 from tests.support.bucket_findings import reported_state
-from tests.support.described import DESCRIBING
 from tests.support.tiers import fill, filled, tiered_lab
 
 
@@ -26,7 +26,7 @@ def failing(why, kinds=ef.ObjectEffect, chance=lambda: True):
 
 
 def test_single_failures_are_no_trouble():
-    lab, rng = tiered_lab(DESCRIBING), Random(1)
+    lab, rng = tiered_lab(WITH_BACKUP), Random(1)
     lab.fail = failing(ev.UNAVAILABLE, chance=lambda: rng.random() < 0.2)
     lab.sleep(100_000)
 

@@ -4,17 +4,17 @@ from random import Random
 
 from odradek.core import effects as ef
 from odradek.core.events import UNAVAILABLE
-from odradek.core.features.tiering.describing.copies import kept_pieces
-from odradek.core.features.tiering.layout.description import CopiedPiece
+from odradek.core.features.tiering.backup.copies import kept_parts
+from odradek.core.features.tiering.layout.backup_objects import CopiedPart
+from tests.support.backups import ROUND_MS, WITH_BACKUP, names, saved
 from tests.support.compacting import LARGE, Compacted
-from tests.support.described import DESCRIBING, ROUND_MS, names, saved
 from tests.support.exchanges import delete_records
 from tests.support.tiers import STORE
 
 
-def table(cleans=True, piece_bytes=1 << 20, **settings):
-    made = Compacted(STORE | DESCRIBING, cleans, **settings)
-    object.__setattr__(made.lab.node.broker.limits, "tier_part_bytes", piece_bytes)
+def table(cleans=True, part_bytes=1 << 20, **settings):
+    made = Compacted(STORE | WITH_BACKUP, cleans, **settings)
+    object.__setattr__(made.lab.node.broker.limits, "tier_part_bytes", part_bytes)
     return made.wait(3 * ROUND_MS + ROUND_MS // 2)
 
 
@@ -27,7 +27,7 @@ def test_after_compaction_the_bucket_forgets_what_the_log_forgot():
 
 
 def test_a_slow_copy_misses_no_tombstone():
-    t = table(piece_bytes=1, delete_retention_ms="0")
+    t = table(part_bytes=1, delete_retention_ms="0")
     t.lab.hold = lambda effect: isinstance(effect, ef.PutObject) and effect.name.endswith(".log")
     t.write("a=1", "b=1").wait(ROUND_MS)
     t.write("a", "b=2", LARGE, LARGE).wait(2 * ROUND_MS)
@@ -49,7 +49,7 @@ def test_a_copy_during_which_the_start_moves_has_the_records_that_replace_the_de
 
 
 def test_the_copy_is_whole_at_every_moment_while_the_store_fails():
-    t, rng, seen = table(piece_bytes=300, delete_retention_ms="500"), Random(3), 0
+    t, rng, seen = table(part_bytes=300, delete_retention_ms="500"), Random(3), 0
     t.lab.fail = lambda effect: UNAVAILABLE if isinstance(effect, ef.ObjectEffect) and rng.random() < 0.1 else None
     states = [{}]
     for step in range(150):
@@ -75,13 +75,13 @@ def test_damaged_bytes_are_not_copied():
     assert not any(data[-2] == ord("0") for data in map(t.lab.objects.get, names(t.lab.objects, "log")))
 
 
-def test_many_rounds_leave_few_pieces_and_upload_each_byte_a_few_times():
-    pieces, uploaded = [], 0
+def test_many_rounds_leave_few_parts_and_upload_each_byte_a_few_times():
+    parts, uploaded = [], 0
     for end in range(1, 2001):
-        del pieces[kept_pieces(pieces, 1 << 20) :]
-        base = pieces[-1].next if pieces else 0
-        pieces.append(CopiedPiece(None, base, end, end - base))
+        del parts[kept_parts(parts, 1 << 20) :]
+        base = parts[-1].next if parts else 0
+        parts.append(CopiedPart(None, base, end, end - base))
         uploaded += end - base
-        assert len(pieces) <= 12
+        assert len(parts) <= 12
 
     assert uploaded <= 12 * 2000

@@ -11,9 +11,9 @@ from odradek.core.records.build import records
 from odradek.io.tools.backup.bucket import Bucket
 from odradek.io.tools.backup.from_bucket import clusters_in
 from tests.core.features.tiering.test_after_snapshot import SCAN_MS, put_back, with_snapshot
+from tests.support.backups import StoreInMemory
 from tests.support.bucket_findings import findings, named
 from tests.support.copies import changed_offline
-from tests.support.described import StoreInMemory
 from tests.support.exchanges import batch, deletion, produce
 from tests.support.lab import IDENTITY
 from tests.support.tiers import STORE, delete_before, filled, log_of, read_from, value

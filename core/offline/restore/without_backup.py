@@ -1,15 +1,15 @@
-"""Stands in for the description of a cluster's metadata, when the newest one is missing or damaged.
+"""Stands in for the backup of a cluster's metadata, when the newest one is missing or damaged.
 
 The names in a bucket still show the ids of topics, their partitions, and the newest manifest of each tier.  They do not
-show the names or the settings of topics.  So a topic that no intact description has is called `recovered-ID`, has one
+show the names or the settings of topics.  So a topic that no intact backup has is called `recovered-ID`, has one
 replica, and keeps its records for ever.
 """
 
 from odradek.core.config.tiering import ENABLE
 from odradek.core.controller.state import records
 from odradek.core.controller.state.image import TOPIC_RESOURCE, Image
-from odradek.core.features.tiering.layout import description, names
-from odradek.core.features.tiering.layout.description import DescribedCluster
+from odradek.core.features.tiering.layout import backup_objects, names
+from odradek.core.features.tiering.layout.backup_objects import MetadataBackup
 from odradek.core.features.tiering.reconciling.receipts import parse_receipt
 from odradek.core.log.partition.tier import Tier
 from odradek.core.offline.restore.remains import Remains
@@ -20,12 +20,12 @@ TIERED_SETTINGS = {ENABLE: "true", "cleanup.policy": "delete", "retention.ms": "
 COMPACTED_SETTINGS = {"cleanup.policy": "compact"}
 
 
-def completed(remains: Remains, older: DescribedCluster | None) -> DescribedCluster:
+def completed(remains: Remains, older: MetadataBackup | None) -> MetadataBackup:
     """Reconstruct a lost cluster's metadata when its newest copy in the bucket cannot be read. This starts from the
     `older` copy, or from empty metadata, and adds all topics, partitions and uploaded ranges that the names of the
     bucket's objects show."""
-    described = older or DescribedCluster(0, Image("unknown"), {})
-    image = described.image
+    backup = older or MetadataBackup(0, Image("unknown"), {})
+    image = backup.image
     listed = _listed_tiers(remains)
     tiers = {
         partition: tier for partition, tier in listed.items() if (partition, tier.generation) not in image.ended_tiers
@@ -46,7 +46,7 @@ def completed(remains: Remains, older: DescribedCluster | None) -> DescribedClus
             image.tiers[partition] = tier
         elif known.generation == tier.generation and (known.end, known.number) < (tier.end, tier.number):
             image.tiers[partition] = tier._replace(start=known.start)
-    return described
+    return backup
 
 
 def _add_topic(image: Image, topic_id: TopicId, partitions: int, settings: dict[str, str]) -> None:
@@ -63,7 +63,7 @@ def _add_topic(image: Image, topic_id: TopicId, partitions: int, settings: dict[
 
 
 def _is_copied_log(remains: Remains, subject: str) -> bool:
-    return bool(remains.newest_first(subject, description.PIECE))
+    return bool(remains.newest_first(subject, backup_objects.PART))
 
 
 def _partition_in(folder: str) -> TopicPartition:
@@ -73,7 +73,7 @@ def _partition_in(folder: str) -> TopicPartition:
 
 
 def _listed_tiers(remains: Remains) -> dict[TopicPartition, Tier]:
-    """Reconstruct each partition's `Tier`, the description of its uploaded records, from the names of the objects in
+    """Reconstruct each partition's `Tier`, the metadata of its uploaded records, from the names of the objects in
     the bucket. The newest manifest of the newest generation is used, and the start offset is that of the first stored
     segment."""
     tiers: dict[TopicPartition, Tier] = {}

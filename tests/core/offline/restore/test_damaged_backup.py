@@ -1,17 +1,17 @@
-"""These tests check what a restore finds in a bucket whose description of the cluster is damaged."""
+"""These tests check what a restore finds in a bucket whose backup of the cluster is damaged."""
 
 import pytest
 
-from odradek.core.features.tiering.layout.description import COPY, PIECE
+from odradek.core.features.tiering.layout.backup_objects import COPY, PART
 from odradek.core.features.tiering.layout.names import MANIFEST, ObjectName, folder_of
 from odradek.core.features.tiering.reconciling.receipts import Receipt
 from odradek.core.offline.restore.damage import DamageReport, PartitionDamage
 from odradek.core.offline.restore.remains import Remains
-from odradek.core.offline.restore.undescribed import completed
+from odradek.core.offline.restore.without_backup import completed
 from odradek.core.types import TopicPartition
 from odradek.sim.operating.bucket_copy import BucketCopy
+from tests.support.backups import ROUND_MS, WITH_BACKUP, lost, names
 from tests.support.compacting import keyed
-from tests.support.described import DESCRIBING, ROUND_MS, lost, names
 from tests.support.exchanges import create, produce
 from tests.support.tiers import tiered_lab
 
@@ -39,8 +39,8 @@ def test_the_receipt_of_a_lost_manifest_does_not_displace_a_manifest_with_the_sa
     assert chosen_manifest(manifest(1, 50, 3), receipt.text) == manifest(1, 50, 3)
 
 
-def test_a_missing_piece_is_reported_as_lost_if_no_intact_list_shows_that_it_was_replaced():
-    lab = tiered_lab(DESCRIBING)
+def test_a_missing_part_is_reported_as_lost_if_no_intact_list_shows_that_it_was_replaced():
+    lab = tiered_lab(WITH_BACKUP)
     client = lab.connect()
     create(client, "t", cleanup_policy="compact")
     produce(client, "t", bytes(keyed("a=1 b=2", lab.wall)))
@@ -49,7 +49,7 @@ def test_a_missing_piece_is_reported_as_lost_if_no_intact_list_shows_that_it_was
     bucket = cluster.remains.bucket = BucketCopy(lab.objects)
     (log,) = cluster.logs("t")
 
-    del bucket[names(bucket, PIECE)[-1]]
+    del bucket[names(bucket, PART)[-1]]
     bucket[names(bucket, COPY)[-1]] = b"damaged"
 
     assert list(log.batches(0)) == []

@@ -1,4 +1,4 @@
-"""This module keeps the description of the cluster in the bucket up to date, so that the cluster can be restored from
+"""This module keeps the cluster's backup in the bucket up to date, so that the cluster can be restored from
 it.
 
 Each broker runs one round per interval. A step that fails is left to the next round. No round begins while the
@@ -8,7 +8,7 @@ metadata may be older than the bucket (`reconciler.py`).
 2. Store the metadata, if this is the live broker with the lowest id.
 3. Begin the copies of compacted logs (`copies`), and store the offsets of the partitions that this broker leads.
 
-Invariant: the newest complete description of each subject that exists is never deleted, nor is a segment that it names.
+Invariant: the newest complete backup of each subject that exists is never deleted, nor is a segment that it names.
 A broker deletes only what is older than an object that it stored itself, an interval or more ago.
 """
 
@@ -24,16 +24,16 @@ from odradek.core.base.work import Computation, Sweep
 from odradek.core.controller.state.image import TOPIC_RESOURCE, Image
 from odradek.core.effects import DeleteObject, ListObjects, PutObject
 from odradek.core.events import ObjectDone, ObjectFailed
+from odradek.core.features.tiering.backup.clones import MARK_TEXT, CloneDetector
+from odradek.core.features.tiering.backup.copies import CompactedLogCopies, StoredCopy
+from odradek.core.features.tiering.backup.janitor import Horizon
 from odradek.core.features.tiering.bucket.store_requests import Completion, StoreCalls
-from odradek.core.features.tiering.describing.copies import Copies, StoredCopy
-from odradek.core.features.tiering.describing.janitor import Horizon
-from odradek.core.features.tiering.describing.rivals import MARK_TEXT, Rivals
-from odradek.core.features.tiering.layout import description
-from odradek.core.features.tiering.layout.description import (
+from odradek.core.features.tiering.layout import backup_objects
+from odradek.core.features.tiering.layout.backup_objects import (
     CLUSTER,
     ENDS,
-    DescribedCluster,
-    DescriptionName,
+    BackupObjectName,
+    MetadataBackup,
     WriterStamp,
 )
 from odradek.core.replica.leader import Leader
@@ -56,7 +56,7 @@ Release = Callable[[Horizon, Now, Out], None]
 the metadata names. The janitor must keep those."""
 
 
-class StoredCluster(NamedTuple):
+class StoredMetadataBackup(NamedTuple):
     """A backup of the cluster's metadata that is stored in the bucket: the stamp in its object's name, and its
     content."""
 
@@ -65,28 +65,28 @@ class StoredCluster(NamedTuple):
     timeline: Timeline
 
 
-class Describer:
-    """Writes this broker's share of the cluster's description, which is the backup in the bucket from which the cluster
+class BackupWriter:
+    """Writes this broker's share of the cluster's backup in the bucket, from which the cluster
     can be restored. One periodic update is called a round."""
 
     __slots__ = (
         "_broker",
         "_calls",
-        "_cluster",
         "_deleting",
         "_encoded_ends",
         "_ends",
         "_epoch",
         "_failed",
+        "_metadata_backup",
         "_more_after",
         "_names",
         "_reconciler",
         "_release",
         "_replacing",
         "_to_delete",
+        "backed_up_at",
+        "clone_detector",
         "copies",
-        "described_at",
-        "rivals",
     )  # fmt: skip
 
     def __init__(
@@ -96,14 +96,14 @@ class Describer:
         self._calls = calls
         self._reconciler = reconciler
         self._release = release
-        self.copies = Copies(broker, calls, self._name)
-        self.rivals = Rivals(broker.config.node_id)
-        self.described_at: WallMs = 0
+        self.copies = CompactedLogCopies(broker, calls, self._name)
+        self.clone_detector = CloneDetector(broker.config.node_id)
+        self.backed_up_at: WallMs = 0
         """When this broker last found its share of the cluster's backup up to date, not counting the copies of
         compacted logs; 0 for never."""
         self._names = 0
         self._epoch = 0
-        self._cluster: StoredCluster | None = None
+        self._metadata_backup: StoredMetadataBackup | None = None
         self._ends: WriterStamp | None = None
         self._replacing: dict[str, StoredCopy] = {}
         """The backups of compacted logs, by folder, that were complete when the last periodic update ended. The older
@@ -124,77 +124,77 @@ class Describer:
         return self._broker.config.remote_storage_description_interval_ms
 
     @property
-    def _is_first(self) -> bool:
+    def _has_lowest_id(self) -> bool:
         return self._broker.metadata.image.live_brokers()[:1] == [self._broker.config.node_id]
 
     @property
-    def _may_describe(self) -> bool:
+    def _may_back_up(self) -> bool:
         has_folder = bool(self._broker.metadata.image.incarnation)
         return has_folder and self._reconciler.is_all_settled and not self._reconciler.is_superseded
 
-    def _name(self, subject: str, kind: str) -> DescriptionName:
+    def _name(self, subject: str, kind: str) -> BackupObjectName:
         broker = self._broker
         self._names += 1
         self._epoch = max(self._epoch, broker.epoch)
         stamp = WriterStamp(broker.metadata.applied, self._epoch, self._names)
-        return DescriptionName(broker.metadata.image.incarnation, subject, stamp, kind)
+        return BackupObjectName(broker.metadata.image.incarnation, subject, stamp, kind)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Start a round of updating the cluster's description in the bucket, or postpone it if the broker is not
+        """Start a round of updating the cluster's backup in the bucket, or postpone it if the broker is not
         ready."""
         broker = self._broker
         self._failed = False
         self._epoch = max(self._epoch, broker.epoch)
-        if not broker.ready or not self._may_describe:
+        if not broker.ready or not self._may_back_up:
             broker.timers.set(self, now.mono + min(FIRST_MS_MAX, self._interval_ms) * MS)
         else:
-            self.rivals.begin(self._epoch)
+            self.clone_detector.begin(self._epoch)
             self._list("", now, out)
 
     # Deleting ----------------------------------------------------------------------------------------------------
 
     def _list(self, after: str, now: Now, out: Out) -> None:
-        folder = description.folder_of(self._broker.metadata.image.incarnation)
+        folder = backup_objects.folder_of(self._broker.metadata.image.incarnation)
         self._calls.send_request(ListObjects(folder, after, PAGE_NAMES, None), self._listed, now, out)
 
     def _listed(self, event: Completion, now: Now, out: Out) -> None:
         names = [name for name, _ in event.value] if isinstance(event, ObjectDone) else []
         self._failed = isinstance(event, ObjectFailed)
         self._more_after = names[-1] if len(names) == PAGE_NAMES else ""
-        mark = description.mark_of(self._broker.metadata.image.incarnation)
+        mark = backup_objects.mark_of(self._broker.metadata.image.incarnation)
         if not self._failed:
-            self.rivals.listed(mark, names, not self._more_after, now, out)
-        if not self.rivals.evidence:
-            self._to_delete.extend(name for name in names if self._is_replaced(description.parse_name(name)))
+            self.clone_detector.listed(mark, names, not self._more_after, now, out)
+        if not self.clone_detector.evidence:
+            self._to_delete.extend(name for name in names if self._is_replaced(backup_objects.parse_name(name)))
             self._delete(now, out)
-        elif self._failed or self.rivals.evidence == mark:
-            self._describe_cluster(now, out)
+        elif self._failed or self.clone_detector.evidence == mark:
+            self._back_up_metadata(now, out)
         else:
             self._calls.send_request(PutObject(mark, (MARK_TEXT,), None), self._marked, now, out)
 
     def _marked(self, event: Completion, now: Now, out: Out) -> None:
-        self._describe_cluster(now, out)
+        self._back_up_metadata(now, out)
 
-    def _is_replaced(self, name: DescriptionName | None) -> bool:
+    def _is_replaced(self, name: BackupObjectName | None) -> bool:
         if name is None:
             return False
         copy = self._replacing.get(name.subject)
         if copy is not None:
-            return name.stamp < copy.stamp and name.stamp not in copy.pieces
-        if name.subject == description.subject_of_node(self._broker.config.node_id):
+            return name.stamp < copy.stamp and name.stamp not in copy.parts
+        if name.subject == backup_objects.subject_of_node(self._broker.config.node_id):
             return self._ends is not None and name.stamp < self._ends
-        if self._cluster is None or name.stamp >= self._cluster.stamp:
+        if self._metadata_backup is None or name.stamp >= self._metadata_backup.stamp:
             return False
         first, _, last = name.subject.partition("-")
         if first in (CLUSTER, "node"):
-            return name.subject == CLUSTER or int(last) not in self._cluster.image.brokers
-        return not self._needs_copies(bytes.fromhex(first), self._cluster.image)
+            return name.subject == CLUSTER or int(last) not in self._metadata_backup.image.brokers
+        return not self._needs_copies(bytes.fromhex(first), self._metadata_backup.image)
 
-    def _needs_copies(self, topic_id: TopicId, described: Image) -> bool:
-        then, topic = described.topics_by_id.get(topic_id), self._broker.topics_by_id.get(topic_id)
+    def _needs_copies(self, topic_id: TopicId, backed_up: Image) -> bool:
+        then, topic = backed_up.topics_by_id.get(topic_id), self._broker.topics_by_id.get(topic_id)
         if then is None or topic is None:
             return then is not None
-        was_compacted = "compact" in described.settings(TOPIC_RESOURCE, then.name).get("cleanup.policy", "")
+        was_compacted = "compact" in backed_up.settings(TOPIC_RESOURCE, then.name).get("cleanup.policy", "")
         return was_compacted or "compact" in topic.config.cleanup_policy
 
     def _delete(self, now: Now, out: Out) -> None:
@@ -206,12 +206,16 @@ class Describer:
         if self._more_after and not self._failed:
             self._list(self._more_after, now, out)
             return
-        if self._cluster is not None and self._is_first and self.rivals.has_full_listing:
-            # Objects that cannot be deleted must not stop this: a restore takes the newest description.
+        if self._metadata_backup is not None and self._has_lowest_id and self.clone_detector.has_full_listing:
+            # Objects that cannot be deleted must not stop this: a restore takes the newest backup.
             self._release(
-                Horizon.of(self._cluster.image, self._cluster.stamp.applied, self._cluster.timeline), now, out
+                Horizon.of(
+                    self._metadata_backup.image, self._metadata_backup.stamp.applied, self._metadata_backup.timeline
+                ),
+                now,
+                out,
             )
-        self._describe_cluster(now, out)
+        self._back_up_metadata(now, out)
 
     def _deleted(self, event: Completion, now: Now, out: Out) -> None:
         self._deleting -= 1
@@ -222,36 +226,38 @@ class Describer:
 
     # Storing -----------------------------------------------------------------------------------------------------
 
-    def _describe_cluster(self, now: Now, out: Out) -> None:
+    def _back_up_metadata(self, now: Now, out: Out) -> None:
         broker = self._broker
         self._failed = False
-        if not self._may_describe:
+        if not self._may_back_up:
             broker.timers.set(self, now.mono)
             return
-        if not self._is_first:
-            self._cluster = None
-        elif self._cluster is None or self._cluster.stamp.applied != broker.metadata.applied:
+        if not self._has_lowest_id:
+            self._metadata_backup = None
+        elif self._metadata_backup is None or self._metadata_backup.stamp.applied != broker.metadata.applied:
             defaults = {
-                key: text for key, text in broker.config.properties.items() if key.startswith(description.DEFAULTS)
+                key: text for key, text in broker.config.properties.items() if key.startswith(backup_objects.DEFAULTS)
             }
-            cluster = DescribedCluster(now.wall, broker.metadata.image.copy(), defaults)
+            cluster = MetadataBackup(now.wall, broker.metadata.image.copy(), defaults)
             name = self._name(CLUSTER, CLUSTER)
-            encoded = partial(self._encoded, name, StoredCluster(name.stamp, cluster.image, self._reconciler.timeline))
-            task = Computation(broker.scheduler, partial(description.encoding_cluster, cluster), encoded)
+            encoded = partial(
+                self._encoded, name, StoredMetadataBackup(name.stamp, cluster.image, self._reconciler.timeline)
+            )
+            task = Computation(broker.scheduler, partial(backup_objects.encoding_cluster, cluster), encoded)
             broker.scheduler.run(self, task, now, out)
             return
-        self._describe_logs(now, out)
+        self._back_up_logs(now, out)
 
-    def _encoded(self, name: DescriptionName, stored: StoredCluster, data: bytes, now: Now, out: Out) -> None:
-        self._calls.send_request(PutObject(name.text, (data,), None), partial(self._cluster_put, stored), now, out)
+    def _encoded(self, name: BackupObjectName, stored: StoredMetadataBackup, data: bytes, now: Now, out: Out) -> None:
+        self._calls.send_request(PutObject(name.text, (data,), None), partial(self._metadata_put, stored), now, out)
 
-    def _cluster_put(self, stored: StoredCluster, event: Completion, now: Now, out: Out) -> None:
+    def _metadata_put(self, stored: StoredMetadataBackup, event: Completion, now: Now, out: Out) -> None:
         self._failed = isinstance(event, ObjectFailed)
         if not self._failed:
-            self._cluster = stored
-        self._describe_logs(now, out)
+            self._metadata_backup = stored
+        self._back_up_logs(now, out)
 
-    def _describe_logs(self, now: Now, out: Out) -> None:
+    def _back_up_logs(self, now: Now, out: Out) -> None:
         broker = self._broker
         self._replacing = self.copies.stored()
         put = partial(self._put_ends, now.wall, broker.metadata.applied)
@@ -260,19 +266,19 @@ class Describer:
     def _visit(self, partition: TopicPartition, now: Now, out: Out) -> int:
         leader = self._broker.replicas.by_partition.get(partition)
         if isinstance(leader, Leader) and leader.failure is None:
-            self._encoded_ends.append(description.encode_end(partition, leader.log.earliest, leader.high_watermark))
+            self._encoded_ends.append(backup_objects.encode_end(partition, leader.log.earliest, leader.high_watermark))
             self.copies.visit(leader, now)
         return VISIT_WORK
 
     def _put_ends(self, at: WallMs, applied: Offset, now: Now, out: Out) -> None:
-        name = self._name(description.subject_of_node(self._broker.config.node_id), ENDS)
-        self.rivals.storing(name.stamp)
-        data, self._encoded_ends = description.encode_ends(at, applied, self._encoded_ends), []
+        name = self._name(backup_objects.subject_of_node(self._broker.config.node_id), ENDS)
+        self.clone_detector.storing(name.stamp)
+        data, self._encoded_ends = backup_objects.encode_ends(at, applied, self._encoded_ends), []
         self._calls.send_request(PutObject(name.text, (data,), None), partial(self._ends_put, name.stamp, at), now, out)
 
     def _ends_put(self, stamp: WriterStamp, at: WallMs, event: Completion, now: Now, out: Out) -> None:
         if isinstance(event, ObjectDone):
             self._ends = stamp
             if not self._failed:
-                self.described_at = at
+                self.backed_up_at = at
         self._broker.timers.set(self, now.mono + self._interval_ms * MS)

@@ -1,10 +1,10 @@
 """This module backs up to the bucket the compacted logs that this broker leads, so that the cluster can be restored.
 
-Such logs hold group offsets, schemas and users' tables. A copy consists of pieces, which are objects that hold batches,
-and of a list of those pieces. It belongs to the cluster's backup, which is called its description. `describer` begins
-the copies at regular intervals, and deletes the old ones.
+Such logs hold group offsets, schemas and users' tables. A copy consists of parts, which are objects that hold batches,
+and of a list of those parts. It belongs to the cluster's backup. `BackupWriter` begins the copies at regular intervals,
+and deletes the old ones.
 
-Invariant: a list is stored only after all its pieces, and gives each key the value that it had at some high watermark.
+Invariant: a list is stored only after all its parts, and gives each key the value that it had at some high watermark.
 Only bytes with checked CRCs are copied. At most `COPIES_AT_ONCE` logs are read or uploaded at a time.
 """
 
@@ -20,13 +20,13 @@ from odradek.core.controller.state.names import TRANSACTIONS_TOPIC
 from odradek.core.effects import FileSlice, PutObject, Read
 from odradek.core.events import ObjectDone, ObjectFailed
 from odradek.core.features.tiering.bucket.store_requests import Completion, StoreCalls
-from odradek.core.features.tiering.layout import description
-from odradek.core.features.tiering.layout.description import (
+from odradek.core.features.tiering.layout import backup_objects
+from odradek.core.features.tiering.layout.backup_objects import (
     COPY,
-    PIECE,
+    PART,
+    BackupObjectName,
     CopiedLog,
-    CopiedPiece,
-    DescriptionName,
+    CopiedPart,
     WriterStamp,
 )
 from odradek.core.log.partition import checked
@@ -39,22 +39,22 @@ if TYPE_CHECKING:
 
 COPIES_AT_ONCE: Final = 4
 SLICES_MAX: Final = 100
-"""The most byte ranges of log files that go into one object (a piece) of a compacted log's backup."""
+"""The most byte ranges of log files that go into one object (a part) of a compacted log's backup."""
 
-Namer = Callable[[str, str], DescriptionName]
+Namer = Callable[[str, str], BackupObjectName]
 """A function that returns an unused name for an object of the cluster's backup, given the object's folder (its subject)
 and the suffix of its name (its kind)."""
 
 
 class StoredCopy(NamedTuple):
-    """A copy of a compacted log whose list of pieces is stored in the bucket."""
+    """A copy of a compacted log whose list of parts is stored in the bucket."""
 
     stamp: WriterStamp
-    pieces: frozenset[WriterStamp]
+    parts: frozenset[WriterStamp]
     span: tuple[Offset, Offset]
 
 
-class Copies:
+class CompactedLogCopies:
     """The scheduler of this broker's backups of compacted logs to the bucket.
 
     The logs take turns, one object at a time, so that a large log does not delay the others.
@@ -103,7 +103,7 @@ class Copies:
 
 class LogCopy:
     """The backup of one compacted log to the bucket during one leader epoch. After a failure, it resumes when
-    `Describer` next updates the cluster's backup."""
+    `BackupWriter` next updates the cluster's backup."""
 
     __slots__ = (
         "_began",
@@ -113,7 +113,7 @@ class LogCopy:
         "_end",
         "_last_read",
         "_next",
-        "_pieces",
+        "_parts",
         "_seen",
         "_since",
         "_slices",
@@ -125,16 +125,16 @@ class LogCopy:
         "subject",
     )  # fmt: skip
 
-    def __init__(self, copies: Copies, leader: Leader) -> None:
+    def __init__(self, copies: CompactedLogCopies, leader: Leader) -> None:
         self._copies = copies
         self.leader = leader
         self.epoch = leader.epoch
-        self.subject = description.subject_of(leader.partition)
+        self.subject = backup_objects.subject_of(leader.partition)
         self.running = False
         self.stored: StoredCopy | None = None
-        self._pieces: list[CopiedPiece] = []
+        self._parts: list[CopiedPart] = []
         self._cleaned = leader.log.cleaned
-        """How far the log was compacted when the first piece was read."""
+        """How far the log was compacted when the first part was read."""
         self._seen = self._cleaned
         """How far the log was compacted when `_end` was chosen."""
         self._config = leader.log.config
@@ -144,7 +144,7 @@ class LogCopy:
         self._start: Offset = 0
         """The log start when `_end` was chosen."""
         self._slices: list[FileSlice] = []
-        """The file slices of the next piece, up to the offset `_next`. Their bytes were written or checked at `_since`
+        """The file slices of the next part, up to the offset `_next`. Their bytes were written or checked at `_since`
         or later."""
         self._next: Offset = 0
         self._since: Instant = 0
@@ -169,8 +169,8 @@ class LogCopy:
         leader, log = self.leader, self.leader.log
         if self.running or leader.high_watermark < max(1, leader.epoch_start_offset):
             return False
-        if self._config is not log.config:  # While it was not compacted, another broker may have deleted the pieces.
-            self._config, self._pieces, self.stored = log.config, [], None
+        if self._config is not log.config:  # While it was not compacted, another broker may have deleted the parts.
+            self._config, self._parts, self.stored = log.config, [], None
         if (
             self.stored is not None
             and self.stored.span == (log.start, leader.high_watermark)
@@ -179,15 +179,15 @@ class LogCopy:
             return False
         self.running = True
         self._restart(now)
-        del self._pieces[kept_pieces(self._pieces, self._copies.broker.limits.tier_part_bytes) :]
+        del self._parts[kept_parts(self._parts, self._copies.broker.limits.tier_part_bytes) :]
         return True
 
     def _restart(self, now: Now) -> None:
-        """Copy up to the current high watermark. If the log was compacted meanwhile, all pieces are copied again, so
+        """Copy up to the current high watermark. If the log was compacted meanwhile, all parts are copied again, so
         that the copy is as small as the log."""
         log = self.leader.log
         if self._cleaned is not log.cleaned:
-            self._pieces.clear()
+            self._parts.clear()
         self._cleaned = self._seen = log.cleaned
         self._began, self._start, self._end = now.mono, log.start, self.leader.high_watermark
 
@@ -199,7 +199,7 @@ class LogCopy:
         self._copies.broker.timers.set(self, now.mono + 1)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Continue with the current object: read the log, put the next piece, or put the list of pieces."""
+        """Continue with the current object: read the log, put the next part, or put the list of parts."""
         log = self.leader.log
         if not self.is_led:
             self._stop(now)
@@ -208,13 +208,13 @@ class LogCopy:
             self._compacted(now)
         if self._start != log.start:  # A coordinator deletes records when it has restated them, perhaps after `_end`.
             self._start, self._end = log.start, self.leader.high_watermark
-        self._pieces = [piece for piece in self._pieces if piece.next > log.start]
+        self._parts = [part for part in self._parts if part.next > log.start]
         if not self._slices or self._next < log.start:
             self._slices, self._next = [], self._reached
         if self._gather(out):
             return
         if self._slices:
-            self._put_piece(now, out)
+            self._put_part(now, out)
         elif self._next >= self._end:
             self._put_list(now, out)
         else:
@@ -222,7 +222,7 @@ class LogCopy:
 
     @property
     def _reached(self) -> Offset:
-        return self._pieces[-1].next if self._pieces else self.leader.log.start
+        return self._parts[-1].next if self._parts else self.leader.log.start
 
     def _compacted(self, now: Now) -> None:
         """Adapt the copy to a compaction pass that ended while it ran.
@@ -238,9 +238,9 @@ class LogCopy:
             self._restart(now)
 
     def _gather(self, out: Out) -> bool:
-        """Add slices of the log to the next piece to upload. Returns True if it must first wait for a disk read."""
+        """Add slices of the log to the next part to upload. Returns True if it must first wait for a disk read."""
         broker, log = self._copies.broker, self.leader.log
-        budget = broker.limits.tier_part_bytes - sum(part.size for part in self._slices)
+        budget = broker.limits.tier_part_bytes - sum(file_slice.size for file_slice in self._slices)
         while self._next < self._end and budget > 0 and len(self._slices) < SLICES_MAX:
             found = checked.read(log, self._next, budget, self._end, not self._slices, self._since, require_all=False)
             if not isinstance(found, Slice):
@@ -260,32 +260,32 @@ class LogCopy:
         self._copies.broker.timers.set(self, now.mono + 1)
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
-        """Report an unreadable range to the log, and stop this backup until `Describer` begins the next ones (see
+        """Report an unreadable range to the log, and stop this backup until `BackupWriter` begins the next ones (see
         `FileReader`)."""
         if self._last_read is not None and self.is_led:
             self.leader.log.unreadable(self._last_read, why, now, out)
         self._stop(now)
 
-    def _put_piece(self, now: Now, out: Out) -> None:
-        name = self._copies.namer(self.subject, PIECE)
-        piece = CopiedPiece(name.stamp, self._reached, self._next, sum(part.size for part in self._slices))
+    def _put_part(self, now: Now, out: Out) -> None:
+        name = self._copies.namer(self.subject, PART)
+        part = CopiedPart(name.stamp, self._reached, self._next, sum(file_slice.size for file_slice in self._slices))
         self._copies.calls.send_request(
-            PutObject(name.text, tuple(self._slices), None), partial(self._piece_put, piece), now, out
+            PutObject(name.text, tuple(self._slices), None), partial(self._part_put, part), now, out
         )
 
-    def _piece_put(self, piece: CopiedPiece, event: Completion, now: Now, out: Out) -> None:
+    def _part_put(self, part: CopiedPart, event: Completion, now: Now, out: Out) -> None:
         if isinstance(event, ObjectFailed):
             self._stop(now)
             return
-        self._pieces.append(piece)
+        self._parts.append(part)
         self._copies.release_slot(self, now)
 
     def _put_list(self, now: Now, out: Out) -> None:
         name = self._copies.namer(self.subject, COPY)
-        copy = CopiedLog(now.wall - (now.mono - self._began) // MS, self.leader.log.start, tuple(self._pieces))
-        stored = StoredCopy(name.stamp, frozenset(piece.stamp for piece in copy.pieces), (copy.start, copy.end))
+        copy = CopiedLog(now.wall - (now.mono - self._began) // MS, self.leader.log.start, tuple(self._parts))
+        stored = StoredCopy(name.stamp, frozenset(part.stamp for part in copy.parts), (copy.start, copy.end))
         self._copies.calls.send_request(
-            PutObject(name.text, (description.encode_copy(copy),), None), partial(self._list_put, stored), now, out
+            PutObject(name.text, (backup_objects.encode_copy(copy),), None), partial(self._list_put, stored), now, out
         )
 
     def _list_put(self, stored: StoredCopy, event: Completion, now: Now, out: Out) -> None:
@@ -299,14 +299,14 @@ class LogCopy:
         self._copies.release_slot(self, now)
 
 
-def kept_pieces(pieces: list[CopiedPiece], bytes_max: int) -> int:
-    """Return how many of the first pieces (objects) of a compacted log's backup stay as they are in the next backup.
+def kept_parts(parts: list[CopiedPart], bytes_max: int) -> int:
+    """Return how many of the first parts (objects) of a compacted log's backup stay as they are in the next backup.
 
-    Small pieces at the end are uploaded again as one, so that sizes halve towards the end. Both the number of pieces
+    Small parts at the end are uploaded again as one, so that sizes halve towards the end. Both the number of parts
     and the number of uploads of one byte then grow with the logarithm of the number of backups.
     """
-    at, tail = len(pieces) - 1, pieces[-1].size if pieces else 0
-    while at > 0 and pieces[at - 1].size <= min(2 * tail, bytes_max // 2 - tail):
+    at, tail = len(parts) - 1, parts[-1].size if parts else 0
+    while at > 0 and parts[at - 1].size <= min(2 * tail, bytes_max // 2 - tail):
         at -= 1
-        tail += pieces[at].size
-    return at if at < len(pieces) - 1 else len(pieces)
+        tail += parts[at].size
+    return at if at < len(parts) - 1 else len(parts)

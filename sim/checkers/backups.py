@@ -1,10 +1,10 @@
 """This checker verifies, after every change of the bucket, that the cluster could be restored from the bucket.
 
-It reads only the bucket. A description is an object from which the cluster's metadata is restored. A compacted log is
-stored as a copy, which consists of pieces. A piece may contain bytes that were corrupted just after the node had
+It reads only the bucket. The cluster's metadata is restored from one object, its backup. A compacted log is
+stored as a copy, which consists of parts. A part may contain bytes that were corrupted just after the node had
 verified them; the simulated host checks how long after.
 
-Invariant (DescriptionWhole): once a cluster has a description, it always has one. Its newest description, and the
+Invariant (DescriptionWhole): once a cluster has a backup, it always has one. Its newest backup, and the
 newest copy of each of its compacted logs, refer only to objects that exist.
 """
 
@@ -12,22 +12,22 @@ from collections.abc import Iterator
 
 from odradek.core.controller.state.image import TOPIC_RESOURCE, Image
 from odradek.core.effects import DeleteObject, PutObject
-from odradek.core.features.tiering.layout import description, formats, names
-from odradek.core.features.tiering.layout.description import CLUSTER, COPY, PIECE, DescriptionName
+from odradek.core.features.tiering.layout import backup_objects, formats, names
+from odradek.core.features.tiering.layout.backup_objects import CLUSTER, COPY, PART, BackupObjectName
 from odradek.core.records.batch import Damage, check_all
 from odradek.sim.world import Violation
 from odradek.sim.world.bucket import SimulatedBucket
 
 
-class Described:
+class BackupChecker:
     """This class tracks which objects of the bucket a restore needs, and reports the loss of any of them."""
 
     def __init__(self, bucket: SimulatedBucket) -> None:
         self.bucket = bucket
         self.image: Image | None = None
-        self.needed: dict[str, tuple[DescriptionName, frozenset[str]]] = {}
-        """For each subject (the cluster, or a compacted log): the name of its newest description, and all objects that
-        the description refers to."""
+        self.needed: dict[str, tuple[BackupObjectName, frozenset[str]]] = {}
+        """For each subject (the cluster, or a compacted log): the name of its newest backup, and all objects that
+        the backup refers to."""
         bucket.on_change.append(self.changed)
 
     def changed(self, effect: PutObject | DeleteObject) -> None:
@@ -36,7 +36,7 @@ class Described:
                 if effect.name in objects and self._exists(subject):
                     raise Violation("DescriptionWhole", f"{effect.name} was deleted, and {subject} needs it")
             return
-        name = description.parse_name(effect.name)
+        name = backup_objects.parse_name(effect.name)
         if name is None or name.kind not in (CLUSTER, COPY):
             return
         if name.subject not in self.needed or self.needed[name.subject][0] < name:
@@ -56,8 +56,8 @@ class Described:
             return False
         return "compact" in self.image.settings(TOPIC_RESOURCE, topic.name).get("cleanup.policy", "")
 
-    def _of_cluster(self, name: DescriptionName) -> Iterator[str]:
-        self.image = description.decode_cluster(self.bucket.objects[name.text]).image
+    def _of_cluster(self, name: BackupObjectName) -> Iterator[str]:
+        self.image = backup_objects.decode_cluster(self.bucket.objects[name.text]).image
         for partition, tier in self.image.tiers.items():
             if tier.manifest:
                 folder = names.folder_of(name.incarnation, partition, tier.generation)
@@ -79,19 +79,19 @@ class Described:
                         raise KeyError(entry.name(folder, kind))
                     yield entry.name(folder, kind)
 
-    def _of_copy(self, name: DescriptionName) -> Iterator[str]:
-        copy = description.decode_copy(self.bucket.objects[name.text])
+    def _of_copy(self, name: BackupObjectName) -> Iterator[str]:
+        copy = backup_objects.decode_copy(self.bucket.objects[name.text])
         reached = copy.start
-        for piece in copy.pieces:
-            text = name._replace(stamp=piece.stamp, kind=PIECE).text
+        for part in copy.parts:
+            text = name._replace(stamp=part.stamp, kind=PART).text
             data = self.bucket.objects[text]
             if text not in self.bucket.corrupt:
-                _check_piece(text, data, reached, piece.next)
-            reached = piece.next
+                _check_part(text, data, reached, part.next)
+            reached = part.next
             yield text
 
 
-def _check_piece(name: str, data: bytes, first: int, end: int) -> None:
+def _check_part(name: str, data: bytes, first: int, end: int) -> None:
     try:
         runs = check_all(data)
     except Damage as damage:

@@ -1,12 +1,12 @@
-"""This module defines the names and the encoding of the objects that describe a cluster in its bucket.
+"""This module defines the names and the encoding of the objects of a cluster's backup in its bucket.
 
-`describer` and `copies` write these objects, and `odradek restore --from-bucket` reads them.
+`BackupWriter` and `LogCopy` write these objects, and `odradek restore --from-bucket` reads them.
 
     INCARNATION/description/cluster/STAMP.cluster          the metadata, without secret settings and tokens
     INCARNATION/description/node-ID/STAMP.ends             the offsets of the partitions that a broker leads
-    INCARNATION/description/TOPICID-PARTITION/STAMP.copy   the list of pieces of a compacted log
-    INCARNATION/description/TOPICID-PARTITION/STAMP.log    a piece: whole batches
-    INCARNATION/description/0-disputed                     the mark of `rivals`
+    INCARNATION/description/TOPICID-PARTITION/STAMP.copy   the list of parts of a compacted log
+    INCARNATION/description/TOPICID-PARTITION/STAMP.log    a part: whole batches
+    INCARNATION/description/0-disputed                     the mark of `backup/clones.py`
 
 Invariant: the names in one folder sort by age, whichever broker wrote them, and no name is used twice.
 """
@@ -31,7 +31,7 @@ from odradek.core.wire.primitives import WireError
 CLUSTER: Final = "cluster"
 ENDS: Final = "ends"
 COPY: Final = "copy"
-PIECE: Final = "log"
+PART: Final = "log"
 
 DEFAULTS: Final = ("log.cleanup.policy", "log.local.retention.", "log.message.timestamp.type", "log.retention.")
 """The name prefixes of the broker settings that decide which records a topic keeps."""
@@ -45,7 +45,7 @@ _NAME: Final = re.compile(
 _CLUSTER_MAGIC, _ENDS_MAGIC, _COPY_MAGIC = b"ODM1", b"ODE1", b"ODC1"
 _HEAD: Final = struct.Struct(">qq")
 _END: Final = struct.Struct(">16siqq")
-_PIECE: Final = struct.Struct(">qqqqqq")
+_PART: Final = struct.Struct(">qqqqqq")
 
 
 class WriterStamp(NamedTuple):
@@ -58,12 +58,12 @@ class WriterStamp(NamedTuple):
     """A counter of the names that the writer's process has made."""
 
 
-class DescriptionName(NamedTuple):
-    """The parsed name of an object of the cluster's description, which is its backup in the bucket."""
+class BackupObjectName(NamedTuple):
+    """The parsed name of an object of the cluster's backup in the bucket."""
 
     incarnation: bytes
     subject: str
-    """The folder, which says what is described: the cluster, a node or a partition."""
+    """The folder, which says what is backed up: the cluster, a node or a partition."""
     stamp: WriterStamp
     kind: str
 
@@ -75,14 +75,14 @@ class DescriptionName(NamedTuple):
 
 
 def folder_of(incarnation: bytes) -> str:
-    """Return the folder that holds all objects of a cluster's description (its backup). `incarnation` is the random id
+    """Return the folder that holds all objects of a cluster's backup. `incarnation` is the random id
     with which all of the cluster's object names begin."""
     return f"{incarnation.hex()}/description"
 
 
 def mark_of(incarnation: bytes) -> str:
     """Return the name of the object that a broker stores when it finds that a clone of this cluster writes to the same
-    bucket. That object stops all deletions (see `rivals`). It sorts first in its folder."""
+    bucket. That object stops all deletions (see `backup/clones.py`). It sorts first in its folder."""
     return f"{folder_of(incarnation)}/0-disputed"
 
 
@@ -96,12 +96,12 @@ def subject_of_node(node: int) -> str:
     return f"node-{node}"
 
 
-def parse_name(text: str) -> DescriptionName | None:
-    """Parse the name of an object of a cluster description, or return None if the text is not such a name."""
+def parse_name(text: str) -> BackupObjectName | None:
+    """Parse the name of an object of a cluster's backup, or return None if the text is not such a name."""
     matched = _NAME.fullmatch(text)
     if matched is None:
         return None
-    return DescriptionName(
+    return BackupObjectName(
         bytes.fromhex(matched[1]), matched[2], WriterStamp(*map(int, matched.group(3, 4, 5))), matched[6]
     )
 
@@ -109,7 +109,7 @@ def parse_name(text: str) -> DescriptionName | None:
 # The metadata ---------------------------------------------------------------------------------------------------------
 
 
-class DescribedCluster(NamedTuple):
+class MetadataBackup(NamedTuple):
     """The metadata of the cluster at the time `at`, as its backup in the bucket stores it."""
 
     at: WallMs
@@ -118,7 +118,7 @@ class DescribedCluster(NamedTuple):
     """The writer's settings whose names begin with one of `DEFAULTS`."""
 
 
-def encoding_cluster(cluster: DescribedCluster) -> Sliced[bytes]:
+def encoding_cluster(cluster: MetadataBackup) -> Sliced[bytes]:
     """Encode the metadata for its backup: a line of JSON, then each metadata record with its length. This generator
     yields between portions of the work, and the metadata image must not change until it ends."""
     head = {"at": cluster.at, "cluster_id": cluster.image.cluster_id, "defaults": dict(cluster.defaults)}
@@ -139,12 +139,12 @@ def _without_secrets(image: Image) -> Iterator[MetadataRecord]:
             yield record
 
 
-def decode_cluster(data: Buffer) -> DescribedCluster:
+def decode_cluster(data: Buffer) -> MetadataBackup:
     """Decode an object of the kind `CLUSTER`. Raises `DamagedObject`, as the other decoders do."""
     line, _, body = bytes(checked_body(_CLUSTER_MAGIC, data)).partition(b"\n")
     try:
         head, at = json.loads(line), 0
-        cluster = DescribedCluster(int(head["at"]), Image(str(head["cluster_id"])), dict(head["defaults"]))
+        cluster = MetadataBackup(int(head["at"]), Image(str(head["cluster_id"])), dict(head["defaults"]))
         while at < len(body):
             end = at + 4 + int.from_bytes(body[at : at + 4], "big")
             cluster.image.apply(records.decode(body[at + 4 : end]))
@@ -159,7 +159,7 @@ def decode_cluster(data: Buffer) -> DescribedCluster:
 # The offsets of a broker ----------------------------------------------------------------------------------------------
 
 
-class LeaderEnds(NamedTuple):
+class LeaderOffsets(NamedTuple):
     """The offsets of the partitions that one broker led at the time `at`."""
 
     at: WallMs
@@ -180,10 +180,10 @@ def encode_ends(at: WallMs, applied: Offset, entries: Iterable[bytes]) -> bytes:
     return with_crc(_ENDS_MAGIC, _HEAD.pack(at, applied), *entries)
 
 
-def decode_ends(data: Buffer) -> LeaderEnds:
+def decode_ends(data: Buffer) -> LeaderOffsets:
     """Decode an object of the kind `ENDS`, with the offsets of the partitions that a broker led."""
     (at, applied), entries = _table(checked_body(_ENDS_MAGIC, data), _HEAD, _END)
-    return LeaderEnds(
+    return LeaderOffsets(
         at,
         applied,
         {TopicPartition(topic, number): (start, high_watermark) for topic, number, start, high_watermark in entries},
@@ -193,7 +193,7 @@ def decode_ends(data: Buffer) -> LeaderEnds:
 # Compacted logs -------------------------------------------------------------------------------------------------------
 
 
-class CopiedPiece(NamedTuple):
+class CopiedPart(NamedTuple):
     """One object of the copy of a compacted log: `size` bytes of batches, with the offsets from `base` to `next`."""
 
     stamp: WriterStamp
@@ -203,28 +203,28 @@ class CopiedPiece(NamedTuple):
 
 
 class CopiedLog(NamedTuple):
-    """The list of the pieces that hold a compacted log, from `start` to its high watermark at the time `at`."""
+    """The list of the parts that hold a compacted log, from `start` to its high watermark at the time `at`."""
 
     at: WallMs
     start: Offset
-    pieces: tuple[CopiedPiece, ...]
+    parts: tuple[CopiedPart, ...]
 
     @property
     def end(self) -> Offset:
         """The offset after the last record."""
-        return self.pieces[-1].next if self.pieces else self.start
+        return self.parts[-1].next if self.parts else self.start
 
 
 def encode_copy(copy: CopiedLog) -> bytes:
-    """Encode the backup object that lists the pieces (objects with batches) of a compacted log."""
-    entries = ((*piece.stamp, *piece[1:]) for piece in copy.pieces)
-    return with_crc(_COPY_MAGIC, _HEAD.pack(copy.at, copy.start), *starmap(_PIECE.pack, entries))
+    """Encode the backup object that lists the parts (objects with batches) of a compacted log."""
+    entries = ((*part.stamp, *part[1:]) for part in copy.parts)
+    return with_crc(_COPY_MAGIC, _HEAD.pack(copy.at, copy.start), *starmap(_PART.pack, entries))
 
 
 def decode_copy(data: Buffer) -> CopiedLog:
-    """Decode an object of the kind `COPY`, with the list of pieces of a log."""
-    (at, start), entries = _table(checked_body(_COPY_MAGIC, data), _HEAD, _PIECE)
-    return CopiedLog(at, start, tuple(CopiedPiece(WriterStamp(*entry[:3]), *entry[3:]) for entry in entries))
+    """Decode an object of the kind `COPY`, with the list of parts of a log."""
+    (at, start), entries = _table(checked_body(_COPY_MAGIC, data), _HEAD, _PART)
+    return CopiedLog(at, start, tuple(CopiedPart(WriterStamp(*entry[:3]), *entry[3:]) for entry in entries))
 
 
 def _table(body: memoryview, head: struct.Struct, entry: struct.Struct) -> tuple[Any, Iterator[Any]]:

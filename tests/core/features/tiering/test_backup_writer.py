@@ -3,21 +3,21 @@
 from odradek.core import effects as ef
 from odradek.core.controller.state.records import RemoveTopicRecord
 from odradek.core.events import DENIED, UNAVAILABLE
+from tests.support.backups import ROUND_MS, WITH_BACKUP, lost, names, saved
 from tests.support.compacting import keyed
-from tests.support.described import DESCRIBING, ROUND_MS, lost, names, saved
 from tests.support.exchanges import commit, create, creation, deletion, find, produced, production
 from tests.support.lab_cluster import LabCluster
 from tests.support.tiers import STORE, fill, filled, tiered_lab
 
 
-def describing(**more):
-    lab = tiered_lab(DESCRIBING | more)
+def lab_with_backup(**more):
+    lab = tiered_lab(WITH_BACKUP | more)
     lab.sleep(3 * ROUND_MS)
     return lab
 
 
-def test_topics_groups_and_ends_are_described_with_their_age():
-    lab, client = filled(12, describing(**{"log.retention.hours": "9"}))
+def test_topics_groups_and_ends_are_backed_up_with_their_age():
+    lab, client = filled(12, lab_with_backup(**{"log.retention.hours": "9"}))
     create(client, "plain", 2)
     fill(lab, client, range(3), "plain")
     find(client, "g")
@@ -35,7 +35,7 @@ def test_topics_groups_and_ends_are_described_with_their_age():
 
 
 def test_a_restore_gives_offsets_to_their_own_topic_if_the_metadata_is_newer_than_their_copy():
-    lab, client = filled(12, describing())
+    lab, client = filled(12, lab_with_backup())
     find(client, "g")
     assert commit(client, "g", "t", 4) == 0
     lab.sleep(2 * ROUND_MS)
@@ -53,8 +53,8 @@ def test_a_restore_gives_offsets_to_their_own_topic_if_the_metadata_is_newer_tha
     assert list(cluster.manifest(with_groups=True).groups["g"]) == [("old", 0)]
 
 
-def test_an_idle_cluster_keeps_one_description_and_renews_only_its_age():
-    lab = describing()
+def test_an_idle_cluster_keeps_one_backup_and_renews_only_its_age():
+    lab = lab_with_backup()
     before = names(lab.objects, "cluster")
     lab.sleep(10 * ROUND_MS)
 
@@ -62,8 +62,8 @@ def test_an_idle_cluster_keeps_one_description_and_renews_only_its_age():
     assert lost(lab.objects).at >= lab.wall - ROUND_MS
 
 
-def test_segments_stay_while_the_newest_description_names_them():
-    lab, client = filled(30, describing())
+def test_segments_stay_while_the_newest_backup_names_them():
+    lab, client = filled(30, lab_with_backup())
     lab.sleep(2 * ROUND_MS)
     before = saved(lab.objects)
     lab.fail = lambda effect: (
@@ -78,8 +78,8 @@ def test_segments_stay_while_the_newest_description_names_them():
     assert [name for name in lab.objects if "/description/" not in name] == []
 
 
-def test_a_store_that_refuses_deletes_still_gets_new_descriptions():
-    lab = describing()
+def test_a_store_that_refuses_deletes_still_gets_new_backups():
+    lab = lab_with_backup()
     lab.fail = lambda effect: DENIED if isinstance(effect, ef.DeleteObject | ef.ListObjects) else None
     create(lab.connect(), "new")
     lab.sleep(2 * ROUND_MS)
@@ -87,15 +87,15 @@ def test_a_store_that_refuses_deletes_still_gets_new_descriptions():
     assert list(lost(lab.objects).image.topics) == ["new"]
 
 
-def test_with_interval_0_nothing_is_described():
-    lab, _ = filled(12, describing(**{"remote.storage.description.interval.ms": "0"}))
+def test_with_interval_0_nothing_is_backed_up():
+    lab, _ = filled(12, lab_with_backup(**{"remote.storage.description.interval.ms": "0"}))
 
     assert lab.objects
     assert [name for name in lab.objects if "/description/" in name] == names(lab.objects, "era")
 
 
 def test_other_brokers_take_over_and_clear_away_what_the_first_one_left():
-    cluster = LabCluster(own=dict.fromkeys((1, 2, 3), STORE | DESCRIBING))
+    cluster = LabCluster(own=dict.fromkeys((1, 2, 3), STORE | WITH_BACKUP))
     assert cluster.run(20_000, lambda: cluster.ready)
     request = creation("t", cleanup_policy="compact")
     request.topics[0].replication_factor = 3

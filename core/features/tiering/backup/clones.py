@@ -17,8 +17,8 @@ from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.features.tiering.bucket.bucket_health import REMIND_MS
-from odradek.core.features.tiering.layout import description
-from odradek.core.features.tiering.layout.description import WriterStamp
+from odradek.core.features.tiering.layout import backup_objects
+from odradek.core.features.tiering.layout.backup_objects import WriterStamp
 from odradek.core.types import MS, Instant, Now, Offset
 
 OWN_MAX: Final = 256
@@ -28,14 +28,14 @@ DISPUTED: Final = "a copy of this cluster has written to its folder in the bucke
 UNDISPUTED: Final = "the folder in the bucket shows no other cluster any more: objects are deleted again"
 
 
-class Rivals:
+class CloneDetector:
     """Detects a clone of this cluster that writes to the same bucket, by searching the listings of the cluster's backup
     for objects that the clone has stored."""
 
     __slots__ = ("_logged_at", "_own", "_seen", "_since", "_subject", "evidence", "has_full_listing")
 
     def __init__(self, node: int) -> None:
-        self._subject = description.subject_of_node(node)
+        self._subject = backup_objects.subject_of_node(node)
         self._since: Offset | None = None
         self._own: deque[WriterStamp] = deque(maxlen=OWN_MAX)
         self._seen = ""
@@ -72,7 +72,7 @@ class Rivals:
             out.note(UNDISPUTED, level="warning")
 
     def _is_foreign(self, text: str) -> bool:
-        name = description.parse_name(text) if f"/{self._subject}/" in text else None
+        name = backup_objects.parse_name(text) if f"/{self._subject}/" in text else None
         if name is None or self._since is None or name.stamp.applied <= self._since:
             return False
         is_forgotten = len(self._own) == OWN_MAX and name.stamp < self._own[0]

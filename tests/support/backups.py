@@ -10,7 +10,7 @@ from odradek.io.tools.backup.lost_cluster import LostCluster
 from tests.support.compacting import records_text
 
 ROUND_MS = 1000
-DESCRIBING = {"remote.storage.description.interval.ms": str(ROUND_MS), "offsets.topic.num.partitions": "1"}
+WITH_BACKUP = {"remote.storage.description.interval.ms": str(ROUND_MS), "offsets.topic.num.partitions": "1"}
 
 
 class StoreInMemory:
@@ -47,5 +47,5 @@ def saved(objects: dict[str, bytes], topic: str = "t") -> str:
 
 
 def names(objects: dict[str, bytes], kind: str) -> list[str]:
-    """The objects of the description that are of one kind."""
+    """The objects of the backup that are of one kind."""
     return sorted(name for name in objects if "/description/" in name and name.endswith(f".{kind}"))
