@@ -70,9 +70,9 @@ def _bugs(
 
 def _taking_turns(purpose: Purpose) -> list[Patch]:
     """Let each attempt of a read-back end after a slice, and let the progress for one purpose expire in the queue."""
-    step, idle_ns = inspections.Confirmation._step, ReadBack.idle_ns
+    step, idle_ns = inspections.ReadBackAttempt._step, ReadBack.idle_ns
 
-    def step_within_a_slice(attempt: inspections.Confirmation, *arguments: Any) -> bool:
+    def step_within_a_slice(attempt: inspections.ReadBackAttempt, *arguments: Any) -> bool:
         return attempt._chunks_read < inspections.CHUNKS_PER_RECHECK and step(attempt, *arguments)
 
     def idle_or_queued_ns(read_back: ReadBack, now: Now) -> int:
@@ -80,7 +80,7 @@ def _taking_turns(purpose: Purpose) -> list[Patch]:
         return now.mono - read_back._advanced_at if is_queued else idle_ns(read_back, now)
 
     return [
-        Patch(inspections.Confirmation, "_step", step_within_a_slice),
+        Patch(inspections.ReadBackAttempt, "_step", step_within_a_slice),
         Patch(ReadBack, "idle_ns", idle_or_queued_ns),
     ]
 

@@ -33,7 +33,7 @@ CONDITION = Table(
         Metric(
             f"{OWN}_failing",
             "1 while the bucket refuses this broker, or a kind of request has failed for 10 s.",
-            lambda tiering: int(bool(tiering.calls.condition.failing)),
+            lambda tiering: int(bool(tiering.store_requests.health.failing)),
         ),
         Metric(f"{OWN}_behind", "1 while uploads do not keep up.", lambda tiering: int(tiering.backlog.is_behind)),
         Metric(
@@ -68,14 +68,14 @@ CONDITION = Table(
 )
 
 REQUESTS = Table(
-    lambda source: [pair for tiering in _tiering(source) for pair in tiering.calls.condition.requests.items()],
+    lambda source: [pair for tiering in _tiering(source) for pair in tiering.store_requests.health.requests.items()],
     ("operation", "result"),
     itemgetter(0),
     each=(Metric(f"{OWN}_requests_total", "Requests to the bucket that have ended.", itemgetter(1), Kind.COUNTER),),
 )
 
 TIMES = Table(
-    lambda source: [pair for tiering in _tiering(source) for pair in tiering.calls.condition.spent_ns.items()],
+    lambda source: [pair for tiering in _tiering(source) for pair in tiering.store_requests.health.spent_ns.items()],
     ("operation",),
     lambda pair: (pair[0],),
     each=(

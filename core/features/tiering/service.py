@@ -21,21 +21,21 @@ from odradek.core.controller.state.image import PartitionImage
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.tiering.backup.describer import BackupWriter
 from odradek.core.features.tiering.backup.janitor import Horizon, Janitor
-from odradek.core.features.tiering.bucket.store_requests import Completion, StoreCalls
+from odradek.core.features.tiering.bucket.store_requests import Completion, StoreRequests
 from odradek.core.features.tiering.caching.cache import ChunkCache
 from odradek.core.features.tiering.caching.cache_cleaner import CacheCleaner
 from odradek.core.features.tiering.caching.downloads import DownloadQueue
 from odradek.core.features.tiering.caching.pages import TierPages
 from odradek.core.features.tiering.evidence.evidence import BucketChecks
 from odradek.core.features.tiering.reading.lookup import TieredLookup
+from odradek.core.features.tiering.reading.producer_state import ProducerStateLoader
 from odradek.core.features.tiering.reading.reading import RemoteReader
-from odradek.core.features.tiering.reading.seeding import Seeder
 from odradek.core.features.tiering.reconciling.proposals import TierProposals
 from odradek.core.features.tiering.reconciling.receipts import Receipts
 from odradek.core.features.tiering.reconciling.reconciler import Reconciler
-from odradek.core.features.tiering.reconciling.reconciliation import Election
+from odradek.core.features.tiering.reconciling.reconciliation import ElectedReplica
 from odradek.core.features.tiering.uploading.backlog import UploadBacklog
-from odradek.core.features.tiering.uploading.leader import LedTier
+from odradek.core.features.tiering.uploading.leader import TierLeader
 from odradek.core.log.partition import gate
 from odradek.core.log.partition.log import Log
 from odradek.core.log.partition.tier import Awaited, Tier, continues
@@ -66,21 +66,25 @@ class Tiering:
     def __init__(self, broker: TieringServices) -> None:
         self.broker = broker
         self.rng = Random(broker.rng.getrandbits(64))
-        self.calls: StoreCalls = StoreCalls(broker)
-        self.checks = BucketChecks(broker, self.calls, self._is_settled, self.lead_if_waiting)
-        self.pages = TierPages(DownloadQueue(broker, self.calls, broker.limits.tier_downloads), self.checks.read_failed)
-        self.cache = ChunkCache(broker, self.calls, self.checks.read_failed)
-        self._cache_cleaner = CacheCleaner(broker, self.cache, self.pages)
-        self.led: dict[TopicPartition, LedTier] = {}
-        """The state of uploads and retention for each tiered partition that this broker leads."""
-        self.seeder = Seeder(broker, self.pages)
-        self.reader = RemoteReader(broker, self.pages, self.cache, self.checks, self.seeder, self.traffic_of)
-        self.proposals = TierProposals(broker)
-        self.receipts = Receipts(broker, self.calls, self._is_settled, self._resume_janitor)
-        self.reconciler: Reconciler = Reconciler(
-            broker, self.calls, self.receipts, self.proposals, self.checks, self.led, self.rng
+        self.store_requests: StoreRequests = StoreRequests(broker)
+        self.checks = BucketChecks(broker, self.store_requests, self._is_settled, self.lead_if_waiting)
+        self.pages = TierPages(
+            DownloadQueue(broker, self.store_requests, broker.limits.tier_downloads), self.checks.read_failed
         )
-        self.janitor = Janitor(broker, self.calls, self.pages, self.receipts, self.reconciler, lambda: self.is_disputed)
+        self.cache = ChunkCache(broker, self.store_requests, self.checks.read_failed)
+        self._cache_cleaner = CacheCleaner(broker, self.cache, self.pages)
+        self.led: dict[TopicPartition, TierLeader] = {}
+        """The state of uploads and retention for each tiered partition that this broker leads."""
+        self.producer_loader = ProducerStateLoader(broker, self.pages)
+        self.reader = RemoteReader(broker, self.pages, self.cache, self.checks, self.producer_loader, self.traffic_of)
+        self.proposals = TierProposals(broker)
+        self.receipts = Receipts(broker, self.store_requests, self._is_settled, self._resume_janitor)
+        self.reconciler: Reconciler = Reconciler(
+            broker, self.store_requests, self.receipts, self.proposals, self.checks, self.led, self.rng
+        )
+        self.janitor = Janitor(
+            broker, self.store_requests, self.pages, self.receipts, self.reconciler, lambda: self.is_disputed
+        )
         self.backlog = UploadBacklog(broker, self.led)
         self.backup_writer: BackupWriter | None = None
         self.throttle = Throttle()
@@ -93,7 +97,7 @@ class Tiering:
         self.traffic: dict[TopicId, TierTraffic] = {}
         self.uploads = 0
         """The number of uploads in progress."""
-        self._upload_queue: dict[LedTier, None] = {}
+        self._upload_queue: dict[TierLeader, None] = {}
         """The partitions that wait for an upload slot, in order of arrival."""
         self._horizon: Horizon | None = None
         self._started = False
@@ -139,8 +143,10 @@ class Tiering:
         was_waiting = self.waiting_to_lead.pop(partition, None) is not None
         leads = state.leader == self.broker.config.node_id
         if leads:
-            election = Election(partition, log, state.leader_epoch, self._follows_recovery(log, state), retry, log.end)
-            if not self.reconciler.admit(election, now, out):
+            elected = ElectedReplica(
+                partition, log, state.leader_epoch, self._follows_recovery(log, state), retry, log.end
+            )
+            if not self.reconciler.admit(elected, now, out):
                 return False
         else:
             self.reconciler.dismiss(partition)
@@ -201,7 +207,7 @@ class Tiering:
             log.raise_start(start, now, out)
             if log.config.tiered:
                 broker.timers.set(self._led(replica), now.mono)
-        self.seeder.want(log)
+        self.producer_loader.want(log)
         if tier == before:
             if log.start != start_before:
                 replica.poke(out)
@@ -225,10 +231,10 @@ class Tiering:
         is_held = log is not None and log.tier is not None and partition not in self.broker.replicas.by_partition
         return log if is_held and self.broker.metadata.image.partition(partition) is not None else None
 
-    def _led(self, leader: Leader) -> LedTier:
+    def _led(self, leader: Leader) -> TierLeader:
         led = self.led.get(leader.partition)
         if led is None or led.leader is not leader:
-            led = self.led[leader.partition] = LedTier(self, leader)
+            led = self.led[leader.partition] = TierLeader(self, leader)
         return led
 
     # The gate ----------------------------------------------------------------------------------------------------
@@ -258,7 +264,7 @@ class Tiering:
 
     def request_completed(self, event: Completion, now: Now, out: Out) -> None:
         """A request to the object store has ended."""
-        self.calls.completed(event, now, out)
+        self.store_requests.completed(event, now, out)
 
     def lookup(self, log: Log, target: WallMs | None, upto: Offset) -> TieredLookup:
         """Create a search, over remote and local records below `upto`, for the first record with a timestamp of at
@@ -283,7 +289,7 @@ class Tiering:
 
     # Uploads -----------------------------------------------------------------------------------------------------
 
-    def queue_upload(self, led: LedTier, now: Now, out: Out) -> None:
+    def queue_upload(self, led: TierLeader, now: Now, out: Out) -> None:
         """Queue a partition for an upload slot."""
         self._upload_queue[led] = None
         self._fill_upload_slots(now, out)
@@ -313,7 +319,9 @@ class Tiering:
             self._started = True
             self.cache.remove_leftovers(out)
             if config.remote_storage_url and config.remote_storage_description_interval_ms:
-                self.backup_writer = BackupWriter(broker, self.calls, self.reconciler, self.janitor.release, now)
+                self.backup_writer = BackupWriter(
+                    broker, self.store_requests, self.reconciler, self.janitor.release, now
+                )
         self.throttle.limit(config.remote_log_manager_copy_max_bytes_per_second)
         self.cache.downloads.queue.throttle.limit(config.remote_log_manager_fetch_max_bytes_per_second)
         self.traffic = {
@@ -350,7 +358,7 @@ class Tiering:
             self.tiered.pop(partition, None)
             self.led.pop(partition, None)
             return 1
-        self.seeder.want(replica.log)
+        self.producer_loader.want(replica.log)
         if led is not None:
             led.visit(now, out)
         return VISIT_WORK

@@ -12,7 +12,7 @@ from odradek.core.types import TopicPartition
 def bucket_report(tiering: Tiering, visible_name: Callable[[str], str]) -> dict[str, object]:
     """The field `bucket` of the report: failing requests, the backlog of uploads, and partitions with a problem."""
     broker = tiering.broker
-    failing, backlog = tiering.calls.condition.failing, tiering.backlog
+    failing, backlog = tiering.store_requests.health.failing, tiering.backlog
     unreadable = nsmallest(QUARANTINED_MAX, tiering.checks.unreadable(), key=lambda entry: entry.is_local)
     overdue = list(tiering.checks.overdue())
     longest = nlargest(QUARANTINED_MAX, overdue, key=lambda entry: entry.waited_ms)
@@ -35,8 +35,8 @@ def bucket_report(tiering: Tiering, visible_name: Callable[[str], str]) -> dict[
         "overdue_count": len(overdue),
         "disputed": tiering.is_disputed,
         "starts": [[*named(partition), start] for partition, start in starts.items()],
-        "stranded": [named(election.partition) for election in held],
-        "hold_reasons": [election.hold for election in held],
+        "stranded": [named(elected.partition) for elected in held],
+        "hold_reasons": [elected.hold for elected in held],
         "unreconciled": [named(partition) for partition in islice(reconciler.overdue(), QUARANTINED_MAX)],
         "unserved": list(islice(reconciler.unserved_folders(), QUARANTINED_MAX)),
     }

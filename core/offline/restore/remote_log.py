@@ -118,7 +118,7 @@ class RemoteLog:
                 yield _Segment(index, entry.next, entry)
                 continue
             decode = partial(formats.decode_manifest, origin=entry.origin)
-            page = self._read(entry.name(folder), entry.stored, decode, entry.base, entry.next)
+            page = self._read(entry.name(folder), entry.object_size, decode, entry.base, entry.next)
             yield from (
                 self._listed_segments(folder, entry.base, entry.next)
                 if page is None
@@ -143,7 +143,7 @@ class RemoteLog:
                 raise DamagedObject("it is the index of another segment")
             return index
 
-        size = segment.entry.stored if segment.entry else self._sizes(segment).get(names.INDEX)
+        size = segment.entry.object_size if segment.entry else self._sizes(segment).get(names.INDEX)
         if size is None:
             return None
         return self._read(segment.index_name.text, max(1, size), decode, segment.index_name.offset, segment.end)
@@ -162,7 +162,7 @@ class RemoteLog:
     def _is_complete(self, segment: _Segment) -> bool:
         index_size = self._sizes(segment).get(names.INDEX)
         sizes = (index_size, sum(self._listed_parts(segment).values()))
-        return segment.entry is not None and sizes == (segment.entry.stored, segment.entry.size)
+        return segment.entry is not None and sizes == (segment.entry.object_size, segment.entry.size)
 
     # Batches -----------------------------------------------------------------------------------------------------
 
@@ -232,7 +232,7 @@ class RemoteLog:
         markers = []
         for offset, (producer_id, state) in enumerate(sorted(table.in_transactions().items()), end):
             marker = TxnMarker(producer_id, state.epoch, producer_id not in aborted, max(0, state.coordinator_epoch))
-            markers.append(marker_batch(marker, last.entry.aged))
+            markers.append(marker_batch(marker, last.entry.retention_time))
             place(markers[-1], offset, last.entry.epoch)
         return markers
 

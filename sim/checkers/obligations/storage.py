@@ -224,7 +224,7 @@ def _has_expired_upload(host: Host, log: Log, tier: Tier) -> bool:
     except DamagedObject:
         return False
     first = next((entry for entry in entries if entry.next > tier.start), None)
-    return first is not None and 0 <= log.config.retention_ms < host.now.wall - first.aged
+    return first is not None and 0 <= log.config.retention_ms < host.now.wall - first.retention_time
 
 
 def _tiered_leaders(subject: Subject) -> list[Leader]:

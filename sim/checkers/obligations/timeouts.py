@@ -46,9 +46,9 @@ OBLIGED: Final[dict[str, str]] = {
     "SharePartition.MustStore": "SharePersister",
     "SharePartition.MustArchive": "DeadLetters",
     # Tiering and mirrors
-    "SegmentIsUploaded": "Tiering RepeatedPut TierProposals Repetition Receipts BucketChecks",
+    "SegmentIsUploaded": "Tiering RepeatedPut TierProposals ProposalRetry Receipts BucketChecks",
     "ElectedReplicaLeads": "Reconciler ReplicaEvidence BatchComparison",
-    "EveryoneFinishes": "DownloadQueue ChunkDownload RejectedWaiters Unseeded",
+    "EveryoneFinishes": "DownloadQueue ChunkDownload RejectedWaiters PendingProducerLoad",
     "ServiceReturns": "EvidenceExchange",
     "MirrorCatchesUp": "MirrorCheckpoints",
     "PromotionCompletes": "MirroredReplicas",

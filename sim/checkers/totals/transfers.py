@@ -11,23 +11,23 @@ from odradek.core.features.tiering.caching.downloads import ChunkDownload, Downl
 from odradek.core.features.tiering.caching.pages import TierPages
 from odradek.core.features.tiering.evidence.evidence import ReplicaEvidence
 from odradek.core.features.tiering.service import Tiering
-from odradek.core.features.tiering.uploading.leader import LedTier
+from odradek.core.features.tiering.uploading.leader import TierLeader
 from odradek.sim.checkers.totals.recount import Instances, Total, recounts, tally, without_zeros
 
 
 @recounts(
     "features/tiering/caching/cache.bytes",
     "features/tiering/caching/cache._memory",
-    "features/tiering/caching/cache._passed_bytes",
+    "features/tiering/caching/cache._read_to_end_bytes",
     "features/tiering/caching/pages.bytes",
 )
 def bucket_caches(instances: Instances) -> Iterator[Total]:
     for cache in instances.of(ChunkCache):
         chunks = [*cache._chunks.values(), *[chunk for _, chunk in cache._writing.values()]]
-        passed_bytes = sum(chunk.entry.size for chunk in chunks if chunk in cache._passed)
+        read_bytes = sum(chunk.entry.size for chunk in chunks if chunk in cache._read_to_end)
         yield Total("the bytes of cached chunks", cache.bytes, sum(chunk.entry.size for chunk in chunks))
         yield Total("the memory of cached chunks", cache._memory, sum(chunk.memory for chunk in chunks))
-        yield Total("the bytes of chunks that were read to their end", cache._passed_bytes, passed_bytes)
+        yield Total("the bytes of chunks that were read to their end", cache._read_to_end_bytes, read_bytes)
     for pages in instances.of(TierPages):
         yield Total("the memory of cached indexes", pages.bytes, sum(size for _, size in pages._kept.values()))
 
@@ -35,7 +35,7 @@ def bucket_caches(instances: Instances) -> Iterator[Total]:
 @recounts("features/tiering/backup/janitor._busy", "features/tiering/backup/describer._deleting")
 def bucket_deletions(instances: Instances) -> Iterator[Total]:
     for tiering in instances.of(Tiering):
-        callbacks = [then for then, _, _ in tiering.calls.waiting.values()]
+        callbacks = [then for then, _, _ in tiering.store_requests.waiting.values()]
         janitor, backup_writer = tiering.janitor, tiering.backup_writer
         of_janitor = callbacks.count(janitor._deleted) + callbacks.count(janitor._got_list)
         yield Total("the requests of the janitor", janitor._busy, of_janitor)
@@ -57,9 +57,9 @@ def bucket_slots(instances: Instances) -> Iterator[Total]:
     """A download keeps its slot for a moment after its request, until its bytes are checked and stored."""
     for tiering in instances.of(Tiering):
         inspections = tally(kind for evidence in instances.of(ReplicaEvidence) for kind in evidence.running)
-        yield Total("the uploads", tiering.uploads, sum(led.upload is not None for led in instances.of(LedTier)))
+        yield Total("the uploads", tiering.uploads, sum(led.upload is not None for led in instances.of(TierLeader)))
         yield Total("the inspections of the bucket", without_zeros(tiering.checks._running), inspections)
-        bound = [then.args for then, _, _ in tiering.calls.waiting.values() if isinstance(then, partial)]
+        bound = [then.args for then, _, _ in tiering.store_requests.waiting.values() if isinstance(then, partial)]
         downloads = [argument for arguments in bound for argument in arguments if type(argument) is ChunkDownload]
         for queue in instances.of(DownloadQueue):
             sizes = [download.key[2] for download in downloads if download.owner.queue is queue]

@@ -133,7 +133,7 @@ OMISSIONS = {
     "ElectedReplicaLeads": (
         partial(with_workload, SEED, 50_000, "tiering"),
         "features.tiering.service",
-        "if not self.reconciler.admit(election, now, out):",
+        "if not self.reconciler.admit(elected, now, out):",
         "if True:",
     ),
     "PartitionReplication.MustAdvanceHw": (

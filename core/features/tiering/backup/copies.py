@@ -19,7 +19,7 @@ from odradek.core.base.machine import Out
 from odradek.core.controller.state.names import TRANSACTIONS_TOPIC
 from odradek.core.effects import FileSlice, PutObject, Read
 from odradek.core.events import ObjectDone, ObjectFailed
-from odradek.core.features.tiering.bucket.store_requests import Completion, StoreCalls
+from odradek.core.features.tiering.bucket.store_requests import Completion, StoreRequests
 from odradek.core.features.tiering.layout import backup_objects
 from odradek.core.features.tiering.layout.backup_objects import (
     COPY,
@@ -60,11 +60,11 @@ class CompactedLogCopies:
     The logs take turns, one object at a time, so that a large log does not delay the others.
     """
 
-    __slots__ = ("broker", "busy", "by_partition", "calls", "namer", "waiting")
+    __slots__ = ("broker", "busy", "by_partition", "namer", "store_requests", "waiting")
 
-    def __init__(self, broker: TieringServices, calls: StoreCalls, namer: Namer) -> None:
+    def __init__(self, broker: TieringServices, store_requests: StoreRequests, namer: Namer) -> None:
         self.broker = broker
-        self.calls = calls
+        self.store_requests = store_requests
         self.namer = namer
         self.by_partition: dict[TopicPartition, LogCopy] = {}
         self.waiting: deque[LogCopy] = deque()
@@ -269,7 +269,7 @@ class LogCopy:
     def _put_part(self, now: Now, out: Out) -> None:
         name = self._copies.namer(self.subject, PART)
         part = CopiedPart(name.stamp, self._reached, self._next, sum(file_slice.size for file_slice in self._slices))
-        self._copies.calls.send_request(
+        self._copies.store_requests.send_request(
             PutObject(name.text, tuple(self._slices), None), partial(self._part_put, part), now, out
         )
 
@@ -284,7 +284,7 @@ class LogCopy:
         name = self._copies.namer(self.subject, COPY)
         copy = CopiedLog(now.wall - (now.mono - self._began) // MS, self.leader.log.start, tuple(self._parts))
         stored = StoredCopy(name.stamp, frozenset(part.stamp for part in copy.parts), (copy.start, copy.end))
-        self._copies.calls.send_request(
+        self._copies.store_requests.send_request(
             PutObject(name.text, (backup_objects.encode_copy(copy),), None), partial(self._list_put, stored), now, out
         )
 

@@ -27,7 +27,7 @@ from odradek.core.events import ObjectDone, ObjectFailed
 from odradek.core.features.tiering.backup.clones import MARK_TEXT, CloneDetector
 from odradek.core.features.tiering.backup.copies import CompactedLogCopies, StoredCopy
 from odradek.core.features.tiering.backup.janitor import Horizon
-from odradek.core.features.tiering.bucket.store_requests import Completion, StoreCalls
+from odradek.core.features.tiering.bucket.store_requests import Completion, StoreRequests
 from odradek.core.features.tiering.layout import backup_objects
 from odradek.core.features.tiering.layout.backup_objects import (
     CLUSTER,
@@ -71,7 +71,6 @@ class BackupWriter:
 
     __slots__ = (
         "_broker",
-        "_calls",
         "_deleting",
         "_encoded_ends",
         "_ends",
@@ -83,6 +82,7 @@ class BackupWriter:
         "_reconciler",
         "_release",
         "_replacing",
+        "_store_requests",
         "_to_delete",
         "backed_up_at",
         "clone_detector",
@@ -90,13 +90,13 @@ class BackupWriter:
     )  # fmt: skip
 
     def __init__(
-        self, broker: TieringServices, calls: StoreCalls, reconciler: Reconciler, release: Release, now: Now
+        self, broker: TieringServices, store_requests: StoreRequests, reconciler: Reconciler, release: Release, now: Now
     ) -> None:
         self._broker = broker
-        self._calls = calls
+        self._store_requests = store_requests
         self._reconciler = reconciler
         self._release = release
-        self.copies = CompactedLogCopies(broker, calls, self._name)
+        self.copies = CompactedLogCopies(broker, store_requests, self._name)
         self.clone_detector = CloneDetector(broker.config.node_id)
         self.backed_up_at: WallMs = 0
         """When this broker last found its share of the cluster's backup up to date, not counting the copies of
@@ -155,7 +155,7 @@ class BackupWriter:
 
     def _list(self, after: str, now: Now, out: Out) -> None:
         folder = backup_objects.folder_of(self._broker.metadata.image.incarnation)
-        self._calls.send_request(ListObjects(folder, after, PAGE_NAMES, None), self._listed, now, out)
+        self._store_requests.send_request(ListObjects(folder, after, PAGE_NAMES, None), self._listed, now, out)
 
     def _listed(self, event: Completion, now: Now, out: Out) -> None:
         names = [name for name, _ in event.value] if isinstance(event, ObjectDone) else []
@@ -170,7 +170,7 @@ class BackupWriter:
         elif self._failed or self.clone_detector.evidence == mark:
             self._back_up_metadata(now, out)
         else:
-            self._calls.send_request(PutObject(mark, (MARK_TEXT,), None), self._marked, now, out)
+            self._store_requests.send_request(PutObject(mark, (MARK_TEXT,), None), self._marked, now, out)
 
     def _marked(self, event: Completion, now: Now, out: Out) -> None:
         self._back_up_metadata(now, out)
@@ -200,7 +200,7 @@ class BackupWriter:
     def _delete(self, now: Now, out: Out) -> None:
         while self._to_delete and self._deleting < DELETES_AT_ONCE:
             self._deleting += 1
-            self._calls.send_request(DeleteObject(self._to_delete.popleft(), None), self._deleted, now, out)
+            self._store_requests.send_request(DeleteObject(self._to_delete.popleft(), None), self._deleted, now, out)
         if self._deleting:
             return
         if self._more_after and not self._failed:
@@ -249,7 +249,9 @@ class BackupWriter:
         self._back_up_logs(now, out)
 
     def _encoded(self, name: BackupObjectName, stored: StoredMetadataBackup, data: bytes, now: Now, out: Out) -> None:
-        self._calls.send_request(PutObject(name.text, (data,), None), partial(self._metadata_put, stored), now, out)
+        self._store_requests.send_request(
+            PutObject(name.text, (data,), None), partial(self._metadata_put, stored), now, out
+        )
 
     def _metadata_put(self, stored: StoredMetadataBackup, event: Completion, now: Now, out: Out) -> None:
         self._failed = isinstance(event, ObjectFailed)
@@ -274,7 +276,9 @@ class BackupWriter:
         name = self._name(backup_objects.subject_of_node(self._broker.config.node_id), ENDS)
         self.clone_detector.storing(name.stamp)
         data, self._encoded_ends = backup_objects.encode_ends(at, applied, self._encoded_ends), []
-        self._calls.send_request(PutObject(name.text, (data,), None), partial(self._ends_put, name.stamp, at), now, out)
+        self._store_requests.send_request(
+            PutObject(name.text, (data,), None), partial(self._ends_put, name.stamp, at), now, out
+        )
 
     def _ends_put(self, stamp: WriterStamp, at: WallMs, event: Completion, now: Now, out: Out) -> None:
         if isinstance(event, ObjectDone):

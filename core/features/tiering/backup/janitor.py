@@ -24,7 +24,7 @@ from odradek.core.controller.state.image import Image
 from odradek.core.effects import DeleteObject, ListObjects
 from odradek.core.events import ObjectFailed
 from odradek.core.features.tiering.bucket.listing import LISTED_MAX, NameRange
-from odradek.core.features.tiering.bucket.store_requests import Completion, StoreCalls
+from odradek.core.features.tiering.bucket.store_requests import Completion, StoreRequests
 from odradek.core.features.tiering.caching.pages import TierPages
 from odradek.core.features.tiering.layout import names
 from odradek.core.features.tiering.layout.names import ObjectName
@@ -67,7 +67,6 @@ class Janitor:
     __slots__ = (
         "_broker",
         "_busy",
-        "_calls",
         "_horizon",
         "_is_disputed",
         "_listed",
@@ -78,6 +77,7 @@ class Janitor:
         "_reconciler",
         "_removed",
         "_scan_at",
+        "_store_requests",
         "_tiers",
         "deleted",
         "errors",
@@ -86,14 +86,14 @@ class Janitor:
     def __init__(
         self,
         broker: TieringServices,
-        calls: StoreCalls,
+        store_requests: StoreRequests,
         pages: TierPages,
         receipts: Receipts,
         reconciler: Reconciler,
         is_disputed: Callable[[], bool],
     ) -> None:
         self._broker = broker
-        self._calls = calls
+        self._store_requests = store_requests
         self._pages = pages
         self._receipts = receipts
         self._reconciler = reconciler
@@ -148,7 +148,7 @@ class Janitor:
 
     def proceed(self, now: Now, out: Out) -> None:
         """Delete the listed objects that are garbage, then list more objects."""
-        calls = self._calls
+        store_requests = self._store_requests
         if self._horizon is not None and self._horizon.timeline != self._reconciler.timeline:
             self._listed.clear()
             if self._busy:
@@ -169,7 +169,7 @@ class Janitor:
                     if name.kind == names.INDEX:
                         self._removed.setdefault(name.folder, []).append(name.offset)
                     self._busy += 1
-                    calls.send_request(DeleteObject(name.text, None), self._deleted, now, out)
+                    store_requests.send_request(DeleteObject(name.text, None), self._deleted, now, out)
             except Awaited as awaited:
                 if not awaited.download.failure:
                     awaited.wait(self)
@@ -189,7 +189,9 @@ class Janitor:
         if self._ranges:
             self._busy += 1
             folder, after, _ = self._ranges[0]
-            calls.send_request(ListObjects(folder.rstrip("/"), after, LISTED_MAX, None), self._got_list, now, out)
+            store_requests.send_request(
+                ListObjects(folder.rstrip("/"), after, LISTED_MAX, None), self._got_list, now, out
+            )
 
     arrived = proceed
 

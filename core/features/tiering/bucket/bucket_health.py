@@ -45,7 +45,7 @@ class FailureStreak(NamedTuple):
         return self.why == DENIED or self.last - self.since >= FAILING_MS * MS
 
 
-class StoreCondition:
+class BucketHealth:
     """The health of the object store, as the completions of this broker's requests show it."""
 
     __slots__ = ("_logged_at", "requests", "spent_ns", "streaks")
@@ -80,7 +80,7 @@ class StoreCondition:
             self.streaks[operation] = FailureStreak(since, now.mono, event.why, event.detail)
         elif self.streaks:
             self._succeeded(operation, now)
-        self._log_condition(now, out)
+        self._log_health(now, out)
 
     def _succeeded(self, operation: str, now: Now) -> None:
         """End the failure streak of an operation that has succeeded, and those of other operations that have not failed
@@ -95,7 +95,7 @@ class StoreCondition:
             if other != operation and now.mono - streak.last < (FORGET_MS if streak.why == DENIED else FAILING_MS) * MS
         }
 
-    def _log_condition(self, now: Now, out: Out) -> None:
+    def _log_health(self, now: Now, out: Out) -> None:
         failing = self.failing
         if failing and (self._logged_at is None or now.mono - self._logged_at >= REMIND_MS * MS):
             self._logged_at = now.mono

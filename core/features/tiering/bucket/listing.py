@@ -9,14 +9,14 @@ from odradek.core.base.backoff import ExponentialBackoff
 from odradek.core.base.machine import Out
 from odradek.core.effects import ListObjects
 from odradek.core.events import ObjectFailed
-from odradek.core.features.tiering.bucket.store_requests import Completion, StoreCalls
+from odradek.core.features.tiering.bucket.store_requests import Completion, StoreRequests
 from odradek.core.features.tiering.ports import TieringServices
 from odradek.core.types import MS, Now
 
 LISTED_MAX: Final = 250
 BACKOFF: Final = ExponentialBackoff(first_ms=200, max_ms=2000)
 
-Page = Sequence[tuple[str, int]]
+ListingPage = Sequence[tuple[str, int]]
 """The names and sizes of listed objects."""
 
 
@@ -35,13 +35,13 @@ class Listing:
     def __init__(
         self,
         broker: TieringServices,
-        calls: StoreCalls,
+        store_requests: StoreRequests,
         names: NameRange,
-        take: Callable[[Page, Now], str | None],
+        take: Callable[[ListingPage, Now], str | None],
         then: Callable[[Now, Out], None],
     ) -> None:
         self._broker = broker
-        self._calls = calls
+        self._store_requests = store_requests
         self._remaining = names
         self._take = take
         self._then = then
@@ -52,7 +52,7 @@ class Listing:
         """Begin or continue the listing."""
         if not self.is_cancelled:
             request = ListObjects(self._remaining.folder.rstrip("/"), self._remaining.after, LISTED_MAX, None)
-            self._calls.send_request(request, self._listed, now, out)
+            self._store_requests.send_request(request, self._listed, now, out)
 
     expire = request_page
 

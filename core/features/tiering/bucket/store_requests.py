@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from odradek.core.base.machine import Out
 from odradek.core.effects import ObjectEffect
 from odradek.core.events import UNAVAILABLE, ObjectDone, ObjectFailed
-from odradek.core.features.tiering.bucket.bucket_health import OPERATIONS, StoreCondition
+from odradek.core.features.tiering.bucket.bucket_health import OPERATIONS, BucketHealth
 from odradek.core.types import Instant, Now
 
 if TYPE_CHECKING:
@@ -32,25 +32,25 @@ class ObjectTicket(NamedTuple):
 class NoStore(NamedTuple):
     """A timer that fails a request to the object store, on a node that has tiered topics but no store configured."""
 
-    calls: StoreCalls
+    store_requests: StoreRequests
     token: ObjectTicket
 
     def expire(self, now: Now, out: Out) -> None:
         """Fail the request as `UNAVAILABLE`."""
-        self.calls.completed(ObjectFailed(self.token, UNAVAILABLE, "remote.storage.url is not set"), now, out)
+        self.store_requests.completed(ObjectFailed(self.token, UNAVAILABLE, "remote.storage.url is not set"), now, out)
 
 
-class StoreCalls:
+class StoreRequests:
     """The requests that a node has in flight to the object store."""
 
-    __slots__ = ("_broker", "_tickets", "condition", "waiting")
+    __slots__ = ("_broker", "_tickets", "health", "waiting")
 
     def __init__(self, broker: TieringServices) -> None:
         self._broker = broker
         self._tickets = 0
         self.waiting: dict[ObjectTicket, tuple[Continuation, str, Instant]] = {}
         """The callback, the operation and the start time of each request."""
-        self.condition = StoreCondition()
+        self.health = BucketHealth()
 
     def send_request(self, effect: ObjectEffect, then: Continuation, now: Now, out: Out) -> None:
         """Send a request to the object store, by emitting `effect` with a new token. The callback `then` gets the
@@ -66,5 +66,5 @@ class StoreCalls:
     def completed(self, event: Completion, now: Now, out: Out) -> None:
         """Record the outcome of a request, and pass its completion to its callback."""
         then, operation, began = self.waiting.pop(event.then)
-        self.condition.completed(operation, began, event, now, out)
+        self.health.completed(operation, began, event, now, out)
         then(event, now, out)

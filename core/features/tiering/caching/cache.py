@@ -7,8 +7,8 @@ Most chunks are read once. Only the last few of those that were read to their en
 neither other chunks, nor the logs in the page cache. A chunk that is then downloaded again stays like any other.
 
 A reader that does not wait for its downloads comes back for them later. If it visits more partitions in turn than the
-cache has room for, each chunk would be evicted before it is read. So one requested chunk at a time is *reserved*: it
-stays until it is read, even if the cache must then have two chunks and has room for only one.
+cache has space for, each chunk would be evicted before it is read. So one requested chunk at a time is *reserved*: it
+stays until it is read, even if the cache must then have two chunks and has space for only one.
 
 Invariant: a chunk enters the cache only after its checksum was verified. The files and the memory are bounded, and the
 least recently used chunks are evicted first.
@@ -25,8 +25,8 @@ from odradek.core.base.machine import Out
 from odradek.core.base.traffic import TierTraffic
 from odradek.core.base.work import Computation, Sliced
 from odradek.core.effects import Append, Remove
-from odradek.core.features.tiering.bucket.store_requests import StoreCalls
-from odradek.core.features.tiering.caching.downloads import ChunkDownload, DownloadQueue, Downloads, OnLoss, Range
+from odradek.core.features.tiering.bucket.store_requests import StoreRequests
+from odradek.core.features.tiering.caching.downloads import ByteRange, ChunkDownload, DownloadQueue, Downloads, OnLoss
 from odradek.core.features.tiering.caching.pages import ChunkLocation
 from odradek.core.features.tiering.layout import names
 from odradek.core.features.tiering.layout.formats import check_chunk
@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 BATCHES_PER_SLICE: Final = 500
 WRITTEN_BYTES_PER_WORK: Final = 1000
 
-PASSED_CHUNKS_MAX: Final = 16
+READ_TO_END_CHUNKS_MAX: Final = 16
 """The space, counted in whole chunks, that chunks may keep in the cache after they were read to their end. Readers that
 are closer together than this share their downloads."""
 DROPPED_MAX: Final = 1024
@@ -58,7 +58,7 @@ class BatchTable(NamedTuple):
     """The offset after each batch."""
     times: array[int]
     """The largest timestamp of each batch; -1 if it has no records."""
-    hollow: array[int]
+    empty_batches: array[int]
     """The indexes of the batches without records."""
 
 
@@ -79,7 +79,7 @@ class CachedChunk:
 
     __slots__ = ("aborted", "ahead", "checked", "entry", "file", "key", "memory", "table", "topic_id")
 
-    def __init__(self, key: Range, file: FileName, location: ChunkLocation, table: BatchTable, ahead: int) -> None:
+    def __init__(self, key: ByteRange, file: FileName, location: ChunkLocation, table: BatchTable, ahead: int) -> None:
         self.key = key
         self.file = file
         self.topic_id = names.topic_in(location.part)
@@ -98,22 +98,22 @@ class ChunkCache:
     """The cache of downloaded chunks, which all tiered logs of a node share."""
 
     __slots__ = (
-        "_broker", "_chunks", "_dropped", "_files", "_memory", "_passed", "_passed_bytes", "_reserved",
+        "_broker", "_chunks", "_dropped", "_files", "_memory", "_read_to_end", "_read_to_end_bytes", "_reserved",
         "_reserved_until", "_run", "_writing", "by_file", "bytes", "downloads",
     )  # fmt: skip
 
-    def __init__(self, broker: TieringServices, calls: StoreCalls, on_loss: OnLoss) -> None:
+    def __init__(self, broker: TieringServices, store_requests: StoreRequests, on_loss: OnLoss) -> None:
         self._broker = broker
-        self.downloads = Downloads(DownloadQueue(broker, calls, broker.limits.tier_downloads), on_loss)
+        self.downloads = Downloads(DownloadQueue(broker, store_requests, broker.limits.tier_downloads), on_loss)
         self._run = broker.epoch
         self._files = 0
-        self._chunks: dict[Range, CachedChunk] = {}
+        self._chunks: dict[ByteRange, CachedChunk] = {}
         self.by_file: dict[FileName, CachedChunk] = {}
         self._writing: dict[int, tuple[ChunkDownload, CachedChunk]] = {}
-        self._passed: dict[CachedChunk, None] = {}
+        self._read_to_end: dict[CachedChunk, None] = {}
         """The cached chunks that were read to their end, oldest first."""
-        self._passed_bytes = 0
-        self._dropped: dict[Range, None] = {}
+        self._read_to_end_bytes = 0
+        self._dropped: dict[ByteRange, None] = {}
         """The chunks that were evicted early because they had been read to their end."""
         self._reserved: CachedChunk | None = None
         """A chunk that a reader has requested and has not read yet, and that no other chunk displaces."""
@@ -172,19 +172,19 @@ class ChunkCache:
             self._use(ChunkRequest(location, traffic, ahead, is_prefetch=True))
         return True
 
-    def passed(self, chunk: CachedChunk) -> None:
+    def mark_read_to_end(self, chunk: CachedChunk) -> None:
         """Record that a reader has reached the end of a chunk, so that the chunk may be evicted early."""
-        if chunk not in self._passed and chunk.key not in self._dropped:
-            self._passed[chunk] = None
-            self._passed_bytes += chunk.entry.size
+        if chunk not in self._read_to_end and chunk.key not in self._dropped:
+            self._read_to_end[chunk] = None
+            self._read_to_end_bytes += chunk.entry.size
 
     def _take(self, request: ChunkRequest, download: ChunkDownload, data: Buffer, now: Now, out: Out) -> None:
         check_chunk(request.location.chunk, data)
         request.traffic.fetches += 1
         request.traffic.fetched_bytes += len(data)
-        turns = self._broker.scheduler
+        scheduler = self._broker.scheduler
         write = partial(self._write, request, download, data)
-        turns.run(self, Computation(turns, partial(_walk, data), write), now, out)
+        scheduler.run(self, Computation(scheduler, partial(_index_batches, data), write), now, out)
 
     def _write(
         self, request: ChunkRequest, download: ChunkDownload, data: Buffer, table: BatchTable, now: Now, out: Out
@@ -207,8 +207,8 @@ class ChunkCache:
     def _evict_for(self, new: CachedChunk, out: Out) -> None:
         self.bytes += new.entry.size
         self._memory += new.memory
-        while self._passed_bytes > PASSED_CHUNKS_MAX * self._broker.limits.tier_chunk_bytes:
-            oldest = next(iter(self._passed))
+        while self._read_to_end_bytes > READ_TO_END_CHUNKS_MAX * self._broker.limits.tier_chunk_bytes:
+            oldest = next(iter(self._read_to_end))
             self.drop(oldest, out)
             self._dropped[oldest.key] = None
             if len(self._dropped) > DROPPED_MAX:
@@ -247,9 +247,9 @@ class ChunkCache:
         self.by_file.pop(chunk.file, None)
         if chunk is self._reserved:
             self._reserved = None
-        if chunk in self._passed:
-            del self._passed[chunk]
-            self._passed_bytes -= chunk.entry.size
+        if chunk in self._read_to_end:
+            del self._read_to_end[chunk]
+            self._read_to_end_bytes -= chunk.entry.size
         self.bytes -= chunk.entry.size
         self._memory -= chunk.memory
         self._remove(chunk.file, out)
@@ -259,15 +259,15 @@ class ChunkCache:
             out.do(Remove(file, self._broker.expect_write(self)))
 
 
-def _walk(data: Buffer) -> Sliced[BatchTable]:
+def _index_batches(data: Buffer) -> Sliced[BatchTable]:
     """Build the index of the batches of a chunk whose checksum was verified."""
-    positions, ends, times, hollow = table = BatchTable(array("q", (0,)), array("q"), array("q"), array("q"))
+    positions, ends, times, empty_batches = table = BatchTable(array("q", (0,)), array("q"), array("q"), array("q"))
     at = 0
     while at < len(data):
         base, length, _, _, _, _, delta, _, time, _, _, _, count = header_fields(data, at)
         at += LENGTH_OVERHEAD + length
         if not count:
-            hollow.append(len(ends))
+            empty_batches.append(len(ends))
         positions.append(at)
         ends.append(base + delta + 1)
         times.append(time if count else -1)

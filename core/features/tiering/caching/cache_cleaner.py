@@ -1,6 +1,6 @@
 """This module evicts the data of deleted topics and segments from a broker's two caches for tiered storage.
 
-One cache holds *chunks*, the downloaded pieces of segments.  The other, `TierPages`, holds the objects that describe
+One cache holds *chunks*, the downloaded ranges of segments.  The other, `TierPages`, holds the objects that describe
 them, such as manifests and indexes.  A partition's *tier* is the part of its log that is in the bucket.
 
 The caches evict only when they are full. Without this cleaner, the records of deleted topics and expired segments would

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 from odradek.core.base.machine import Out
 from odradek.core.effects import GetObject
 from odradek.core.events import ARCHIVED, DAMAGED, MISSING, ObjectFailed
-from odradek.core.features.tiering.bucket.store_requests import Completion, StoreCalls
+from odradek.core.features.tiering.bucket.store_requests import Completion, StoreRequests
 from odradek.core.features.tiering.layout.formats import DamagedObject
 from odradek.core.log.partition.tier import ObjectWaiter
 from odradek.core.replica.throttle import Throttle
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 RETRY_MS: Final = 500
 
-Range = tuple[str, int, int]
+ByteRange = tuple[str, int, int]
 """A byte range of an object: the object's name, the position of the first byte, and the size."""
 
 OnLoss = Callable[["ChunkDownload", str, Now, Out], None]
@@ -38,7 +38,9 @@ class ChunkDownload:
 
     __slots__ = ("broken", "failure", "key", "owner", "take", "waiters")
 
-    def __init__(self, owner: Downloads, key: Range, take: Callable[[ChunkDownload, Buffer, Now, Out], None]) -> None:
+    def __init__(
+        self, owner: Downloads, key: ByteRange, take: Callable[[ChunkDownload, Buffer, Now, Out], None]
+    ) -> None:
         self.owner = owner
         self.key = key
         self.take = take
@@ -106,11 +108,20 @@ class DownloadQueue:
     """A queue of downloads, of which at most `most`, with `limits.tier_download_bytes`, are in flight or in memory.
     Reading ahead leaves `reserved` of these slots free."""
 
-    __slots__ = ("_calls", "_most", "_reserved", "_running", "_running_bytes", "_waiting", "broker", "throttle")
+    __slots__ = (
+        "_most",
+        "_reserved",
+        "_running",
+        "_running_bytes",
+        "_store_requests",
+        "_waiting",
+        "broker",
+        "throttle",
+    )
 
-    def __init__(self, broker: TieringServices, calls: StoreCalls, most: int, reserved: int = 0) -> None:
+    def __init__(self, broker: TieringServices, store_requests: StoreRequests, most: int, reserved: int = 0) -> None:
         self.broker = broker
-        self._calls = calls
+        self._store_requests = store_requests
         self._most = most
         self._reserved = reserved
         self._waiting: dict[ChunkDownload, None] = {}
@@ -157,7 +168,9 @@ class DownloadQueue:
             self._running += 1
             self._running_bytes += download.key[2]
             self.throttle.record(download.key[2], now.mono)
-            self._calls.send_request(GetObject(*download.key, None), partial(download.owner.got, download), now, out)
+            self._store_requests.send_request(
+                GetObject(*download.key, None), partial(download.owner.got, download), now, out
+            )
         self._schedule()
 
 
@@ -175,14 +188,14 @@ class Downloads:
         self._broker = queue.broker
         self.queue = queue
         self._rejected = RejectedWaiters(queue.broker)
-        self.known: dict[Range, ChunkDownload] = {}
+        self.known: dict[ByteRange, ChunkDownload] = {}
         """The downloads that are queued, running, or pausing after a failure."""
 
-    def is_known_or_can_begin(self, key: Range) -> bool:
+    def is_known_or_can_begin(self, key: ByteRange) -> bool:
         """Whether a request for this range would delay no other download."""
         return key in self.known or self.queue.has_slot_to_read_ahead
 
-    def want(self, key: Range, take: Callable[[ChunkDownload, Buffer, Now, Out], None]) -> ChunkDownload:
+    def want(self, key: ByteRange, take: Callable[[ChunkDownload, Buffer, Now, Out], None]) -> ChunkDownload:
         """Return the download of a range, and queue it if it is new."""
         download = self.known.get(key)
         if download is None:

@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.events import DAMAGED
-from odradek.core.features.tiering.caching.downloads import ChunkDownload, DownloadQueue, Downloads, OnLoss, Range
+from odradek.core.features.tiering.caching.downloads import ByteRange, ChunkDownload, DownloadQueue, Downloads, OnLoss
 from odradek.core.features.tiering.layout import formats, manifest, names
 from odradek.core.features.tiering.layout.formats import ChunkEntry, DamagedObject, ManifestEntry, SegmentIndex
 from odradek.core.features.tiering.layout.manifest import Entries
@@ -42,7 +42,7 @@ class ChunkLocation(NamedTuple):
     segment: SegmentIndex
 
     @property
-    def key(self) -> Range:
+    def key(self) -> ByteRange:
         """The bytes to download."""
         return (self.part, self.chunk.at, self.chunk.size)
 
@@ -140,18 +140,18 @@ class TierPages:
 
     def _page(self, tier: Tier, entry: ManifestEntry) -> Entries:
         decode = partial(formats.decode_manifest, origin=entry.origin)
-        page: Entries = self._get(entry.name(folder_in(tier)), entry.stored, decode)
+        page: Entries = self._get(entry.name(folder_in(tier)), entry.object_size, decode)
         return page
 
     def index(self, tier: Tier, segment: ManifestEntry) -> SegmentIndex:
         """The index of a segment."""
-        index: SegmentIndex = self._get(segment.name(folder_in(tier)), segment.stored, formats.decode_index)
+        index: SegmentIndex = self._get(segment.name(folder_in(tier)), segment.object_size, formats.decode_index)
         return index
 
     def index_ahead(self, tier: Tier, segment: ManifestEntry) -> SegmentIndex | None:
         """Like `index`, for a segment that is not read yet. Returns None if a download would have to queue."""
         name = segment.name(folder_in(tier))
-        if name in self._kept or self._downloads.is_known_or_can_begin((name, 0, segment.stored)):
+        if name in self._kept or self._downloads.is_known_or_can_begin((name, 0, segment.object_size)):
             return self.index(tier, segment)
         return None
 
@@ -190,10 +190,10 @@ class TierPages:
         `Awaited` if a manifest page must be downloaded first."""
         size = count = 0
         for entries, at in self.path(tier, tier.start):
-            whole = not entries[at].level or entries[at].base >= tier.start
-            for entry in entries[at if whole else at + 1 :]:
+            is_all_live = not entries[at].level or entries[at].base >= tier.start
+            for entry in entries[at if is_all_live else at + 1 :]:
                 size, count = size + entry.size, count + entry.segments
-            if whole:
+            if is_all_live:
                 break
         return size, count
 

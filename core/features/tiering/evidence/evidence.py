@@ -11,11 +11,12 @@ objects, its *pages*. The *periodic check* visits the broker's tiered replicas e
 
 Four kinds of inspection (`inspections.py`) gather the evidence:
 
-* A `Confirmation` reads the records that are about to leave a disk: by local retention, because a log must be emptied,
-  or by a reassignment.  `read_backs.py` keeps its progress and its queues.
-* An `Audit` compares listings of the bucket with the manifest, a few in each periodic check.
-* An `Investigation` follows a read that has failed.
-* A `Recheck` reads the known losses again in each periodic check, and uploads those again that the local log still has.
+* A `ReadBackAttempt` reads the records that are about to leave a disk: by local retention, because a log must be
+  emptied, or by a reassignment.  `read_backs.py` keeps its progress and its queues.
+* A `BucketAudit` compares listings of the bucket with the manifest, a few in each periodic check.
+* A `LossInvestigation` follows a read that has failed.
+* A `LossRecheck` reads the known losses again in each periodic check, and uploads those again that the local log still
+  has.
 
 Nothing here is stored.  After a restart the audit finds missing objects again, and a reader finds damaged ones.
 """
@@ -30,9 +31,9 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from odradek.core.base.machine import Out
 from odradek.core.events import MISSING
 from odradek.core.features.tiering.bucket.bucket_health import BEHIND_MS
-from odradek.core.features.tiering.bucket.store_requests import StoreCalls
+from odradek.core.features.tiering.bucket.store_requests import StoreRequests
 from odradek.core.features.tiering.caching.downloads import ChunkDownload, DownloadQueue, Downloads
-from odradek.core.features.tiering.evidence.inspections import Audit, Inspection, Investigation, Recheck
+from odradek.core.features.tiering.evidence.inspections import BucketAudit, Inspection, LossInvestigation, LossRecheck
 from odradek.core.features.tiering.evidence.losses import Losses, LostRange
 from odradek.core.features.tiering.evidence.postponed_reports import PostponedReports
 from odradek.core.features.tiering.evidence.read_backs import Purpose, ReadBack, ReadBackQueue
@@ -47,7 +48,7 @@ from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
 if TYPE_CHECKING:
     from odradek.core.features.tiering.ports import TieringServices
 
-RUNNING_MAX: Final[dict[type[Inspection], int]] = {Investigation: 2, Recheck: 2, Audit: 1}
+RUNNING_MAX: Final[dict[type[Inspection], int]] = {LossInvestigation: 2, LossRecheck: 2, BucketAudit: 1}
 """How many inspections (checks of uploaded objects) of each kind may run at a time. Each kind has its own queue, so
 that none starves another."""
 
@@ -282,10 +283,10 @@ class ReplicaEvidence:
         again."""
         self.forget_deleted(out)
         if self.losses.ranges:
-            self.checks.enqueue(Recheck, self)
+            self.checks.enqueue(LossRecheck, self)
         is_settled = self.checks.is_settled(self.partition)
         if is_settled and self.checks.check_number >= self._audit_at_check and self.tier.manifest:
-            self.checks.enqueue(Audit, self)
+            self.checks.enqueue(BucketAudit, self)
         if self.read_backs:
             self._review_read_backs(now, out)
 
@@ -309,33 +310,34 @@ class ReplicaEvidence:
         objects. The pause of `AUDIT_PAUSE_CHECKS` is skipped."""
         self._audit_from = 0
         self._audit_at_check = 0
-        self._must_audit_again = Audit in self.running
-        self.checks.enqueue(Audit, self)
+        self._must_audit_again = BucketAudit in self.running
+        self.checks.enqueue(BucketAudit, self)
 
     def new_inspection(self, kind: type[Inspection]) -> Inspection | None:
         """Create an inspection of this kind, now that it may run. Returns None if it is not needed any more."""
         if not self.is_current or not self.tier.manifest:
             return None
         tier = self.tier
-        if kind is Audit:
-            return Audit(self, tier, max(self._audit_from, tier.start))
-        if kind is Recheck:
-            return Recheck(self, tier, tier.start)
+        if kind is BucketAudit:
+            return BucketAudit(self, tier, max(self._audit_from, tier.start))
+        if kind is LossRecheck:
+            return LossRecheck(self, tier, tier.start)
         suspect, self.suspect = self.suspect, None
-        return None if suspect is None else Investigation(self, tier, *suspect)
+        return None if suspect is None else LossInvestigation(self, tier, *suspect)
 
     def record_loss(self, lost: LostRange, now: Now, out: Out) -> None:
         """Record and log a range of offsets that cannot be read from the bucket. The first loss queues a search for
-        others (`Audit`). A new loss whose records are still on the local disk queues their repair (`Recheck`)."""
+        others (`BucketAudit`). A new loss whose records are still on the local disk queues their repair
+        (`LossRecheck`)."""
         known = self.losses.covering(lost.first)
-        if known is not None and known.is_listing and known.name != lost.name:
+        if known is not None and known.lists_segments and known.name != lost.name:
             self.losses.remove(known.first, known.end)  # That manifest or page was read, or is replaced.
             self.audit_soon()
         elif known is None and not self.losses.ranges:
             self.audit_soon()  # Objects are seldom lost alone.
         self.losses.add(lost, local_range(self.log)[0])
         if known is None and lost.first >= self.log.start:
-            self.checks.enqueue(Recheck, self)
+            self.checks.enqueue(LossRecheck, self)
         if lost.why != MISSING:
             self._log_loss(now, out)
         elif not self._has_logged_loss:
@@ -360,18 +362,18 @@ class ReplicaEvidence:
         if not self.is_current:
             return
         self.forget_deleted(out)
-        if isinstance(inspection, Audit) and self._must_audit_again:
+        if isinstance(inspection, BucketAudit) and self._must_audit_again:
             self.audit_soon()
-        elif isinstance(inspection, Audit) and not inspection.failure:
+        elif isinstance(inspection, BucketAudit) and not inspection.failure:
             is_complete = inspection.offset >= inspection.tier.end
             self._audit_from = 0 if is_complete else inspection.offset
             self._audit_at_check = self.checks.check_number + AUDIT_PAUSE_CHECKS if is_complete else 0
             if not is_complete:
-                self.checks.enqueue(Audit, self)
-        if isinstance(inspection, Recheck):
+                self.checks.enqueue(BucketAudit, self)
+        if isinstance(inspection, LossRecheck):
             self._retry_waiting(now)
             if inspection.is_unfinished:
-                self.checks.enqueue(Recheck, self)
+                self.checks.enqueue(LossRecheck, self)
 
     def unreadable(self) -> Iterator[UnreadableRange]:
         """Yield the ranges of offsets that are lost in the bucket. If there are none, yield the range that cannot be
@@ -401,12 +403,12 @@ class BucketChecks:
     def __init__(
         self,
         broker: TieringServices,
-        calls: StoreCalls,
+        store_requests: StoreRequests,
         is_settled: Callable[[TopicPartition], bool],
         lead_if_waiting: Callable[[TopicPartition, Now, Out], None],
     ) -> None:
         self.broker = broker
-        self.calls = calls
+        self.store_requests = store_requests
         self.is_settled = is_settled
         """Returns whether the metadata of a partition is known not to be older than the bucket."""
         self.lead_if_waiting = lead_if_waiting
@@ -427,7 +429,7 @@ class BucketChecks:
         self._queues: dict[type[Inspection], dict[TopicPartition, None]] = {kind: {} for kind in RUNNING_MAX}
         self._running = dict.fromkeys(RUNNING_MAX, 0)
         needed = sum(RUNNING_MAX.values())
-        self.downloads = DownloadQueue(broker, calls, broker.limits.tier_downloads + needed, reserved=needed)
+        self.downloads = DownloadQueue(broker, store_requests, broker.limits.tier_downloads + needed, reserved=needed)
         """The downloads of the inspections in `RUNNING_MAX`."""
         self.read_back_queues = {purpose: ReadBackQueue(self) for purpose in Purpose}
 
@@ -469,7 +471,7 @@ class BucketChecks:
         if replica.log.tier is not None and replica.log.tier.generation == name.generation:
             evidence = self.of(replica.log)
             evidence.suspect = (name, position)
-            self.enqueue(Investigation, evidence)
+            self.enqueue(LossInvestigation, evidence)
 
     def _warn_if_still_named(self, cache: Downloads, name: ObjectName, now: Now, out: Out) -> None:
         """Warn of a missing object, unless the janitor may have deleted it according to the present metadata."""
@@ -522,14 +524,14 @@ class BucketChecks:
         for read_backs in self.read_back_queues.values():
             read_backs.fill_slots(now, out)
         for kind, queue in self._queues.items():
-            while queue and self._running[kind] < RUNNING_MAX[kind] and (kind is not Audit or self._audits_left):
+            while queue and self._running[kind] < RUNNING_MAX[kind] and (kind is not BucketAudit or self._audits_left):
                 partition = next(iter(queue))
                 del queue[partition]
                 evidence = self.replicas.get(partition)
                 inspection = None if evidence is None else evidence.new_inspection(kind)
                 if inspection is not None:
                     self._running[kind] += 1
-                    self._audits_left -= kind is Audit
+                    self._audits_left -= kind is BucketAudit
                     inspection.evidence.running.add(kind)
                     inspection.proceed(now, out)
 

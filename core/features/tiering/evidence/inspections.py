@@ -35,12 +35,12 @@ if TYPE_CHECKING:
     from odradek.core.features.tiering.evidence.read_backs import ReadBack
 
 CHUNKS_PER_RECHECK: Final = 64
-"""After reading this many chunks a `Recheck` ends, so that the repairs of other partitions can run. That undoes
+"""After reading this many chunks a `LossRecheck` ends, so that the repairs of other partitions can run. That undoes
 nothing, because the chunks that it has read no longer count as lost."""
 
 LISTED_MAX: Final = 250
-"""The most object names that an `Audit` requests in one listing of the bucket. It compares them all with the manifest
-without a pause."""
+"""The most object names that a `BucketAudit` requests in one listing of the bucket. It compares them all with the
+manifest without a pause."""
 
 
 class Inspection(ABC):
@@ -96,7 +96,7 @@ class Inspection(ABC):
 
     @abstractmethod
     def _step(self, now: Now, out: Out) -> bool:
-        """Do the next piece of the inspection, and return whether there is more to do. Raises `Awaited`."""
+        """Take the next step of the inspection, and return whether there is more to do. Raises `Awaited`."""
 
     def _after_loss(self, lost: LostRange, now: Now, out: Out) -> bool:
         """React to a loss that was just recorded, and return whether the inspection continues."""
@@ -114,8 +114,8 @@ class Inspection(ABC):
         first, end = max(self._dependent_offsets[0], current.start), self._dependent_offsets[1]
         if first >= end or (name == self.tier.manifest and name != current.manifest):
             return False
-        is_listing = name == self.tier.manifest or name.endswith(names.PAGE)
-        lost = LostRange(first, end, download.broken, name, is_listing)
+        lists_segments = name == self.tier.manifest or name.endswith(names.PAGE)
+        lost = LostRange(first, end, download.broken, name, lists_segments)
         self.evidence.record_loss(lost, now, out)
         return self._after_loss(lost, now, out)
 
@@ -164,7 +164,7 @@ class Inspection(ABC):
         download.finish(now, out)
 
 
-class Confirmation(Inspection):
+class ReadBackAttempt(Inspection):
     """One attempt of a `ReadBack`. It reads every byte of the records that were wanted when it began."""
 
     def __init__(self, read_back: ReadBack) -> None:
@@ -191,7 +191,7 @@ class Confirmation(Inspection):
         self._read_back.attempt_ended(self, now, out)
 
 
-class Recheck(Inspection):
+class LossRecheck(Inspection):
     """An inspection that reads the ranges that are known to be lost in the bucket again, each up to its first object
     that is still bad. If the replica has the records of that object on its disk, it uploads them again."""
 
@@ -209,7 +209,7 @@ class Recheck(Inspection):
         if lost is None or lost.first >= self.tier.end or self.is_unfinished:
             return False
         self.offset = max(self.offset, lost.first)
-        if lost.is_listing:
+        if lost.lists_segments:
             self._segment()
             losses.remove(lost.first, lost.end)
             self.evidence.audit_soon()
@@ -240,7 +240,7 @@ class Recheck(Inspection):
         self.proceed(now, out)
 
 
-class Investigation(Inspection):
+class LossInvestigation(Inspection):
     """Finds out which offsets are lost, after a reader has failed on a range of an object."""
 
     def __init__(self, evidence: ReplicaEvidence, tier: Tier, name: ObjectName, position: int) -> None:
@@ -259,7 +259,7 @@ class Investigation(Inspection):
         return False
 
 
-class Audit(Inspection):
+class BucketAudit(Inspection):
     """An inspection that compares one page of the folder's listing with the manifest, to find lost objects that no
     client reads.
 
@@ -290,11 +290,11 @@ class Audit(Inspection):
             self._is_paused = True
             self._listed_folder = folder
             listing = ListObjects(folder.rstrip("/"), f"{folder}{segment.base:020}", LISTED_MAX, None)
-            self.evidence.checks.calls.send_request(listing, self._listed, now, out)
+            self.evidence.checks.store_requests.send_request(listing, self._listed, now, out)
             return True
         if folder != self._listed_folder:
             return False  # The uploads of a copy follow those of its original. The next audit lists their folder.
-        has_index = self._sizes.get(segment.name(self._folder)) == segment.stored
+        has_index = self._sizes.get(segment.name(self._folder)) == segment.object_size
         if has_index and self._segment_bytes.get((segment.base, segment.salt)) == segment.size:
             self.offset = segment.next
             return True

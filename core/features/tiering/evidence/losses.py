@@ -17,7 +17,7 @@ class LostRange(NamedTuple):
     """`MISSING`, `DAMAGED` or `ARCHIVED` of `core.events`."""
     name: str
     """The object that is needed for the offset `first`."""
-    is_listing: bool
+    lists_segments: bool
     """Whether the lost object only lists segments (a manifest or one of its pages). The segments themselves may then
     all be intact."""
 
@@ -63,6 +63,6 @@ class Losses:
 
 
 def _continues(left: LostRange, right: LostRange, local_start: Offset) -> bool:
-    if left.end != right.first or left.why != right.why or left.is_listing or right.is_listing:
+    if left.end != right.first or left.why != right.why or left.lists_segments or right.lists_segments:
         return False
     return (left.first >= local_start) == (right.first >= local_start)

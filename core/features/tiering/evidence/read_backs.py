@@ -2,8 +2,8 @@
 
 Before records leave a disk, a broker verifies their copy in the bucket by reading it. A *read-back* is that reading for
 one range of a partition's records and one `Purpose`. Whatever waits for it requests it again and again, until it is
-complete. A read-back is idle, queued, or running. Each attempt is a `Confirmation` (`inspections.py`), which keeps its
-slot until it has read all that was wanted when it began, or until a request fails.
+complete. A read-back is idle, queued, or running. Each attempt is a `ReadBackAttempt` (`inspections.py`), which keeps
+its slot until it has read all that was wanted when it began, or until a request fails.
 
 Each purpose has its own queue and its own downloads, so a large reassignment never delays local retention.
 
@@ -22,7 +22,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.offset_ranges import OffsetInterval
 from odradek.core.features.tiering.bucket.bucket_health import FAILING_MS
 from odradek.core.features.tiering.caching.downloads import RETRY_MS, DownloadQueue
-from odradek.core.features.tiering.evidence.inspections import Confirmation
+from odradek.core.features.tiering.evidence.inspections import ReadBackAttempt
 from odradek.core.types import MS, Instant, Now, Offset
 
 if TYPE_CHECKING:
@@ -142,13 +142,13 @@ class ReadBack:
         self._queued_at = now.mono
         self.queue.add(self, is_first)
 
-    def dequeued(self, now: Now) -> Confirmation | None:
+    def dequeued(self, now: Now) -> ReadBackAttempt | None:
         """Return the attempt that runs in the slot which has become free, or None if it is not needed any more."""
         assert self._queued_at is not None
         self._advanced_at += now.mono - self._queued_at
         self._queued_at = None
         self._is_running = self.can_advance
-        return Confirmation(self) if self._is_running else None
+        return ReadBackAttempt(self) if self._is_running else None
 
     def advance(self, end: Offset, now: Now) -> None:
         """Record that the records from `next` to before `end` were read with the right checksums."""
@@ -159,7 +159,7 @@ class ReadBack:
         if self.purpose is Purpose.RETENTION and self.evidence not in timers:
             timers.set(self.evidence, now.mono + RETAIN_MS * MS)
 
-    def attempt_ended(self, attempt: Confirmation, now: Now, out: Out) -> None:
+    def attempt_ended(self, attempt: ReadBackAttempt, now: Now, out: Out) -> None:
         """Free the slot of an attempt. If it has advanced and records are left, the read-back is the next to go on.
 
         Only local retention goes to the back of the queue for the records that were requested after the attempt began,
@@ -202,7 +202,7 @@ class ReadBackQueue:
         self._large = Lane(LARGE_AT_ONCE)
         read_ahead_slots = LARGE_AT_ONCE * checks.broker.limits.tier_downloads
         needed = SMALL_AT_ONCE + LARGE_AT_ONCE
-        self.downloads = DownloadQueue(checks.broker, checks.calls, read_ahead_slots + needed, reserved=needed)
+        self.downloads = DownloadQueue(checks.broker, checks.store_requests, read_ahead_slots + needed, reserved=needed)
         """The downloads of all attempts. One slot is reserved for each, so that requests which hang for one partition
         do not stop the others."""
 

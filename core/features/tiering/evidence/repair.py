@@ -37,7 +37,7 @@ class PartRepair:
         self._name = name
         self._chunks = chunks
         self._ended = ended
-        self._pieces: list[bytes] = []
+        self._batches: list[bytes] = []
         """The bytes that were read so far."""
         self._complete = 0
         """The number of chunks that were read, and had the right checksum."""
@@ -59,7 +59,9 @@ class PartRepair:
             self._ended(now, out)
             return
         if self._complete == len(self._chunks):
-            checks.calls.send_request(PutObject(self._name, tuple(self._pieces), None), self._put_ended, now, out)
+            checks.store_requests.send_request(
+                PutObject(self._name, tuple(self._batches), None), self._put_ended, now, out
+            )
             return
         try:
             found = log.read(self._offset, checks.broker.limits.recovery_read_bytes, self._chunks[self._complete].next)
@@ -93,7 +95,7 @@ class PartRepair:
     def _take(self, data: bytes) -> bool:
         """Add batches to the current chunk.  Returns False if they are not the ones that were uploaded."""
         chunk = self._chunks[self._complete]
-        self._pieces.append(data)
+        self._batches.append(data)
         self._chunk_bytes += len(data)
         self._chunk_crc = crc32c(data, self._chunk_crc)
         if self._offset < chunk.next:

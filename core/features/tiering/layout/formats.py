@@ -54,7 +54,7 @@ class ManifestEntry(NamedTuple):
     """The total size, in bytes, of the batches that the entry covers."""
     segments: int
     max_time: WallMs
-    aged: WallMs
+    retention_time: WallMs
     """The time from which retention counts: `max_time`, or for records without one the time of the upload."""
     epoch: int
     """The leader epoch of its last record."""
@@ -63,7 +63,7 @@ class ManifestEntry(NamedTuple):
     `names`)."""
     salt: int
     """A random number that makes the name of the object unique."""
-    stored: int
+    object_size: int
     """The size in bytes of the segment's index object, or of the page object."""
     origin: bytes = b""
     """In a copy of a cluster, the incarnation (the top folder) of the original that has the entry's objects; empty if

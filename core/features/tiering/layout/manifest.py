@@ -17,7 +17,7 @@ OpenPage = Callable[[ManifestEntry], Entries]
 if the page is not downloaded yet."""
 
 
-def grown(
+def with_segment(
     entries: Entries, segment: ManifestEntry, fanout: int
 ) -> tuple[list[ManifestEntry], list[tuple[ManifestEntry, bytes]]]:
     """Append a segment to the entries of a manifest. Returns the new root entries, and the newly created pages, each
@@ -33,9 +33,9 @@ def grown(
             size=sum(entry.size for entry in full),
             segments=sum(entry.segments for entry in full),
             max_time=max(entry.max_time for entry in full),
-            aged=max(entry.aged for entry in full),
+            retention_time=max(entry.retention_time for entry in full),
             salt=(full[-1].salt + 1) % 2**64,  # Pages of several levels can end at one offset.
-            stored=len(data),
+            object_size=len(data),
         )
         root[-fanout:] = [page]
         pages.append((page, data))

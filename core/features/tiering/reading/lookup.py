@@ -87,7 +87,7 @@ class TieredLookup:
         there is no such batch."""
         log, pages = self._log, self._pages
         self._at = max(self._at, log.earliest)
-        while self._at < log.start and (time := self._sought(tier)) is not None:
+        while self._at < log.start and (time := self._time_to_find(tier)) is not None:
             segment = pages.first(tier, self._at, lambda entry: entry.max_time >= time and entry.base < log.start)
             if segment is None:
                 break
@@ -106,7 +106,7 @@ class TieredLookup:
             self._at = min(entry.next, log.start)
         return None
 
-    def _sought(self, tier: Tier) -> WallMs | None:
+    def _time_to_find(self, tier: Tier) -> WallMs | None:
         """Return the timestamp to search for in the rest of the tier, or None if no record there can be a better
         match."""
         if self._target is not None:

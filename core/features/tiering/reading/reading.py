@@ -24,7 +24,7 @@ from odradek.core.features.tiering.caching.pages import TierPages
 from odradek.core.features.tiering.caching.read_ahead import ChunkReadAhead
 from odradek.core.features.tiering.evidence.evidence import BucketChecks
 from odradek.core.features.tiering.ports import TieringServices
-from odradek.core.features.tiering.reading.seeding import Seeder
+from odradek.core.features.tiering.reading.producer_state import ProducerStateLoader
 from odradek.core.log.partition.checked import Unchecked
 from odradek.core.log.partition.log import Log
 from odradek.core.log.partition.reader import Probe, Slice
@@ -33,7 +33,7 @@ from odradek.core.log.producers.producer_txns import Aborted
 from odradek.core.records.batch import Damage, check_all
 from odradek.core.types import FileName, Instant, Now, Offset
 
-HOLLOW_CHUNKS_MAX: Final = 8
+EMPTY_CHUNKS_MAX: Final = 8
 """The most chunks (units of download) that one read searches for a batch that has records. If it finds none, the
 consumer gets an empty batch, which only advances its position."""
 
@@ -59,8 +59,8 @@ class RemoteReader:
         "_cache",
         "_checks",
         "_pages",
+        "_producer_loader",
         "_read_ahead",
-        "_seeder",
         "_traffic_of",
     )
 
@@ -70,14 +70,14 @@ class RemoteReader:
         pages: TierPages,
         cache: ChunkCache,
         checks: BucketChecks,
-        seeder: Seeder,
+        producer_loader: ProducerStateLoader,
         traffic_of: Callable[[Log], TierTraffic],
     ) -> None:
         self._broker = broker
         self._pages = pages
         self._cache = cache
         self._checks = checks
-        self._seeder = seeder
+        self._producer_loader = producer_loader
         self._traffic_of = traffic_of
         self._read_ahead = ChunkReadAhead(broker, pages, cache, traffic_of)
 
@@ -90,15 +90,20 @@ class RemoteReader:
         """Return the downloaded chunk that holds the first batch for a reader at `offset`, and the index of that batch
         in the chunk. Returns None while a download is pending."""
         try:
-            for _ in range(HOLLOW_CHUNKS_MAX):
+            for _ in range(EMPTY_CHUNKS_MAX):
                 chunk = self.chunk_at(log, offset)
-                ends, hollow = chunk.table.ends, chunk.table.hollow
+                ends, empty_batches = chunk.table.ends, chunk.table.empty_batches
                 at = bisect_right(ends, offset)
-                skipped = bisect_left(hollow, at)
-                while skipped < len(hollow) and hollow[skipped] == at and at < len(ends) - 1 and ends[at] < log.start:
+                skipped = bisect_left(empty_batches, at)
+                while (
+                    skipped < len(empty_batches)
+                    and empty_batches[skipped] == at
+                    and at < len(ends) - 1
+                    and ends[at] < log.start
+                ):
                     at, skipped = at + 1, skipped + 1
                 offset = ends[at]
-                if skipped == len(hollow) or hollow[skipped] != at or offset >= log.start:
+                if skipped == len(empty_batches) or empty_batches[skipped] != at or offset >= log.start:
                     break
         except Awaited as awaited:
             if awaited.download.failure:
@@ -118,13 +123,13 @@ class RemoteReader:
         if found is None:
             return Slice((), 0, offset, offset)
         chunk, first = found
-        last, hollow = bisect_right(chunk.table.ends, upto), chunk.table.hollow
-        if (after := bisect_right(hollow, first)) < len(hollow):
-            last = min(last, hollow[after])
-        piece = self._slice(log, chunk, first, last, offset, max_bytes, at_least_one)
-        if piece.size and chunk.checked < since:
-            return Unchecked(chunk.file, 0, chunk.entry.size, -1, offset, chunk.entry.next, piece.size, since)
-        return piece
+        last, empty_batches = bisect_right(chunk.table.ends, upto), chunk.table.empty_batches
+        if (after := bisect_right(empty_batches, first)) < len(empty_batches):
+            last = min(last, empty_batches[after])
+        batches = self._slice(log, chunk, first, last, offset, max_bytes, at_least_one)
+        if batches.size and chunk.checked < since:
+            return Unchecked(chunk.file, 0, chunk.entry.size, -1, offset, chunk.entry.next, batches.size, since)
+        return batches
 
     def _slice(
         self, log: Log, chunk: CachedChunk, at: int, stop: int, offset: Offset, max_bytes: int, at_least_one: bool
@@ -138,7 +143,7 @@ class RemoteReader:
         if chunk.ahead:
             self._read_ahead.request_after(log.name, chunk)
         if stop == len(chunk.table.ends):
-            self._cache.passed(chunk)
+            self._cache.mark_read_to_end(chunk)
         size = positions[stop] - positions[at]
         return Slice((FileSlice(chunk.file, positions[at], size),), size, offset, chunk.table.ends[stop - 1])
 
@@ -185,7 +190,7 @@ class RemoteReader:
     def want_producers(self, log: Log) -> None:
         """If the log lacks the state of producers whose records are only in the object store, schedule the download of
         that state."""
-        self._seeder.want(log)
+        self._producer_loader.want(log)
 
 
 def _is_intact(batches: bytes) -> bool:

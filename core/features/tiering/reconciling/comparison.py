@@ -11,7 +11,7 @@ from functools import partial
 from odradek.core.base.machine import Out
 from odradek.core.effects import Read
 from odradek.core.errors import Refused
-from odradek.core.features.tiering.bucket.store_requests import StoreCalls
+from odradek.core.features.tiering.bucket.store_requests import StoreRequests
 from odradek.core.features.tiering.caching.downloads import RETRY_MS, ChunkDownload, DownloadQueue, Downloads
 from odradek.core.features.tiering.caching.pages import TierPages
 from odradek.core.features.tiering.layout.formats import ChunkEntry, check_chunk
@@ -34,9 +34,11 @@ class BatchComparison:
     failure = ""
     broken = ""
 
-    def __init__(self, broker: TieringServices, calls: StoreCalls, log: Log, tier: Tier, offset: Offset) -> None:
+    def __init__(
+        self, broker: TieringServices, store_requests: StoreRequests, log: Log, tier: Tier, offset: Offset
+    ) -> None:
         self._broker = broker
-        self._downloads = Downloads(DownloadQueue(broker, calls, 1), on_loss=None)
+        self._downloads = Downloads(DownloadQueue(broker, store_requests, 1), on_loss=None)
         self._log = log
         self.tier = tier
         self.offset = offset

@@ -13,8 +13,8 @@ from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Sweep
-from odradek.core.features.tiering.bucket.listing import Listing, NameRange, Page
-from odradek.core.features.tiering.bucket.store_requests import StoreCalls
+from odradek.core.features.tiering.bucket.listing import Listing, ListingPage, NameRange
+from odradek.core.features.tiering.bucket.store_requests import StoreRequests
 from odradek.core.features.tiering.layout import names
 from odradek.core.features.tiering.layout.era_marks import EraMarks
 from odradek.core.features.tiering.layout.names import ObjectName
@@ -39,14 +39,14 @@ class BucketInventory:
     def __init__(
         self,
         broker: TieringServices,
-        calls: StoreCalls,
+        store_requests: StoreRequests,
         receipts: Receipts,
         then: Callable[[BucketInventory, Now, Out], None],
         now: Now,
     ) -> None:
         image = broker.metadata.image
         self._broker = broker
-        self._calls = calls
+        self._store_requests = store_requests
         self._receipts = receipts
         self._then = then
         self._incarnation = image.incarnation
@@ -89,8 +89,12 @@ class BucketInventory:
             self._list_range(NameRange(names.logs_of(self._incarnation), after, before), self._take_objects, now, out)
         self._list_range(NameRange(self.marks.folder), self._take_marks, now, out)
 
-    def _list_range(self, listed: NameRange, take: Callable[[Page, Now], str | None], now: Now, out: Out) -> None:
-        self._listings[listed] = Listing(self._broker, self._calls, listed, take, partial(self._range_ended, listed))
+    def _list_range(
+        self, listed: NameRange, take: Callable[[ListingPage, Now], str | None], now: Now, out: Out
+    ) -> None:
+        self._listings[listed] = Listing(
+            self._broker, self._store_requests, listed, take, partial(self._range_ended, listed)
+        )
         self._listings[listed].request_page(now, out)
 
     def _range_ended(self, listed: NameRange, now: Now, out: Out) -> None:
@@ -98,11 +102,11 @@ class BucketInventory:
         if not self._listings:
             self._then(self, now, out)
 
-    def _take_marks(self, page: Page, now: Now) -> None:
+    def _take_marks(self, page: ListingPage, now: Now) -> None:
         for text, _ in page:
             self.marks.add(text)
 
-    def _take_objects(self, page: Page, now: Now) -> str:
+    def _take_objects(self, page: ListingPage, now: Now) -> str:
         """Add a page to `folders`. Returns the name up to which no object is of interest."""
         self.last_response = now.mono
         skip_to = ""

@@ -39,7 +39,7 @@ class Proposer(Protocol):
         """The metadata of the uploaded records that the controller is to commit; None if there is nothing to do."""
 
 
-class Repetition(NamedTuple):
+class ProposalRetry(NamedTuple):
     """A timer that sends AlterTiers proposals (finished uploads and new log start offsets) to the controller again, if
     the metadata does not show a decision yet."""
 
@@ -127,8 +127,8 @@ class TierProposals:
         """Handle the response, or the failure of the request. Only the metadata shows what was decided."""
         self._in_flight = False
         timers = self._broker.timers
-        if Repetition(self) not in timers:
-            timers.set(Repetition(self), now.mono + REPEAT_MS * MS)
+        if ProposalRetry(self) not in timers:
+            timers.set(ProposalRetry(self), now.mono + REPEAT_MS * MS)
         if self._waiting:
             self.schedule(now)
 

@@ -21,7 +21,7 @@ from odradek.core.base.machine import Out
 from odradek.core.controller.state import level
 from odradek.core.effects import PutObject
 from odradek.core.events import ObjectDone
-from odradek.core.features.tiering.bucket.store_requests import Completion, StoreCalls
+from odradek.core.features.tiering.bucket.store_requests import Completion, StoreRequests
 from odradek.core.features.tiering.caching.downloads import RETRY_MS
 from odradek.core.features.tiering.layout import names
 from odradek.core.features.tiering.layout.names import ObjectName
@@ -85,12 +85,12 @@ class Receipts:
     def __init__(
         self,
         broker: TieringServices,
-        calls: StoreCalls,
+        store_requests: StoreRequests,
         is_settled: Callable[[TopicPartition], bool],
         on_put_ended: Callable[[Now, Out], None],
     ) -> None:
         self._broker = broker
-        self._calls = calls
+        self._store_requests = store_requests
         self._is_settled = is_settled
         self._on_put_ended = on_put_ended
         self._stored: dict[TopicPartition, Receipt] = {}
@@ -140,7 +140,7 @@ class Receipts:
                 self._in_flight.add(partition)
                 receipt = receipt_of(names.folder_of(image.incarnation, partition, tier.generation), tier)
                 put = PutObject(receipt.text, (CONTENT,), None)
-                self._calls.send_request(put, partial(self._put_ended, receipt), now, out)
+                self._store_requests.send_request(put, partial(self._put_ended, receipt), now, out)
 
     def _put_ended(self, receipt: Receipt, event: Completion, now: Now, out: Out) -> None:
         partition = receipt.stem.partition

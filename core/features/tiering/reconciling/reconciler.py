@@ -33,7 +33,7 @@ from odradek.core.effects import PutObject
 from odradek.core.errors import ErrorCode
 from odradek.core.events import ObjectDone
 from odradek.core.features.gate.key import GATE
-from odradek.core.features.tiering.bucket.store_requests import Completion, StoreCalls
+from odradek.core.features.tiering.bucket.store_requests import Completion, StoreRequests
 from odradek.core.features.tiering.caching.pages import folder_in
 from odradek.core.features.tiering.evidence.evidence import BucketChecks
 from odradek.core.features.tiering.layout import era_marks, names
@@ -42,7 +42,12 @@ from odradek.core.features.tiering.reconciling.folders import ListedFolder, fold
 from odradek.core.features.tiering.reconciling.inventory import BucketInventory
 from odradek.core.features.tiering.reconciling.proposals import TierProposals
 from odradek.core.features.tiering.reconciling.receipts import Receipts
-from odradek.core.features.tiering.reconciling.reconciliation import DIVERGED, AttemptStage, Election, Reconciliation
+from odradek.core.features.tiering.reconciling.reconciliation import (
+    DIVERGED,
+    AttemptStage,
+    ElectedReplica,
+    Reconciliation,
+)
 from odradek.core.log.partition.tier import continues
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Now, Offset, TopicPartition
@@ -84,7 +89,7 @@ class Reconciler:
     def __init__(
         self,
         broker: TieringServices,
-        calls: StoreCalls,
+        store_requests: StoreRequests,
         receipts: Receipts,
         proposals: TierProposals,
         checks: BucketChecks,
@@ -92,7 +97,7 @@ class Reconciler:
         rng: Random,
     ) -> None:
         self._broker = broker
-        self._calls = calls
+        self._store_requests = store_requests
         self._receipts = receipts
         self._proposals = proposals
         self._bucket_checks = checks
@@ -110,7 +115,7 @@ class Reconciler:
         self._is_marking = False
         self._unresolved: dict[TopicPartition, None] = {}
         """The partitions that may be unsettled, lack their manifest, or have a folder that the metadata lacks."""
-        self._elections: dict[TopicPartition, Election] = {}
+        self._elected_replicas: dict[TopicPartition, ElectedReplica] = {}
         self._attempts: dict[TopicPartition, Reconciliation] = {}
         self._running: set[TopicPartition] = set()
         """The partitions whose attempts have not ended."""
@@ -167,16 +172,16 @@ class Reconciler:
         image, inventory = self._broker.metadata.image, inventory or self._inventory
         if inventory is None or image.partition(partition) is None:
             return None
-        tier, election = image.tiers.get(partition), self._elections.get(partition)
+        tier, elected = image.tiers.get(partition), self._elected_replicas.get(partition)
         is_own = tier is None or tier.manifest.startswith(image.incarnation.hex())
         if tier is not None and not is_own and names.parse_name(tier.manifest) is not None:
             return ListedFolder(folder_in(tier), tier.generation, tier.manifest)  # This cluster is a copy.
         folders = self._folders_of(partition, inventory)
-        if tier is not None and election is not None and election.log.start > tier.end:
+        if tier is not None and elected is not None and elected.log.start > tier.end:
             # A replica deletes its copy only of committed uploads, so the metadata is in doubt.
             own = folders.get(tier.generation)
-            is_gap = own is not None and own.end >= tier.end and own.highest_number > tier.number
-            return folder_ahead(folders, tier, True) or (own if is_gap else None)
+            has_later_uploads = own is not None and own.end >= tier.end and own.highest_number > tier.number
+            return folder_ahead(folders, tier, True) or (own if has_later_uploads else None)
         ahead = folder_ahead(folders, tier, inventory.marks.is_unreconciled)
         if ahead is not None and tier is None and ahead.receipt is None and not image.era.number:
             return None  # Below `level.RECEIPTS`, snapshots of the metadata do not record that a tier has ended.
@@ -191,10 +196,10 @@ class Reconciler:
 
     # The report --------------------------------------------------------------------------------------------------
 
-    def held(self) -> Iterator[Election]:
+    def held(self) -> Iterator[ElectedReplica]:
         """Yield the held partitions of tiered topics that this broker leads."""
-        elections = (self._elections.get(partition) for partition in self._unsettled())
-        return (election for election in elections if election is not None and election.hold)
+        elected_replicas = (self._elected_replicas.get(partition) for partition in self._unsettled())
+        return (elected for elected in elected_replicas if elected is not None and elected.hold)
 
     def overdue(self) -> Iterator[TopicPartition]:
         """Yield the partitions that are still unsettled when the inventory has been repeated."""
@@ -217,7 +222,9 @@ class Reconciler:
         self._mark_era(now, out)
         is_due = self._checks % REPEAT_CHECKS == 0 and self._next_inventory is None
         if is_due and (self._unresolved or self.is_superseded):
-            self._next_inventory = BucketInventory(self._broker, self._calls, self._receipts, self._listed, now)
+            self._next_inventory = BucketInventory(
+                self._broker, self._store_requests, self._receipts, self._listed, now
+            )
             self._next_inventory.begin(False, now, out)
 
     def follow_timeline(self, now: Now, out: Out) -> None:
@@ -237,7 +244,9 @@ class Reconciler:
             return  # The brokers' logs may still change the metadata.
         self._inventory_timeline = timeline
         if timeline.incarnation:
-            self._next_inventory = BucketInventory(self._broker, self._calls, self._receipts, self._listed, now)
+            self._next_inventory = BucketInventory(
+                self._broker, self._store_requests, self._receipts, self._listed, now
+            )
             self._next_inventory.begin(before == timeline._replace(incarnation=b""), now, out)
             self._broker.timers.set(self, now.mono)
 
@@ -279,7 +288,7 @@ class Reconciler:
     ) -> None:
         if inventory is not self._next_inventory:
             return
-        due = list(self._elections) if self._inventory is None else [*self._unresolved, *unresolved]
+        due = list(self._elected_replicas) if self._inventory is None else [*self._unresolved, *unresolved]
         self._broker.scheduler.add(self, Sweep(self._broker.scheduler, due, self.review))
         self._inventory, self._next_inventory = inventory, None
         self._unresolved = unresolved
@@ -293,7 +302,7 @@ class Reconciler:
         if marks.name_to_store is not None and not self._is_marking and self.is_all_settled:
             self._is_marking = True
             put = PutObject(marks.name_to_store, (era_marks.CONTENT,), None)
-            self._calls.send_request(put, partial(self._marked, marks, put.name), now, out)
+            self._store_requests.send_request(put, partial(self._marked, marks, put.name), now, out)
 
     def _marked(self, marks: era_marks.EraMarks, name: str, event: Completion, now: Now, out: Out) -> None:
         self._is_marking = False
@@ -309,7 +318,7 @@ class Reconciler:
             self._is_late = now.mono >= deadline
             if self._is_late:
                 out.note(IS_SLOW, level="warning")
-                self._to_review |= dict.fromkeys(self._elections)
+                self._to_review |= dict.fromkeys(self._elected_replicas)
             else:
                 self._broker.timers.set(self, deadline)
         scheduler = self._broker.scheduler
@@ -318,22 +327,23 @@ class Reconciler:
 
     # Elected replicas --------------------------------------------------------------------------------------------
 
-    def admit(self, election: Election, now: Now, out: Out) -> bool:
-        """Return whether an elected replica may lead. If it may not, `Election.assign_role` is called when it may."""
+    def admit(self, elected: ElectedReplica, now: Now, out: Out) -> bool:
+        """Return whether an elected replica may lead. If it may not, `ElectedReplica.assign_role` is called when it
+        may."""
         self.follow_timeline(now, out)
-        partition = election.partition
-        known = self._elections.get(partition)
-        if known is None or known.log is not election.log or known.leader_epoch != election.leader_epoch:
+        partition = elected.partition
+        known = self._elected_replicas.get(partition)
+        if known is None or known.log is not elected.log or known.leader_epoch != elected.leader_epoch:
             self.dismiss(partition)
-            self._elections[partition] = election
+            self._elected_replicas[partition] = elected
             if not self.is_settled(partition):
                 self._review_soon(partition)
-        election = self._elections[partition]
-        return self._may_lead(election) and self._record_verification(election, now)
+        elected = self._elected_replicas[partition]
+        return self._may_lead(elected) and self._record_verification(elected, now)
 
     def dismiss(self, partition: TopicPartition) -> None:
         """Forget a replica that is no longer elected."""
-        self._elections.pop(partition, None)
+        self._elected_replicas.pop(partition, None)
         self._drop_attempt(partition)
 
     def changed(self, partition: TopicPartition) -> None:
@@ -344,42 +354,42 @@ class Reconciler:
     def end_hold(self, partition: TopicPartition, offset: Offset) -> bool:
         """End a hold in favour of the local log, if a DeleteRecords request for `offset` decides that. Returns whether
         it does. Without a divergence it is enough to delete the records that only the bucket has."""
-        election = self._elections.get(partition)
-        if election is None or not election.hold:
+        elected = self._elected_replicas.get(partition)
+        if elected is None or not elected.hold:
             return False
-        if offset != KEEP_LOCAL and (election.hold == DIVERGED or offset < election.log.start):
+        if offset != KEEP_LOCAL and (elected.hold == DIVERGED or offset < elected.log.start):
             return False
-        if not election.keeps_log:
-            election.keeps_log = True
+        if not elected.keeps_log:
+            elected.keeps_log = True
             self._drop_attempt(partition)
             self._review_soon(partition)
         return True
 
-    def _may_lead(self, election: Election) -> bool:
-        if election.log.quarantined or election.log.closed:
+    def _may_lead(self, elected: ElectedReplica) -> bool:
+        if elected.log.quarantined or elected.log.closed:
             return True  # Such a leader only reports its damage.
         if self.has_inventory:
-            return bool(election.hold) or self.is_settled(election.partition)
-        if election.log.config.tiered:
-            return self._is_late and not election.follows_recovery
+            return bool(elected.hold) or self.is_settled(elected.partition)
+        if elected.log.config.tiered:
+            return self._is_late and not elected.follows_recovery
         # A recovery may have forgotten that the topic is tiered.
-        return self._is_late or not election.follows_recovery
+        return self._is_late or not elected.follows_recovery
 
-    def _record_verification(self, election: Election, now: Now) -> bool:
+    def _record_verification(self, elected: ElectedReplica, now: Now) -> bool:
         """Have the metadata record whether the log of an elected replica is known to agree with the bucket. Returns
         False while the replica must wait for that record before it leads."""
-        image, partition = self._broker.metadata.image, election.partition
-        if not level.reached(image, level.GATE) or election.log.quarantined or election.log.closed:
+        image, partition = self._broker.metadata.image, elected.partition
+        if not level.reached(image, level.GATE) or elected.log.quarantined or elected.log.closed:
             return True
         recorded = image.copy_evidence.get(partition, NO_EVIDENCE).unverified_from
         may_appear_late = self._inventory is not None and self._lacks_manifest(partition, self._inventory)
         if self.is_settled(partition) and not may_appear_late:
             if recorded >= 0:
-                GATE.of(self._broker).record_verified(partition, election.leader_epoch, now)
+                GATE.of(self._broker).record_verified(partition, elected.leader_epoch, now)
             return True
-        if 0 <= recorded <= election.end_when_elected:
+        if 0 <= recorded <= elected.end_when_elected:
             return True
-        GATE.of(self._broker).record_unverified(partition, election.end_when_elected, now)
+        GATE.of(self._broker).record_unverified(partition, elected.end_when_elected, now)
         return False
 
     def _review_soon(self, partition: TopicPartition) -> None:
@@ -397,15 +407,15 @@ class Reconciler:
             self._act_on(attempt, now, out)
         if self._inventory is not None and not self._is_unresolved(partition, self._inventory):
             self._unresolved.pop(partition, None)
-        election = self._elections.get(partition)
-        if election is not None:
+        elected = self._elected_replicas.get(partition)
+        if elected is not None:
             if self.is_settled(partition):
-                election.hold, election.keeps_log = "", False
+                elected.hold, elected.keeps_log = "", False
             elif self.has_inventory and partition not in self._attempts:
                 self._unresolved[partition] = self._queue[partition] = None
-            may_lead = self._may_lead(election) and self._record_verification(election, now)
+            may_lead = self._may_lead(elected) and self._record_verification(elected, now)
             if may_lead and not self._leads(partition):
-                election.assign_role(now, out)
+                elected.assign_role(now, out)
                 # That counts as a change. A replica that waits for another reason would be reviewed without end.
                 self._to_review.pop(partition, None)
             elif (led := self._led.get(partition)) is not None:
@@ -420,14 +430,14 @@ class Reconciler:
         while self._queue and len(self._running) < RUNNING_MAX and self._inventory is not None:
             partition = next(iter(self._queue))
             del self._queue[partition]
-            election, folder = self._elections.get(partition), self._folder_ahead(partition)
-            if election is not None and folder is not None and not (election.log.quarantined or election.log.closed):
+            elected, folder = self._elected_replicas.get(partition), self._folder_ahead(partition)
+            if elected is not None and folder is not None and not (elected.log.quarantined or elected.log.closed):
                 attempt = Reconciliation(
                     self._broker,
-                    self._calls,
+                    self._store_requests,
                     self._rng,
                     self.review,
-                    election,
+                    elected,
                     folder,
                     self._inventory.marks.is_unreconciled,
                 )
@@ -436,17 +446,17 @@ class Reconciler:
                 attempt.begin(now, out)
 
     def _act_on(self, attempt: Reconciliation, now: Now, out: Out) -> None:
-        election, partition = attempt.election, attempt.partition
-        if attempt.hold and not election.hold:
-            out.note(HELD, level="error", **self._fields(partition), why=attempt.hold, local_start=election.log.start)
-        election.hold = attempt.hold
+        elected, partition = attempt.elected, attempt.partition
+        if attempt.hold and not elected.hold:
+            out.note(HELD, level="error", **self._fields(partition), why=attempt.hold, local_start=elected.log.start)
+        elected.hold = attempt.hold
         if attempt.result is None:
             return
         self._proposals.want(attempt, now)
-        if self._leads(partition) and not continues(election.log, attempt.result):
+        if self._leads(partition) and not continues(elected.log, attempt.result):
             # The replica leads without having waited, and its next records would take uploaded offsets.
             self._broker.replicas.drop(partition, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
-            election.assign_role(now, out)
+            elected.assign_role(now, out)
 
     def _close(self, attempt: Reconciliation, out: Out) -> None:
         """Drop an attempt that is outdated, or whose result the controller has committed."""

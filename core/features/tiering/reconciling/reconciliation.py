@@ -26,8 +26,8 @@ from odradek.core.base.machine import Out
 from odradek.core.controller.state.gate_records import NO_EVIDENCE
 from odradek.core.effects import PutObject
 from odradek.core.events import ObjectDone
-from odradek.core.features.tiering.bucket.listing import Listing, NameRange, Page
-from odradek.core.features.tiering.bucket.store_requests import Completion, StoreCalls
+from odradek.core.features.tiering.bucket.listing import Listing, ListingPage, NameRange
+from odradek.core.features.tiering.bucket.store_requests import Completion, StoreRequests
 from odradek.core.features.tiering.caching.downloads import RETRY_MS, ChunkDownload, DownloadQueue, Downloads
 from odradek.core.features.tiering.caching.pages import TierPages, folder_in
 from odradek.core.features.tiering.layout import formats, names
@@ -43,12 +43,12 @@ from odradek.core.types import MS, NO_PRODUCER, Buffer, Now, Offset, TopicPartit
 ABANDONED: Final = "an upload in the bucket is ignored: an unclean election has replaced its records"
 
 DIVERGED: Final = "the log and the bucket have different records at the same offsets"
-GAP: Final = "the uploads that can be read do not reach the first offset on the leader's disk"
+UPLOADS_END_EARLY: Final = "the uploads that can be read do not reach the first offset on the leader's disk"
 UNREADABLE: Final = "the list of its committed uploads is missing or damaged"
 
 
 @attrs.define(eq=False)
-class Election:
+class ElectedReplica:
     """A replica on this broker that the metadata names as the leader. It may not have begun to lead."""
 
     partition: TopicPartition
@@ -80,22 +80,22 @@ class Reconciliation:
     def __init__(
         self,
         broker: TieringServices,
-        calls: StoreCalls,
+        store_requests: StoreRequests,
         rng: Random,
         review: Callable[[TopicPartition, Now, Out], object],
-        election: Election,
+        elected: ElectedReplica,
         folder: ListedFolder,
         is_after_recovery: bool,
     ) -> None:
         image = broker.metadata.image
         self._broker = broker
-        self._calls = calls
+        self._store_requests = store_requests
         self._rng = rng
         self._review = review
-        self.election = election
-        self.partition = election.partition
-        self.leader_epoch = election.leader_epoch
-        self._log = election.log
+        self.elected = elected
+        self.partition = elected.partition
+        self.leader_epoch = elected.leader_epoch
+        self._log = elected.log
         self._is_after_recovery = is_after_recovery
         self.replaced = image.tiers.get(self.partition)
         """The tier in the metadata."""
@@ -105,13 +105,13 @@ class Reconciliation:
             self._known = self.replaced
         self._folder = ListedFolder(folder.path, folder.generation, self._known.manifest)
         self._own_path = names.folder_of(image.incarnation, self.partition, folder.generation)
-        self._cuts = election.keeps_log or folder.path != self._own_path
-        self._listing = Listing(broker, calls, NameRange(folder.path), self._take_page, self._listed)
-        self._pages = TierPages(DownloadQueue(broker, calls, broker.limits.tier_downloads), on_loss=None)
-        self._probes = Downloads(DownloadQueue(broker, calls, 1), on_loss=None)
+        self._cuts = elected.keeps_log or folder.path != self._own_path
+        self._listing = Listing(broker, store_requests, NameRange(folder.path), self._take_page, self._listed)
+        self._pages = TierPages(DownloadQueue(broker, store_requests, broker.limits.tier_downloads), on_loss=None)
+        self._existence_checks = Downloads(DownloadQueue(broker, store_requests, 1), on_loss=None)
         self._candidates: list[ListedManifest] = []
         """The manifests that remain to be examined. The last one is being examined."""
-        self._probed_until: Offset = 0
+        self._exists_until: Offset = 0
         """The offset before which the records of that manifest's upload are known to be stored."""
         self._comparison: BatchComparison | None = None
         self.stage = AttemptStage.LISTING
@@ -149,7 +149,7 @@ class Reconciliation:
     def cancel(self) -> None:
         self._listing.cancel()
 
-    def _take_page(self, page: Page, now: Now) -> None:
+    def _take_page(self, page: ListingPage, now: Now) -> None:
         for text, size in page:
             if (listed := names.parse_name(text) or parse_receipt(text)) is not None:
                 self._folder.add(listed, size)
@@ -177,7 +177,7 @@ class Reconciliation:
             if self.stage is AttemptStage.STORING:
                 return
             self._candidates.pop()
-            self._probed_until = 0
+            self._exists_until = 0
         self._review(self.partition, now, out)
 
     arrived = expire = proceed
@@ -195,7 +195,7 @@ class Reconciliation:
             return
         is_committed = name.text == known.manifest or self._folder.has_receipt_for(name)
         if not is_committed:
-            self._probe_upload(tier, name.number)
+            self._check_upload_exists(tier, name.number)
         # Leader epochs never fall along a log.
         is_outdated = not is_committed and tier.end >= known.end and tier.epoch < known.epoch
         if not is_outdated and not self._contradicts_log(tier, now, out):
@@ -216,18 +216,18 @@ class Reconciliation:
         max_time = max(entry.max_time for entry in root)
         return tier._replace(start=max(tier.start, root[0].base), epoch=root[-1].epoch, max_time=max_time)
 
-    def _probe_upload(self, tier: Tier, number: int) -> None:
+    def _check_upload_exists(self, tier: Tier, number: int) -> None:
         """Raise `Awaited` until all objects with records of the upload `number` are known to exist. An upload that was
         never committed may have been removed in part."""
-        offset = max(tier.start, self._probed_until)
+        offset = max(tier.start, self._exists_until)
         segment = self._pages.first(tier, offset, lambda entry: entry.number == number)
         if segment is not None:
             part, chunk, index = self._pages.chunk_at(tier, max(offset, segment.base))
             part_end = max(other.next for other in index.chunks if other.part == chunk.part)
-            raise Awaited(self._probes.want((part, 0, 1), partial(self._probed, part_end)))
+            raise Awaited(self._existence_checks.want((part, 0, 1), partial(self._part_exists, part_end)))
 
-    def _probed(self, part_end: Offset, download: ChunkDownload, data: Buffer, now: Now, out: Out) -> None:
-        self._probed_until = part_end
+    def _part_exists(self, part_end: Offset, download: ChunkDownload, data: Buffer, now: Now, out: Out) -> None:
+        self._exists_until = part_end
         download.finish(now, out)
 
     def _contradicts_log(self, tier: Tier, now: Now, out: Out) -> bool:
@@ -242,7 +242,7 @@ class Reconciliation:
             # leader that were never committed.
             return False
         if self._comparison is None or (self._comparison.tier, self._comparison.offset) != (tier, last):
-            self._comparison = BatchComparison(self._broker, self._calls, log, tier, last)
+            self._comparison = BatchComparison(self._broker, self._store_requests, log, tier, last)
         return self._comparison.differs(self._pages, now, out)
 
     def _producer_max(self, tier: Tier) -> int:
@@ -277,7 +277,7 @@ class Reconciliation:
         name = ObjectName(self._own_path, kept[-1].next, self._number, self._rng.getrandbits(64), names.MANIFEST)
         self.stage = AttemptStage.STORING
         stored = partial(self._cut_stored, ListedManifest(name, len(data)))
-        self._calls.send_request(PutObject(name.text, (data,), None), stored, now, out)
+        self._store_requests.send_request(PutObject(name.text, (data,), None), stored, now, out)
 
     def _cut_stored(self, manifest: ListedManifest, event: Completion, now: Now, out: Out) -> None:
         self.stage = AttemptStage.EXAMINING
@@ -294,13 +294,13 @@ class Reconciliation:
         known, log, receipt = self._known, self._log, self._folder.receipt
         start = known.start if receipt is None else self._start
         has_original_deleted = self._cuts and self._start >= max(log.start, known.start + 1)
-        if self.election.keeps_log or has_original_deleted:
+        if self.elected.keeps_log or has_original_deleted:
             start = max(known.start, log.start)
         elif start < known.end and log.start <= known.end:
             self._end_with_hold(UNREADABLE)
             return
         elif start < log.start:
-            self._end_with_hold(GAP)
+            self._end_with_hold(UPLOADS_END_EARLY)
             return
         self._end_with(Tier(known.generation, self._number, start, start))
 
@@ -308,7 +308,7 @@ class Reconciliation:
     def _unverified_from(self) -> Offset:
         """The first offset that this or an earlier leader may have given to a record since the metadata went back."""
         recorded = self._broker.metadata.image.copy_evidence.get(self.partition, NO_EVIDENCE).unverified_from
-        return self.election.end_when_elected if recorded < 0 else min(recorded, self.election.end_when_elected)
+        return self.elected.end_when_elected if recorded < 0 else min(recorded, self.elected.end_when_elected)
 
     def _end_with(self, tier: Tier) -> None:
         receipt, log = self._folder.receipt, self._log

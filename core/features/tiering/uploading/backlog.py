@@ -12,7 +12,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.work import Sweep
 from odradek.core.features.tiering.bucket.bucket_health import BEHIND_MS, REMIND_MS
 from odradek.core.features.tiering.ports import TieringServices
-from odradek.core.features.tiering.uploading.leader import LedTier
+from odradek.core.features.tiering.uploading.leader import TierLeader
 from odradek.core.log.partition.tier import untiered_bytes
 from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
 
@@ -41,7 +41,7 @@ class UploadBacklog:
         "waited_ms",
     )
 
-    def __init__(self, broker: TieringServices, led: Mapping[TopicPartition, LedTier]) -> None:
+    def __init__(self, broker: TieringServices, led: Mapping[TopicPartition, TierLeader]) -> None:
         self._broker = broker
         self._led = led
         self.bytes = 0
@@ -77,9 +77,9 @@ class UploadBacklog:
     def measure(self, now: Now, out: Out) -> None:
         """Begin to measure how much each tiered partition that this broker leads has not uploaded yet. The scheduler
         spreads this work, so the result may come later."""
-        turns = self._broker.scheduler
-        if self not in turns.lanes:
-            turns.run(self, Sweep(turns, self._led, self._visit, self._measured), now, out)
+        scheduler = self._broker.scheduler
+        if self not in scheduler.lanes:
+            scheduler.run(self, Sweep(scheduler, self._led, self._visit, self._measured), now, out)
 
     def _visit(self, partition: TopicPartition, now: Now, out: Out) -> int:
         led, goal = self._led.get(partition), self._goals.get(partition)

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Protocol
 from odradek.core.base.machine import Out
 from odradek.core.base.traffic import TierTraffic
 from odradek.core.config.values import TopicConfig
-from odradek.core.features.tiering.bucket.store_requests import StoreCalls
+from odradek.core.features.tiering.bucket.store_requests import StoreRequests
 from odradek.core.features.tiering.caching.pages import TierPages
 from odradek.core.features.tiering.layout.formats import ManifestEntry
 from odradek.core.features.tiering.ports import TieringServices
@@ -41,30 +41,30 @@ class UploadServices(Protocol):
 
     broker: TieringServices
     rng: Random
-    calls: StoreCalls
+    store_requests: StoreRequests
     pages: TierPages
     proposals: TierProposals
     receipts: Receipts
     reconciler: Reconciler
     backlog: UploadBacklog
     throttle: Throttle
-    led: dict[TopicPartition, LedTier]
+    led: dict[TopicPartition, TierLeader]
 
     def traffic_of(self, log: Log) -> TierTraffic:
         """The counters of a log's topic."""
 
-    def queue_upload(self, led: LedTier, now: Now, out: Out) -> None:
+    def queue_upload(self, led: TierLeader, now: Now, out: Out) -> None:
         """Queue a partition for an upload slot."""
 
     def release_upload_slot(self, now: Now, out: Out) -> None:
         """Free the slot of an upload that has ended, and give it to the next partition in the queue."""
 
 
-class LedTier:
+class TierLeader:
     """The state of uploads and retention at the leader of one tiered partition. Each election creates a new object."""
 
     __slots__ = (
-        "_first", "_sized", "_waits_since", "leader", "log", "partition", "proposed", "start", "tiering",
+        "_first", "_size_valid_at", "_waits_since", "leader", "log", "partition", "proposed", "start", "tiering",
         "traffic", "upload",
     )  # fmt: skip
 
@@ -85,7 +85,7 @@ class LedTier:
         self._first: tuple[int, ManifestEntry] | None = None
         """The oldest uploaded segment that retention has kept, with the `Tier.generation` that it belongs to. While
         that segment stays, retention needs to download no object."""
-        self._sized: Offset = 0
+        self._size_valid_at: Offset = 0
         """A log start offset for which the metadata is known to have the right size and number of uploaded segments.
         They are computed again when the log start passes it."""
 
@@ -145,8 +145,11 @@ class LedTier:
                     self.start = max(self.start, retained)
                 else:
                     out.note("tiered retention waits for the high watermark", level="debug", log=self.log.name)
-                resize = self._sized < tier.start and self.tiering.pages.live_size(tier) != (tier.size, tier.segments)
-                self._sized = self._sized if resize else tier.start
+                resize = self._size_valid_at < tier.start and self.tiering.pages.live_size(tier) != (
+                    tier.size,
+                    tier.segments,
+                )
+                self._size_valid_at = self._size_valid_at if resize else tier.start
             except Awaited as awaited:
                 if not awaited.download.failure:
                     awaited.wait(self)
@@ -236,13 +239,13 @@ class LedTier:
             oldest = now.wall - retention_ms if retention_ms >= 0 else -1
             first = self._first[1] if self._first is not None and self._first[0] == tier.generation else None
             is_first = first is not None and first.base <= tier.start < first.next
-            if first is not None and is_first and first.aged >= oldest and tier.size - first.size < needed:
+            if first is not None and is_first and first.retention_time >= oldest and tier.size - first.size < needed:
                 return tier.start
             last = pages.root(tier)[-1]
             position = last.position + last.size - needed
             by_size = pages.first(tier, tier.start, lambda entry: entry.position + entry.size > position)
             assert by_size is not None
-            kept = pages.first(tier, max(tier.start, by_size.base), lambda entry: entry.aged >= oldest)
+            kept = pages.first(tier, max(tier.start, by_size.base), lambda entry: entry.retention_time >= oldest)
             if kept is not None:
                 self._first = (tier.generation, kept)
                 return max(tier.start, kept.base)

@@ -1,7 +1,7 @@
 """This module makes the next manifest of a tier: it uploads the segments that are due, and leaves out deleted ones.
 
 For each segment, an upload reads the batches from the log, has the log check them, and puts them in parts. It then puts
-the snapshot of producers, the index, and any new pages. The manifest comes last. `LedTier` decides what is due, and
+the snapshot of producers, the index, and any new pages. The manifest comes last. `TierLeader` decides what is due, and
 proposes the result to the controller.
 
 A segment is stored as *parts*, which are one object each. A part consists of *chunks*, the unit of checksums and of
@@ -39,10 +39,10 @@ from odradek.core.records.batch import parse
 from odradek.core.types import MS, NO_PRODUCER, NO_TIMESTAMP, Now, Offset
 
 if TYPE_CHECKING:
-    from odradek.core.features.tiering.uploading.leader import LedTier
+    from odradek.core.features.tiering.uploading.leader import TierLeader
 
 SEGMENTS_MAX: Final = 32
-BYTES_ENOUGH: Final = 256 << 20
+UPLOAD_BYTES_MAX: Final = 256 << 20
 """An upload takes no further segment after this many bytes, or after `SEGMENTS_MAX` segments. Uploads are kept
 small, because local retention cannot delete their segments until the controller has committed the result."""
 BACKOFF: Final = ExponentialBackoff(first_ms=200, max_ms=10_000)
@@ -70,7 +70,7 @@ class RepeatedPut:
             led = self.upload.led
             led.traffic.copies += 1
             behind = self.effect.behind and led.tiering.backlog.may_yield(now)
-            led.tiering.calls.send_request(self.effect._replace(behind=behind), self._ended, now, out)
+            led.tiering.store_requests.send_request(self.effect._replace(behind=behind), self._ended, now, out)
         else:
             self.upload.put_ended(self, now, out)
 
@@ -132,13 +132,13 @@ class TierUpload:
         "_draft",
         "_folder",
         "_has_all_segments",
+        "_has_ended",
         "_in_flight",
-        "_over",
         "_producers",
         "_puts",
         "_root",
-        "_unwalked",
-        "_walked",
+        "_scanned_bytes",
+        "_unscanned",
         "led",
         "new",
         "partial",
@@ -146,7 +146,7 @@ class TierUpload:
         "uploaded",
     )  # fmt: skip
 
-    def __init__(self, led: LedTier, tier: Tier) -> None:
+    def __init__(self, led: TierLeader, tier: Tier) -> None:
         self.led = led
         self.tier = tier
         """The committed metadata of the partition's uploaded records, which this upload extends."""
@@ -167,27 +167,27 @@ class TierUpload:
         self._in_flight: Probe | Unchecked | None = None
         """The read of the log that is in flight: a `Probe` finds the position of an offset, and an `Unchecked` returns
         batches whose CRCs the log has yet to verify."""
-        self._unwalked = b""
-        """The batches that were read last, until `_walk` has processed them all."""
-        self._walked = 0
-        """The position in `_unwalked` at which `_walk` continues."""
+        self._unscanned = b""
+        """The batches that were read last, until `_scan_batches` has processed them all."""
+        self._scanned_bytes = 0
+        """The position in `_unscanned` at which `_scan_batches` continues."""
         self._puts: dict[RepeatedPut, None] = {}
-        self._over = False
+        self._has_ended = False
 
     @property
     def is_current(self) -> bool:
         """Whether the upload is still useful: it is not over, this node still leads, and the committed metadata of the
         uploaded records is still the one that the upload extends."""
         tier = self.led.log.tier
-        if self._over or not self.led.is_current or tier is None:
+        if self._has_ended or not self.led.is_current or tier is None:
             return False
         return (tier.generation, tier.number) == (self.tier.generation, self.tier.number)
 
     def schedule(self, now: Now, out: Out) -> None:
         """Have the scheduler continue this upload: at once, or after other clients were served."""
-        turns = self.led.tiering.broker.scheduler
-        if self not in turns.lanes:
-            turns.run(self, self, now, out)
+        scheduler = self.led.tiering.broker.scheduler
+        if self not in scheduler.lanes:
+            scheduler.run(self, self, now, out)
 
     # A finished download calls `arrived`, and a timer calls `expire`.
     arrived = expire = schedule
@@ -195,25 +195,25 @@ class TierUpload:
     def advance(self, now: Now, out: Out) -> bool:
         """Work until the upload must wait or is over. Returns False if the budget of the turn (all steps with the same
         time, which share a budget of work) runs out first; see `Task`."""
-        turns = self.led.tiering.broker.scheduler
+        scheduler = self.led.tiering.broker.scheduler
         try:
             while self.is_current and self._in_flight is None:
-                if turns.left <= 0:
+                if scheduler.left <= 0:
                     return False
                 if not self._step(now, out):
                     break
         except Awaited as awaited:
-            self._over = bool(awaited.download.failure)
+            self._has_ended = bool(awaited.download.failure)
             awaited.wait(self)
         except Refused:
-            self._over = True  # The records were deleted, or the log is damaged.
+            self._has_ended = True  # The records were deleted, or the log is damaged.
         if not self._puts and (self.new.manifest or not self.is_current):
-            succeeded, self._over = self.is_current, True
+            succeeded, self._has_ended = self.is_current, True
             self.led.upload_ended(self, succeeded, now, out)
         return True
 
     def _step(self, now: Now, out: Out) -> bool:
-        """Do the next piece of work. Returns whether there is more to do at once."""
+        """Take the next step. Returns whether there is more to do at once."""
         tiering, draft = self.led.tiering, self._draft
         if self.new.manifest or sum(put.size for put in self._puts) > tiering.broker.limits.tier_part_bytes:
             return False
@@ -223,8 +223,8 @@ class TierUpload:
             self._put_manifest(now, out)
         elif draft is None:
             self._begin_segment(now, out)
-        elif self._unwalked:
-            self._walk(draft)
+        elif self._unscanned:
+            self._scan_batches(draft)
         elif draft.next >= draft.upto:
             self._end_segment(draft, now, out)
         elif tiering.throttle.is_over(now.mono):
@@ -242,7 +242,7 @@ class TierUpload:
         size, segments = led.tiering.pages.live_size(tier)
         if not self.uploaded:
             self.new = self.new._replace(size=size, segments=segments)
-        enough = self.uploaded >= SEGMENTS_MAX or self.new.size - size >= BYTES_ENOUGH
+        enough = self.uploaded >= SEGMENTS_MAX or self.new.size - size >= UPLOAD_BYTES_MAX
         upto = None if enough else led.due(self.new.end, now)
         if upto is None:
             self._has_all_segments = True
@@ -280,7 +280,7 @@ class TierUpload:
             self.led.tiering.throttle.record(found.size, now.mono)
         else:
             draft.upto = draft.next
-            self._over = draft.next == draft.base
+            self._has_ended = draft.next == draft.base
             return
         broker.scheduler.left -= self._in_flight.size // READ_BYTES_PER_WORK
         out.do(Read(self._in_flight.file, self._in_flight.at, self._in_flight.size, broker.expect_read(self)))
@@ -294,7 +294,7 @@ class TierUpload:
             log.learn(read, data, now, out)
             if isinstance(read, Unchecked) and not log.quarantined and not checked.is_stale(log, read):
                 self._draft.add(data, read.next)
-                self._unwalked, self._walked = data, 0
+                self._unscanned, self._scanned_bytes = data, 0
         self.schedule(now, out)
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
@@ -305,12 +305,12 @@ class TierUpload:
             self.led.log.unreadable(read, why, now, out)
         self.schedule(now, out)
 
-    def _walk(self, draft: SegmentDraft) -> None:
+    def _scan_batches(self, draft: SegmentDraft) -> None:
         """Scan the batches that were read last for their timestamps and producer state, until the work budget of the
         turn is used up."""
-        turns, producers = self.led.tiering.broker.scheduler, self._producers
+        scheduler, producers = self.led.tiering.broker.scheduler, self._producers
         assert producers is not None
-        data, at, time, left = self._unwalked, self._walked, draft.chunk.max_time, turns.left
+        data, at, time, left = self._unscanned, self._scanned_bytes, draft.chunk.max_time, scheduler.left
         while at < len(data) and left > 0:
             header = parse(data, at)
             end = at + header.size
@@ -320,8 +320,8 @@ class TierUpload:
                 producers.replay(header, None, header.base_offset, data[at:end] if header.is_control else b"")
                 left -= PRODUCER_WORK
             at, left = end, left - BATCH_WORK
-        draft.chunk, turns.left = draft.chunk._replace(max_time=time), left
-        self._unwalked, self._walked = (data, at) if at < len(data) else (b"", 0)
+        draft.chunk, scheduler.left = draft.chunk._replace(max_time=time), left
+        self._unscanned, self._scanned_bytes = (data, at) if at < len(data) else (b"", 0)
 
     def _close_chunk(self, draft: SegmentDraft, closes_part: bool, now: Now, out: Out) -> None:
         if closes_part and draft.part:
@@ -354,13 +354,13 @@ class TierUpload:
             size=size,
             segments=1,
             max_time=time,
-            aged=time if time >= 0 else now.wall,
+            retention_time=time if time >= 0 else now.wall,
             epoch=epoch,
             number=new.number,
             salt=draft.salt,
-            stored=len(index),
+            object_size=len(index),
         )
-        self._root, pages = manifest.grown(root, entry, self.led.tiering.broker.limits.tier_page_entries)
+        self._root, pages = manifest.with_segment(root, entry, self.led.tiering.broker.limits.tier_page_entries)
         self.new = new._replace(
             end=draft.next,
             epoch=epoch,
@@ -381,7 +381,7 @@ class TierUpload:
         assert self._root is not None
         new, tiering = self.new, self.led.tiering
         if not self.uploaded and (new.size, new.segments) == (self.tier.size, self.tier.segments):
-            self._over = True
+            self._has_ended = True
             return
         name = ObjectName(self._folder, new.end, new.number, tiering.rng.getrandbits(64), names.MANIFEST).text
         data = formats.encode_manifest(self._root)

@@ -30,7 +30,7 @@ def test_single_failures_are_no_trouble():
     lab.fail = failing(ev.UNAVAILABLE, chance=lambda: rng.random() < 0.2)
     lab.sleep(100_000)
 
-    assert TIERING.if_loaded(lab.node.broker).calls.condition.requests["put", "unavailable"] > 5
+    assert TIERING.if_loaded(lab.node.broker).store_requests.health.requests["put", "unavailable"] > 5
     assert lines(lab) == []
 
 

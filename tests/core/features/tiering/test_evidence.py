@@ -27,7 +27,7 @@ def test_keys_that_may_not_get_keep_the_records_on_the_disk():
     lab.fail = fails(ev.DENIED, ef.GetObject)
     expire_locally(lab, client)
     assert log_of(lab).start == 0
-    assert list(TIERING.if_loaded(lab.node.broker).calls.condition.failing) == ["get"]
+    assert list(TIERING.if_loaded(lab.node.broker).store_requests.health.failing) == ["get"]
     assert [row[2:5] for row in TIERING.if_loaded(lab.node.broker).checks.unreadable()] == [(0, 25, ev.DENIED)]
 
     lab.fail = fails(None)

@@ -54,7 +54,7 @@ def test_a_manifest_stays_small_and_finds_every_segment(fanout, count):
     rng, root, stored = Random(count), [], {}
     every = list(some_segments(rng, count))
     for segment in every:
-        root, pages = manifest.grown(root, segment, fanout)
+        root, pages = manifest.with_segment(root, segment, fanout)
         for page, data in pages:
             assert page.name(FOLDER) not in stored
             stored[page.name(FOLDER)] = data

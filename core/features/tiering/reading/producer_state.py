@@ -24,23 +24,23 @@ from odradek.core.types import Now
 PRODUCER_WORK = 8
 
 
-class Unseeded(NamedTuple):
+class PendingProducerLoad(NamedTuple):
     """A pending attempt to give one log the state of the producers whose records are only in the object store. It
     serves as a timer and as an `ObjectWaiter`."""
 
-    seeder: Seeder
+    producer_loader: ProducerStateLoader
     log: Log
 
     def expire(self, now: Now, out: Out) -> None:
         """Try to add the uploaded producer snapshot to the log's producer state."""
-        self.seeder.seed(self.log, now, out)
+        self.producer_loader.load(self.log, now, out)
 
     def arrived(self, now: Now, out: Out) -> None:
         """Try again, because a download has ended."""
         self.expire(now, out)
 
 
-class Seeder:
+class ProducerStateLoader:
     """Adds the state of producers whose records are only in the object store to the logs that lack it, so that their
     retries are recognised."""
 
@@ -54,11 +54,11 @@ class Seeder:
         self._pages = pages
 
     def want(self, log: Log) -> None:
-        """Schedule `seed` for the node's next wake-up, if the log's producer state is incomplete."""
+        """Schedule `load` for the node's next wake-up, if the log's producer state is incomplete."""
         if log.producers.partial:
-            self._broker.timers.set(Unseeded(self, log), 0)
+            self._broker.timers.set(PendingProducerLoad(self, log), 0)
 
-    def seed(self, log: Log, now: Now, out: Out) -> None:
+    def load(self, log: Log, now: Now, out: Out) -> None:
         """Merge the producer snapshot that was uploaded with the log's last remote segment into the log's producer
         state. After a failure, the caller must call this again."""
         broker, tier = self._broker, log.tier
@@ -73,11 +73,11 @@ class Seeder:
                 table = self._pages.producers(tier)
             except Awaited as awaited:
                 if not awaited.download.failure:
-                    awaited.wait(Unseeded(self, log))
+                    awaited.wait(PendingProducerLoad(self, log))
                 if not (awaited.download.broken and isinstance(replica, Leader)):
                     return
                 out.note("uploaded producers are lost, their retries are not recognised", level="error", log=log.name)
-        visit, then = partial(self._adopt, log, log.generation, table), partial(self._seeded, log, log.generation)
+        visit, then = partial(self._adopt, log, log.generation, table), partial(self._loaded, log, log.generation)
         broker.scheduler.run(log, Sweep(broker.scheduler, table, visit, then), now, out)
 
     def _is_open(self, log: Log) -> bool:
@@ -90,7 +90,7 @@ class Seeder:
             log.producers.adopt(producer_id, state)
         return PRODUCER_WORK
 
-    def _seeded(self, log: Log, generation: int, now: Now, out: Out) -> None:
+    def _loaded(self, log: Log, generation: int, now: Now, out: Out) -> None:
         if log.generation == generation and self._is_open(log) and self._broker.store.logs.get(log.name) is log:
             log.producers.partial = False
             log.committer.recorder.describe_again(log, now)
