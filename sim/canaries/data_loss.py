@@ -72,7 +72,7 @@ DATA_LOSS_CANARIES: Final = (
     scripted("DL13", "an append on a slow link times out for ever", "MirrorCrossesASlowLink",
              Edit(MIRROR + "flow", "max(queue.extra_timeout_ms, 3 * request.timeout_ms)", "0")),
     scripted("DL14", "a share group gets its finished records again", "FinishedJobsStayFinished",
-             Edit(MIRROR + "groups", "if mark.lag == 0", "if False")),
+             Edit(MIRROR + "groups", "if group_offset.lag == 0", "if False")),
     scripted("DL15", "a promotion does not report a group that is ahead", "PromotionCopiesTheRest",
              Edit(MIRROR + "comparison", "if wanted != actual:", "if partition in writable:")),
     _drawn("DL16", "a follower truncates lost records without saving them", "LossIsSetAside", 3, "operator",

@@ -13,7 +13,7 @@ from odradek.core.features.mirroring.client.comparison import DifferenceKind
 from odradek.core.features.mirroring.client.interface import ScriptMachine, Side
 from odradek.core.features.mirroring.client.machine import Mirror
 from odradek.core.features.mirroring.client.promotion import Promotion, PromotionPlan
-from odradek.core.features.mirroring.client.state import MirrorPlan, NameChoice
+from odradek.core.features.mirroring.client.state import MirrorPlan, NameFilter
 from odradek.core.records.batch import parse
 from odradek.core.records.build import Record, build
 from odradek.core.types import MS
@@ -55,7 +55,7 @@ class Migration:
         self.tie = tie
         """The checker that compares each mirrored partition with its source. It covers the partitions that have lost no
         record in either cluster."""
-        self.plan = MirrorPlan(b"", NameChoice(list(self.topics)), NameChoice([GROUP]))
+        self.plan = MirrorPlan(b"", NameFilter(list(self.topics)), NameFilter([GROUP]))
         self.mirrors: list[MirrorProcess] = []
         self.processes = 0
         self.forced = False
@@ -108,7 +108,7 @@ class Migration:
         left_out = {name for name, index in self.partitions if (name, index) not in self.tie.partitions}
         deadline = client.world.now + PROMOTION_MS * MS
         while not self.forced and (whole := [name for name in self.topics if name not in left_out]):
-            plan = PromotionPlan(NameChoice(whole), NameChoice([GROUP]), quiet_ms=300, timeout_ms=PROMOTION_MS)
+            plan = PromotionPlan(NameFilter(whole), NameFilter([GROUP]), quiet_ms=300, timeout_ms=PROMOTION_MS)
             promotion = yield from self._promoted(client, plan)
             if not promotion.failure:
                 self.planned = [partition for partition in self.partitions if partition[0] in whole]

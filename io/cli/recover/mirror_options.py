@@ -10,7 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from odradek.core.config.schemas import REGISTRY_TOPIC
-from odradek.core.features.mirroring.client.state import NameChoice
+from odradek.core.features.mirroring.client.state import NameFilter
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.shared import profile_files, terminal
 from odradek.io.cli.shared.registry_options import REGISTRY_VARIABLE, add_registry_options, registry_client
@@ -49,16 +49,16 @@ def choice_options(parser: Parser, *nouns: str) -> None:
         add(f"--exclude-{noun}", help=f"not these {noun}s; may be repeated")
 
 
-def topics_of(args: argparse.Namespace) -> NameChoice:
+def topics_of(args: argparse.Namespace) -> NameFilter:
     """Return the selection of topics in the options. With `--from-registry` the topic `_schemas` is excluded, because
     the schemas are imported through the registries."""
     imported = [REGISTRY_TOPIC] if getattr(args, "from_registry", None) else []
     included = [pattern for pattern in args.topic if pattern not in imported] or args.topic
-    return NameChoice(included, [*args.exclude_topic, *imported])
+    return NameFilter(included, [*args.exclude_topic, *imported])
 
 
-def groups_of(args: argparse.Namespace) -> NameChoice:
-    return NameChoice(args.group, args.exclude_group)
+def groups_of(args: argparse.Namespace) -> NameFilter:
+    return NameFilter(args.group, args.exclude_group)
 
 
 def unmatched_topics(args: argparse.Namespace, mirrored: Iterable[str]) -> str:

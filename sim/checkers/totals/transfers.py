@@ -70,10 +70,10 @@ def bucket_slots(instances: Instances) -> Iterator[Total]:
         yield Total("the backups of compacted logs", copies.busy, sum(copy not in copies.waiting for copy in running))
 
 
-@recounts("features/mirroring/client/state.held_bytes", "features/mirroring/client/state.pieces")
+@recounts("features/mirroring/client/state.held_bytes", "features/mirroring/client/state.references")
 def mirror_buffer(instances: Instances) -> Iterator[Total]:
     for state in instances.of(MirrorState):
         frames = tally(held.frame for copy in instances.of(PartitionCopy) for held in (*copy.in_flight, *copy.waiting))
         yield Total("the bytes in the buffer of a mirror", state.held_bytes, sum(frame.size for frame in frames))
         for frame, count in frames.items():
-            yield Total("the parts of a fetched response that a mirror holds", frame.pieces, count)
+            yield Total("the parts of a fetched response that a mirror holds", frame.references, count)

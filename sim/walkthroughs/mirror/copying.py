@@ -3,7 +3,7 @@
 from copy import deepcopy
 from functools import partial
 
-from odradek.core.features.mirroring.client.state import NameChoice
+from odradek.core.features.mirroring.client.state import NameFilter
 from odradek.core.records.build import Record
 from odradek.core.wire.groups import DeleteGroupsRequest
 from odradek.core.wire.mirrors import DescribeMirrorsRequest
@@ -95,7 +95,7 @@ def mirror_follows_topics(sandbox: Sandbox) -> None:
     own_records = target.produce(("taken", 0))
     included = sandbox.rng.choice(([], ["*"], ["*", "__*"], ["o*", "t*", "__v*"]))
     replicas = sandbox.rng.choice((None, target.cluster.size))
-    mirror = migration.copy_orders(topics=NameChoice(included, ["ex*"]), replicas=replicas)
+    mirror = migration.copy_orders(topics=NameFilter(included, ["ex*"]), replicas=replicas)
 
     source.create_topic("offers", 2)
     source.change(topic_growth(TOPIC, 3))
@@ -116,7 +116,7 @@ def mirror_follows_topics(sandbox: Sandbox) -> None:
         return [topic.name for topic in target.succeed(DescribeMirrorsRequest()).refused_topics]
 
     if target.cluster.size == 1:
-        migration.start_mirror(topics=NameChoice(["excluded"]), replicas=2)
+        migration.start_mirror(topics=NameFilter(["excluded"]), replicas=2)
         sandbox.eventually("the topics that cannot be created", refused_topics, ["excluded"])
 
 
@@ -148,7 +148,7 @@ def mirror_copies_offsets(sandbox: Sandbox) -> None:
     """Committed offsets follow the source, but not beyond the copy, and not against the consumers of the target."""
     migration = Migration(sandbox)
     source, target = migration.source, migration.target
-    migration.copy_orders(groups=NameChoice(["b*"], ["barred"]))
+    migration.copy_orders(groups=NameFilter(["b*"], ["barred"]))
 
     def check_commit(when: str, at_source: int, promised: int) -> None:
         source.commit("billing", ORDERS, at_source, "text")

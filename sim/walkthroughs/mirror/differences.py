@@ -8,7 +8,7 @@ from odradek.core.controller.state.image import TOPIC_RESOURCE
 from odradek.core.features.mirroring.client.comparison import Verification
 from odradek.core.features.mirroring.client.machine import Mirror
 from odradek.core.features.mirroring.client.promotion import Promotion, PromotionPlan
-from odradek.core.features.mirroring.client.state import MirrorPlan, NameChoice
+from odradek.core.features.mirroring.client.state import MirrorPlan, NameFilter
 from odradek.core.records.build import Record, build
 from odradek.core.wire.commits import OffsetFetchRequest
 from odradek.core.wire.offsets import OffsetForLeaderEpochRequest
@@ -131,7 +131,7 @@ def topic_differences_are_judged(sandbox: Sandbox) -> None:
     proxy.delay_ms = SLOW_MS
     sandbox.expect("the differences", sorted(migration.differences()), sorted(promised))
 
-    promotion = Promotion(PromotionPlan(topics=NameChoice(["behind", "shorter"])))
+    promotion = Promotion(PromotionPlan(topics=NameFilter(["behind", "shorter"])))
     took_ms = migration.run(promotion)
     reason = "shorter-0 has records that the source has lost: only --force promotes it (behind-0 also differs)"
     sandbox.expect(
@@ -234,11 +234,11 @@ def group_differences_are_judged(sandbox: Sandbox) -> None:
     )
     source.create_topic("left-out")
     source.commit("elsewhere", ("left-out", 0), 1)
-    migration.copy_orders(topics=NameChoice([TOPIC]), groups=NameChoice([], ["*"]))
+    migration.copy_orders(topics=NameFilter([TOPIC]), groups=NameFilter([], ["*"]))
     sandbox.sleep(ROUND_MS)
     migration.kill_mirrors()
     members = _commit_pairs(migration)
-    narrow = Verification(NameChoice([TOPIC]), NameChoice([], ["*"]), WAIT_MS)
+    narrow = Verification(NameFilter([TOPIC]), NameFilter([], ["*"]), WAIT_MS)
     sandbox.require(
         migration.run(narrow) < 1000 and not narrow.differences,
         f"without groups, verify waits or finds {narrow.differences}",
@@ -277,11 +277,11 @@ def group_differences_are_judged(sandbox: Sandbox) -> None:
         (list(promotion.topics), promotion.earlier, promotion.grown),
         ([TOPIC], [], []),
     )
-    again = migration.promote(topics=NameChoice(["*"]), force=True)
+    again = migration.promote(topics=NameFilter(["*"]), force=True)
     sandbox.expect(
         "the topics of a second promotion", (list(again.topics), again.earlier), ([TOPIC, "restored"], [TOPIC])
     )
-    late = Mirror(MirrorPlan(bytes(16), NameChoice([TOPIC])))
+    late = Mirror(MirrorPlan(bytes(16), NameFilter([TOPIC])))
     sandbox.require(
         migration.run(late) < 1000 and not late.failure, "a mirror of promoted topics does not exit at once"
     )

@@ -8,7 +8,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.client.comparison import Verification
 from odradek.core.features.mirroring.client.interface import NoResponse, ScriptRequest
 from odradek.core.features.mirroring.client.promotion import Promotion, PromotionPlan
-from odradek.core.features.mirroring.client.state import NameChoice
+from odradek.core.features.mirroring.client.state import NameFilter
 from odradek.core.records.build import build
 from odradek.core.wire import mirrors as wire
 from odradek.sim.clients.scripted.requests import topic_growth
@@ -152,7 +152,7 @@ def _check_slow_copy(migration: Migration, proxy: Proxy) -> None:
     topic.append(batches)
     topic.append([], source_start=2)
     topic.promote()
-    mirror = migration.start_mirror(buffer_bytes=100, groups=NameChoice([], ["*"]))
+    mirror = migration.start_mirror(buffer_bytes=100, groups=NameFilter([], ["*"]))
     sandbox.sleep(ROUND_MS)
     migration.await_problem("cannot be copied within delete.retention.ms")
     sandbox.expect("the counted and the logged resets", (mirror.resets, len(warnings_of(mirror))), (3, 3))
@@ -178,7 +178,7 @@ def status_names_each_failure(sandbox: Sandbox) -> None:
     proxy = Proxy()
     migration = Migration(sandbox, target={"nodes": 1}, lane_type=proxy.connect)
     source = migration.source
-    mirror = migration.copy_orders(groups=NameChoice([], ["*"]))
+    mirror = migration.copy_orders(groups=NameFilter([], ["*"]))
     codes = (ERROR, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
     errors = {
         kind: LOST if number in (3, 5) and sandbox.happens() else codes[number % 2]
@@ -240,7 +240,7 @@ def promotion_needs_each_response(sandbox: Sandbox) -> None:
     kinds += [f"target groups {api}" for api in ("ListGroups", "OffsetFetch", "OffsetCommit", "AlterShareGroupOffsets")]
     kinds += ["source promotion Fetch", "target promotion Fetch", "target promotion AlterMirrors"]
     proxy.errors = {**dict.fromkeys(kinds, ErrorCode.INVALID_REQUEST), kinds[0]: LOST}
-    verification = Verification(NameChoice(), NameChoice(), 500)
+    verification = Verification(NameFilter(), NameFilter(), 500)
     took_ms = migration.run(verification)
     sandbox.expect(
         "the failure of verify, and whether it waited",

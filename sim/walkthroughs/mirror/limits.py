@@ -3,7 +3,7 @@
 
 from typing import Any, Final
 
-from odradek.core.features.mirroring.client.state import NameChoice
+from odradek.core.features.mirroring.client.state import NameFilter
 from odradek.core.records.batch import CONTROL_BIT, GZIP, TRANSACTIONAL_BIT
 from odradek.core.records.build import Record, build
 from odradek.core.security.acl import Operation
@@ -96,7 +96,7 @@ def mirror_splits_its_backlog(sandbox: Sandbox) -> None:
     proxy = Proxy()
     migration = Migration(sandbox, target={"nodes": 1}, lane_type=proxy.connect)
     source = migration.source
-    mirror = migration.copy_orders(groups=NameChoice([], ["*"]))
+    mirror = migration.copy_orders(groups=NameFilter([], ["*"]))
     migration.target.cluster.hosts["new1"].pause(1000)
     resumes_ms = sandbox.now_ms + 1000
     for size in (1, 1, 1, *[BATCH_BYTES] * 6):

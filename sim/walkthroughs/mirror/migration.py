@@ -10,7 +10,7 @@ from odradek.core.features.mirroring.client.comparison import Verification
 from odradek.core.features.mirroring.client.interface import ScriptMachine, Side
 from odradek.core.features.mirroring.client.machine import Mirror
 from odradek.core.features.mirroring.client.promotion import Promotion, PromotionPlan
-from odradek.core.features.mirroring.client.state import MirrorPlan, NameChoice
+from odradek.core.features.mirroring.client.state import MirrorPlan, NameFilter
 from odradek.core.wire import mirrors as wire
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients.mirroring import MirrorLane, MirrorProcess
@@ -110,7 +110,7 @@ class Migration:
 
     def differences(self) -> set[tuple[str, str]]:
         """Run the comparison of `odradek mirror verify`, and return the subject and the kind of each difference."""
-        verification = Verification(NameChoice(), NameChoice(), WAIT_MS)
+        verification = Verification(NameFilter(), NameFilter(), WAIT_MS)
         self.run(verification)
         self.sandbox.expect("the failure of the comparison", verification.failure, "")
         return {(difference.subject, difference.kind.name) for difference in verification.differences}

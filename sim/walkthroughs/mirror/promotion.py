@@ -5,7 +5,7 @@ from typing import Any, Final
 from odradek.core.controller.state.image import TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.client.promotion import Promotion, PromotionPlan
-from odradek.core.features.mirroring.client.state import NameChoice
+from odradek.core.features.mirroring.client.state import NameFilter
 from odradek.core.records.build import build
 from odradek.core.wire import mirrors as wire
 from odradek.core.wire.configs import AlterConfigsRequest
@@ -70,7 +70,7 @@ def promotion_waits(sandbox: Sandbox) -> None:
     migration = Migration(sandbox, target={"nodes": 1})
     source = migration.source
     source.create_topic(PAYMENTS[0])
-    only_orders = NameChoice([TOPIC])
+    only_orders = NameFilter([TOPIC])
     migration.copy_orders(topics=only_orders)
     source.commit("billing", ORDERS, 0)
 
@@ -151,7 +151,7 @@ def promotion_copies_the_rest(sandbox: Sandbox) -> None:
         promised = {(f"topic {TOPIC}", "STALE"), ("group billing", "BEHIND"), ("group tried", "GROUP")}
         sandbox.expect("the differences", migration.differences(), promised)
 
-    promotion = migration.promote(topics=NameChoice([TOPIC]))
+    promotion = migration.promote(topics=NameFilter([TOPIC]))
     sandbox.expect("the first offset after the promotion", target.produce(ORDERS)[0].offset, 10)
     for words in ("no mirror reported", "group tried has offset 9"):
         sandbox.require(words in " ".join(promotion.warnings), f"{promotion.warnings} lack {words!r}")

@@ -10,7 +10,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.client.comparison import Verification
 from odradek.core.features.mirroring.client.interface import ScriptRequest
 from odradek.core.features.mirroring.client.promotion import Promotion, PromotionPlan
-from odradek.core.features.mirroring.client.state import NameChoice
+from odradek.core.features.mirroring.client.state import NameFilter
 from odradek.core.records.batch import CONTROL_BIT
 from odradek.core.records.build import build
 from odradek.core.wire import mirrors as wire
@@ -119,7 +119,7 @@ def promotion_sees_late_changes(sandbox: Sandbox) -> None:
     migration.start_mirror()
     migration.await_copy()
     migration.kill_mirrors()
-    failure = _failure_of(migration, topics=NameChoice(["other"]))
+    failure = _failure_of(migration, topics=NameFilter(["other"]))
     sandbox.expect("the failure for another topic", failure, "no mirrored topic matches")
 
     proxy.rewrite = _one_partition_per_page
@@ -146,7 +146,7 @@ def promotion_sees_late_changes(sandbox: Sandbox) -> None:
 
 
 def _start_verification(migration: Migration, *topics: str) -> Verification:
-    verification = Verification(NameChoice(topics), NameChoice(), WAIT_MS)
+    verification = Verification(NameFilter(topics), NameFilter(), WAIT_MS)
     migration.start(verification)
     return verification
 
@@ -200,7 +200,7 @@ def comparison_survives_deletions(sandbox: Sandbox) -> None:
 
     diverge()
     proxy.delay_ms = 50
-    promotion = Promotion(PromotionPlan(NameChoice([TOPIC]), quiet_ms=0))
+    promotion = Promotion(PromotionPlan(NameFilter([TOPIC]), quiet_ms=0))
     sandbox.require(migration.run(promotion) < WAIT_MS, "promote waits for a difference that cannot go away")
     sandbox.expect("the obstacle", promotion.obstacle and promotion.obstacle.text, promotion.failure)
     proxy.delay_ms = 0

@@ -9,7 +9,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.client.interface import ScriptRequest, Side
 from odradek.core.features.mirroring.client.machine import Mirror
 from odradek.core.features.mirroring.client.promotion import Promotion, PromotionPlan
-from odradek.core.features.mirroring.client.state import NameChoice
+from odradek.core.features.mirroring.client.state import NameFilter
 from odradek.core.wire.configs import DescribeConfigsResponse
 from odradek.sim.walkthroughs.mirror.migration import (
     ORDERS,
@@ -23,7 +23,7 @@ from odradek.sim.walkthroughs.mirror.migration import (
 from odradek.sim.walkthroughs.mirror.proxy import LOST, Proxy, with_fields
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
-NO_GROUPS: Final = NameChoice([], ["*"])
+NO_GROUPS: Final = NameFilter([], ["*"])
 SOURCE_METADATA: Final = "source topics Metadata"
 SETTINGS_CHANGE: Final = "target topics IncrementalAlterConfigs"
 MIN_ISR: Final = "min.insync.replicas"
@@ -152,7 +152,7 @@ def mirror_heeds_the_metadata(sandbox: Sandbox) -> None:
     migration = Migration(sandbox, target={"nodes": 1}, lane_type=proxy.connect)
     migration.source.create_topic(TOPIC, 2)
     migration.source.produce(ORDERS)
-    mirror = migration.start_mirror(topics=NameChoice(["*", "__*"]), groups=NO_GROUPS)
+    mirror = migration.start_mirror(topics=NameFilter(["*", "__*"]), groups=NO_GROUPS)
     migration.await_copy()
     sandbox.expect("the log of the mirror", list(mirror.notices), [("topic orders was created", False)])
 
@@ -182,7 +182,7 @@ def _check_mirror_stays(migration: Migration, proxy: Proxy, mirror: Mirror) -> N
     migration.source.create_topic("payments")
     sandbox.sleep(ROUND_MS)
     migration.run(Promotion(PromotionPlan(force=True)))
-    early = migration.start_mirror(topics=NameChoice(["refunds"]), groups=NO_GROUPS)
+    early = migration.start_mirror(topics=NameFilter(["refunds"]), groups=NO_GROUPS)
     sandbox.sleep(ROUND_MS)
     sandbox.expect("which mirrors have exited", [mirror.ended, early.ended], [False, False])
     proxy.errors.clear()

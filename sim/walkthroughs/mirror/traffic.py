@@ -10,7 +10,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.client.interface import ScriptRequest
 from odradek.core.features.mirroring.client.machine import Mirror
 from odradek.core.features.mirroring.client.promotion import Promotion, PromotionPlan
-from odradek.core.features.mirroring.client.state import NameChoice
+from odradek.core.features.mirroring.client.state import NameFilter
 from odradek.core.records.build import build
 from odradek.sim.walkthroughs.mirror.batches import with_header
 from odradek.sim.walkthroughs.mirror.migration import INTERVAL_MS, ORDERS, ROUND_MS, TOPIC, Migration
@@ -114,7 +114,7 @@ def mirror_sends_only_what_is_needed(sandbox: Sandbox) -> None:
     sandbox.expect("the counted bytes", mirror.copied_bytes, len(source.fetch(ORDERS, 0).records))
     migration.await_copy()
 
-    migration.run(Promotion(PromotionPlan(NameChoice(["other"]), force=True)))
+    migration.run(Promotion(PromotionPlan(NameFilter(["other"]), force=True)))
     sandbox.sleep(ROUND_MS + 500)
     forgotten = [topic.topic for fetch in _fetches(proxy) for topic in fetch.forgotten_topics_data]
     sandbox.expect("the topics that have left the fetch session", forgotten, ["other"])

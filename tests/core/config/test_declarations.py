@@ -12,7 +12,7 @@ from odradek.core.config.values import parse_broker
 from odradek.core.controller.state import level
 from odradek.core.controller.state.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
-from odradek.core.features.mirroring.client.settings import TopicValues, changes_for_copy, left_out
+from odradek.core.features.mirroring.client.settings import TopicSettings, changes_for_copy, left_out
 from tests.core.cluster.test_advice import warned
 from tests.core.controller.controller_bench import Cluster
 from tests.core.controller.test_settings import change, codes, op, replacement, shown
@@ -90,7 +90,7 @@ def test_exactly_the_topic_settings_declare_how_they_are_copied():
 
 
 def test_a_mirror_copies_or_reports_each_setting_that_does_not_name_brokers():
-    source = TopicValues(dict.fromkeys(ACCEPTED, "1"), tuple(ACCEPTED))
+    source = TopicSettings(dict.fromkeys(ACCEPTED, "1"), tuple(ACCEPTED))
     dropped = ACCEPTED.keys() - changes_for_copy(source, 1, None).keys() - set(left_out(source))
     assert dropped == {f"{side}.replication.throttled.replicas" for side in ("leader", "follower")}
 

@@ -7,7 +7,7 @@ from functools import partial
 from pathlib import Path
 
 from odradek.core.features.mirroring.client.comparison import DifferenceKind, Verification
-from odradek.core.features.mirroring.client.state import NameChoice
+from odradek.core.features.mirroring.client.state import NameFilter
 from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.core.wire.transactions import AddPartitionsToTxnRequest, AddPartitionsToTxnTopic
 from odradek.io.cli.shims import tools as shims
@@ -169,7 +169,7 @@ class Scene:
         """Whether a further round of the mirror would change nothing. A group can appear at the target with only some
         of its offsets. `mirror verify` would then repeat its comparison for seconds, and each repetition would count.
         """
-        verification = Verification(NameChoice(), NameChoice(), 120_000)
+        verification = Verification(NameFilter(), NameFilter(), 120_000)
         with Client(self.brokers) as source, Client(self._target) as target:
             drive(verification, source, target)
         pending = {DifferenceKind.STALE, DifferenceKind.BEHIND} & {found.kind for found in verification.differences}

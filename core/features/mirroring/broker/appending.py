@@ -76,7 +76,7 @@ class PartitionAppend:
 
     def step(self, now: Now, out: Out) -> AppendStep:
         """Append batches until the work budget of the turn is used up, but at least one batch or filler (an empty batch
-        that covers a gap in the offsets)."""
+        that covers skipped offsets)."""
         self.broker.scheduler.left -= STEP_WORK
         try:
             leader = self._admitted()
@@ -147,13 +147,13 @@ class PartitionAppend:
             raise Refused(ErrorCode.NOT_ENOUGH_REPLICAS, why)
 
     def _begins_inside(self, end: Offset) -> bool:
-        """Return whether the source's log start offset lies inside the first batch, and that batch leaves no gap after
-        the log end offset `end`."""
+        """Return whether the source's log start offset lies inside the first batch, and that batch skips no offset
+        after the log end offset `end`."""
         first = batches.header_at(self.batches, 0)
         return first is not None and first.base_offset <= end and self.request.source_start < first.next_offset
 
     def _stage(self, leader: Leader, now: Now, out: Out) -> AppendStep:
-        broker, log, turns, view = self.broker, leader.log, self.broker.scheduler, self.batches
+        broker, log, scheduler, view = self.broker, leader.log, self.broker.scheduler, self.batches
         mirrors, stored = broker.metadata.image.mirrors, MIRRORING.of(broker).stored(leader.partition)
         wanted = MIRRORING.of(broker).checkpoints.wanted.get(leader.partition)
         if wanted is not None and not source_epochs.are_same(wanted.source_epochs, stored.source_epochs):
@@ -171,17 +171,17 @@ class PartitionAppend:
                     return AppendStep.DONE
                 segments = len(log.segments)
                 batches.stage(leader, header, batch, now, out)
-                turns.left -= SEGMENT_WORK * (len(log.segments) - segments)
+                scheduler.left -= SEGMENT_WORK * (len(log.segments) - segments)
                 if header.producer_id == ALL_PRODUCERS:
-                    turns.left -= len(log.producers.txns.open)
+                    scheduler.left -= len(log.producers.txns.open)
             self.at += len(batch)
-            turns.left -= BATCH_WORK + len(batch) // BYTES_PER_WORK
-            if turns.left <= 0 and self.at < len(view):
+            scheduler.left -= BATCH_WORK + len(batch) // BYTES_PER_WORK
+            if scheduler.left <= 0 and self.at < len(view):
                 return AppendStep.TURN_OVER
         if view and not self.at:
             raise Refused(ErrorCode.CORRUPT_MESSAGE, f"{len(view)} bytes are not a complete batch")
         if self.at == len(view):
-            batches.check_gap(log.end, self.request.fill_to)
+            batches.check_skipped_offsets(log.end, self.request.fill_to)
             if self._reaches(leader, self.request.fill_to, now, out):
                 batches.fill(leader, self.request.fill_to, now, out)
         return AppendStep.DONE
@@ -190,7 +190,7 @@ class PartitionAppend:
         """Return whether this append may go on with a batch whose base offset is `offset`.
 
         One append covers at most 2^31 offsets, which is what a segment file holds. If `offset` lies beyond that, this
-        method fills the gap up to the limit with empty batches and returns False. The mirror then sends its batches
+        method fills the offsets up to the limit with empty batches and returns False. The mirror then sends its batches
         again.
         """
         last = self.request.expected_end + FILLER_OFFSETS_MAX
@@ -208,11 +208,11 @@ class PartitionAppend:
         records that this cluster may issue a producer id that was copied.
         """
         mirrored = MIRRORING.of(self.broker)
-        checkpoint, its_epoch = mirrored.checkpoint(leader), max(NO_EPOCH, header.leader_epoch)
+        checkpoint, batch_epoch = mirrored.checkpoint(leader), max(NO_EPOCH, header.leader_epoch)
         checkpoint.shares_ids |= collides
-        if its_epoch != epoch:
+        if batch_epoch != epoch:
             stored = mirrored.stored(leader.partition).source_epochs
-            checkpoint.source_epochs = source_epochs.extended(stored, leader, its_epoch)
+            checkpoint.source_epochs = source_epochs.extended(stored, leader, batch_epoch)
         mirrored.checkpoints.want(checkpoint, now)
 
     def _set_position(self) -> None:

@@ -1,7 +1,7 @@
 """This module checks the batches of another cluster, and adds them to a log with the local leader's epoch.
 
-A gap between offsets is closed with fillers, which are batches without records. The records of a batch are never
-parsed.
+Offsets that the source skips are covered by fillers, which are batches without records. The records of a batch are
+never parsed.
 
 Invariant: a batch keeps its offsets, its producer and the bytes of its records. No batch enters the log with a delete
 horizon: a follower would take that for a deletion that it has missed, and empty its log.
@@ -21,8 +21,8 @@ from odradek.core.wire.mirrors import OFFSET_MAX
 
 MAGIC_AT: Final = 16
 
-GAP_MAX: Final = 1 << 40
-"""The largest gap between the offsets of two mirrored batches that is accepted. Closing such a gap takes 512 empty
+SKIPPED_OFFSETS_MAX: Final = 1 << 40
+"""The most offsets that may be skipped between two mirrored batches. Covering that many takes 512 empty
 filler batches, each with its own segment file and append."""
 
 
@@ -59,13 +59,13 @@ def check(header: Header, batch: memoryview, end: Offset) -> None:
     if header.base_offset < end and header.count:
         why = f"the batch of offsets {header.base_offset} to {header.last_offset} begins before the end, {end}"
         raise Refused(ErrorCode.OFFSET_OUT_OF_RANGE, why)
-    check_gap(end, header.base_offset)
+    check_skipped_offsets(end, header.base_offset)
 
 
-def check_gap(end: Offset, first: Offset) -> None:
-    """Raise `Refused` if the gap from the log end offset `end` to the offset `first` would need too many empty filler
+def check_skipped_offsets(end: Offset, first: Offset) -> None:
+    """Raise `Refused` if the offsets from the log end offset `end` to `first` would need too many empty filler
     batches."""
-    if first - end > GAP_MAX:
+    if first - end > SKIPPED_OFFSETS_MAX:
         raise Refused(ErrorCode.OFFSET_OUT_OF_RANGE, f"the gap from offset {end} to {first} is too large")
 
 
@@ -74,9 +74,8 @@ def _damaged(header: Header, why: str) -> Refused:
 
 
 def stage(leader: Leader, header: Header, batch: memoryview, now: Now, out: Out) -> None:
-    """Queue a validated batch for appending to the leader's log, preceded by empty filler batches if it leaves a gap in
-    the offsets. No truncation of the log may be in progress (`Log.steady`). Call `Log.write_staged` after the last
-    batch."""
+    """Queue a validated batch for appending to the leader's log, preceded by empty filler batches if it skips offsets.
+    No truncation of the log may be in progress (`Log.steady`). Call `Log.write_staged` after the last batch."""
     log = leader.log
     if header.base_offset != log.end:
         if header.base_offset < log.end:

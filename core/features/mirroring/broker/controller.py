@@ -111,9 +111,9 @@ class MirrorDecision:
             raise Refused(ErrorCode.INCONSISTENT_TOPIC_ID, why)
         if bytes(known.owner) != bytes(change.owner):
             _check_generation(known, change, optional=True)
-            self._hand_over(topic.topic_id, change)
+            self._begin_generation(topic.topic_id, change)
 
-    def _hand_over(self, topic_id: bytes, change: w.MirrorChange) -> None:
+    def _begin_generation(self, topic_id: bytes, change: w.MirrorChange) -> None:
         self.generation += 1
         self._change(
             change.name,
@@ -143,7 +143,7 @@ class MirrorDecision:
             if result.error_code:
                 errors[change.name] = Refused(received_code(result.error_code), result.error_message)
                 continue
-            self._hand_over(result.topic_id, change)
+            self._begin_generation(result.topic_id, change)
             self.records += [
                 MirrorPartitionRecord(
                     topic_id=result.topic_id, partition_index=start.partition_index, start_offset=start.start_offset

@@ -35,7 +35,7 @@ class NamedPartition(NamedTuple):
         return f"{self.topic}-{self.partition}"
 
 
-class SeenTopic(NamedTuple):
+class TopicMetadata(NamedTuple):
     """The metadata of a topic in one cluster."""
 
     id: TopicId
@@ -46,14 +46,14 @@ class SeenTopic(NamedTuple):
     """The leader and the leader epoch of each partition."""
 
 
-class SeenCluster:
+class ClusterMetadata:
     """The newest metadata of the source cluster or of the target cluster."""
 
     def __init__(self, side: Side) -> None:
         self.side = side
         self.id = ""
         self.brokers: dict[int, Address] = {}
-        self.topics: dict[str, SeenTopic] = {}
+        self.topics: dict[str, TopicMetadata] = {}
         self._failures = 0
 
     def at(self, node: int, lane: str, body: Any, **options: Any) -> ScriptRequest:
@@ -111,11 +111,11 @@ class SeenCluster:
         return grouped
 
 
-def _seen(topic: MetadataResponseTopic) -> SeenTopic:
+def _seen(topic: MetadataResponseTopic) -> TopicMetadata:
     leaders = {
         partition.partition_index: (partition.leader_id, partition.leader_epoch) for partition in topic.partitions
     }
-    return SeenTopic(
+    return TopicMetadata(
         topic.topic_id or NO_TOPIC_ID,
         topic.is_internal,
         max(1, min(len(partition.replica_nodes) for partition in topic.partitions)),

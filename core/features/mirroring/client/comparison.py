@@ -11,13 +11,13 @@ from enum import Enum
 from typing import NamedTuple
 
 from odradek.core.features.mirroring.client import settings
-from odradek.core.features.mirroring.client.clusters import NamedPartition, SeenCluster
-from odradek.core.features.mirroring.client.flow import DIFFERS
-from odradek.core.features.mirroring.client.groups import SeenGroup, next_offset, offsets_to_write, read_groups
+from odradek.core.features.mirroring.client.clusters import ClusterMetadata, NamedPartition
+from odradek.core.features.mirroring.client.flow import DIVERGENCE_ADVICE
+from odradek.core.features.mirroring.client.groups import GroupWithOffsets, next_offset, offsets_to_write, read_groups
 from odradek.core.features.mirroring.client.interface import RetriableMirrorError, Script, ScriptMachine, Side
 from odradek.core.features.mirroring.client.last_batches import compare_ends
 from odradek.core.features.mirroring.client.positions import SourceLog, read_logs
-from odradek.core.features.mirroring.client.state import NameChoice
+from odradek.core.features.mirroring.client.state import NameFilter
 from odradek.core.features.mirroring.client.topics import describe_at, is_internal, mismatch
 from odradek.core.types import MS, Offset, batched
 from odradek.core.wire import mirrors as wire
@@ -72,12 +72,12 @@ class ComparingMachine(ScriptMachine):
     the clusters cannot be read.
     """
 
-    def __init__(self, topic_choice: NameChoice, group_choice: NameChoice) -> None:
+    def __init__(self, topic_filter: NameFilter, group_filter: NameFilter) -> None:
         super().__init__()
-        self.source = SeenCluster(Side.SOURCE)
-        self.target = SeenCluster(Side.TARGET)
-        self.topic_choice = topic_choice
-        self.group_choice = group_choice
+        self.source = ClusterMetadata(Side.SOURCE)
+        self.target = ClusterMetadata(Side.TARGET)
+        self.topic_filter = topic_filter
+        self.group_filter = group_filter
         self.topics: dict[str, wire.DescribedMirror] = {}
         """The chosen topics that are or were mirrored."""
         self.statuses: dict[NamedPartition, wire.MirrorStatus] = {}
@@ -126,16 +126,20 @@ class ComparingMachine(ScriptMachine):
                     found[partition] = log
         return found
 
-    def read_offsets(self, cluster: SeenCluster, ends: Mapping[NamedPartition, Offset]) -> Script[dict[str, SeenGroup]]:
+    def read_offsets(
+        self, cluster: ClusterMetadata, ends: Mapping[NamedPartition, Offset]
+    ) -> Script[dict[str, GroupWithOffsets]]:
         """The chosen groups of one side, with their offsets in these partitions only."""
-        if "*" in self.group_choice.excluded:
+        if "*" in self.group_filter.excluded:
             return {}
-        survey = yield from read_groups(cluster, self.group_choice.has)
+        survey = yield from read_groups(cluster, self.group_filter.has)
         if survey.failures:
             raise RetriableMirrorError(survey.failures[0])
         return {
             name: group._replace(
-                marks={partition: mark for partition, mark in group.marks.items() if partition in ends},
+                offsets={
+                    partition: group_offset for partition, group_offset in group.offsets.items() if partition in ends
+                },
                 unstable=[partition for partition in group.unstable if partition in ends],
             )
             for name, group in survey.groups.items()
@@ -170,7 +174,10 @@ class ComparingMachine(ScriptMachine):
         if compared.unreadable:
             raise RetriableMirrorError(next(iter(compared.unreadable.values())))
         for partition in compared.differing:
-            text = f"{partition} has another record at offset {committed[partition] - 1} than the source: {DIFFERS}"
+            text = (
+                f"{partition} has another record at offset {committed[partition] - 1} "
+                f"than the source: {DIVERGENCE_ADVICE}"
+            )
             found.append(Difference(DifferenceKind.DIVERGED, str(partition), text))
         found += yield from self._compare_settings(names)
         copies = yield from self.read_offsets(self.target, ends)
@@ -178,7 +185,7 @@ class ComparingMachine(ScriptMachine):
         for name in originals | copies:
             found += _compare_group(name, originals.get(name), copies.get(name), ends)
         chosen = [name for name, topic in self.source.topics.items() if not is_internal(name, topic)]
-        if left := [name for name in chosen if self.topic_choice.has(name) and name not in self.topics]:
+        if left := [name for name in chosen if self.topic_filter.has(name) and name not in self.topics]:
             text = f"these topics of the source were not mirrored: {', '.join(left)}"
             found.append(Difference(DifferenceKind.NOT_COPIED, "topics", text))
         return found
@@ -193,9 +200,11 @@ class ComparingMachine(ScriptMachine):
         if copy.num_partitions < count:
             yield Difference(DifferenceKind.STALE, subject, text)
         elif copy.num_partitions > count:
-            yield Difference(DifferenceKind.DIVERGED, subject, f"{text}: {DIFFERS}")
+            yield Difference(DifferenceKind.DIVERGED, subject, f"{text}: {DIVERGENCE_ADVICE}")
 
-    def read_settings(self, names: list[str]) -> Script[dict[str, tuple[settings.TopicValues, settings.TopicValues]]]:
+    def read_settings(
+        self, names: list[str]
+    ) -> Script[dict[str, tuple[settings.TopicSettings, settings.TopicSettings]]]:
         """The settings of each topic at the source and at the target."""
         copies = yield from settings.read_values(self.target, LANE, names)
         originals = yield from settings.read_values(self.source, LANE, names)
@@ -215,12 +224,17 @@ class ComparingMachine(ScriptMachine):
             subject, replicas = f"topic {name}", self.target.topics[name].replicas
             stale = settings.changes_for_copy(original, replicas, copy)
             if settings.lowers_min_isr(stale, copy):
-                del stale[settings.ISR_MIN]  # The target's rules for topics may keep the higher value for good.
-            for key in dict.fromkeys([*stale, *original.own, settings.ISR_MIN]):
-                there, here = original.values.get(key), copy.values.get(key)
-                if key in stale or not (there is None or settings.is_same(here, there) or "throttled" in key):
+                del stale[settings.MIN_ISR]  # The target's rules for topics may keep the higher value for good.
+            for key in dict.fromkeys([*stale, *original.own, settings.MIN_ISR]):
+                source_value, target_value = original.values.get(key), copy.values.get(key)
+                if key in stale or not (
+                    source_value is None or settings.is_same(target_value, source_value) or "throttled" in key
+                ):
                     kind = DifferenceKind.STALE if key in stale else DifferenceKind.NOT_COPIED
-                    text = f"{subject} has {key}={there} at the source, and {here or 'no value'} at the target"
+                    text = (
+                        f"{subject} has {key}={source_value} at the source, "
+                        f"and {target_value or 'no value'} at the target"
+                    )
                     found.append(Difference(kind, subject, text))
             if "compact" not in original.values.get("cleanup.policy", "compact"):
                 found += self._compacted_copies(name)
@@ -255,17 +269,20 @@ def _compare_log(partition: NamedPartition, log: SourceLog, copy: wire.MirrorSta
         yield difference(DifferenceKind.DIVERGED, "has records that the source has lost: only --force promotes it")
         return
     if start > log.start:
-        text = f"lacks the offsets {log.start} to {start - 1}, which the source has: {DIFFERS}"
+        text = f"lacks the offsets {log.start} to {start - 1}, which the source has: {DIVERGENCE_ADVICE}"
         yield difference(DifferenceKind.HEAD_MISSING, text)
     if log.high_watermark > copy.high_watermark:
         why = copy.problem or "stop the producers of the source, and let the mirror run"
         lag = log.high_watermark - max(log.start, copy.high_watermark)
         yield difference(DifferenceKind.BEHIND, f"is {lag:,} offsets behind: {why}")
-    elif log.stable < log.high_watermark:
-        text = f"has an open transaction at the source, from offset {log.stable}: wait until it ends"
+    elif log.last_stable_offset < log.high_watermark:
+        text = f"has an open transaction at the source, from offset {log.last_stable_offset}: wait until it ends"
         yield difference(DifferenceKind.BEHIND, text)
-    elif copy.last_stable_offset < log.stable and start >= log.start:
-        text = f"has an open transaction from offset {copy.last_stable_offset}, which the source has ended: {DIFFERS}"
+    elif copy.last_stable_offset < log.last_stable_offset and start >= log.start:
+        text = (
+            f"has an open transaction from offset {copy.last_stable_offset}, "
+            f"which the source has ended: {DIVERGENCE_ADVICE}"
+        )
         yield difference(DifferenceKind.DIVERGED, text)
     if start < log.start:
         text = f"still has the offsets {start} to {log.start - 1}, which the source has deleted"
@@ -273,27 +290,32 @@ def _compare_log(partition: NamedPartition, log: SourceLog, copy: wire.MirrorSta
 
 
 def _compare_group(
-    name: str, original: SeenGroup | None, copy: SeenGroup | None, ends: Mapping[NamedPartition, Offset]
+    name: str, original: GroupWithOffsets | None, copy: GroupWithOffsets | None, ends: Mapping[NamedPartition, Offset]
 ) -> Iterator[Difference]:
     """Compare the committed offsets of one group at the source (`original`) and at the target (`copy`). Yields at most
     one difference of each kind, which names the partitions."""
-    there = {} if original is None else original.marks
-    here = {} if copy is None else copy.marks
+    at_source = {} if original is None else original.offsets
+    at_target = {} if copy is None else copy.offsets
     writable = {} if original is None or (copy is not None and copy.active) else offsets_to_write(original, copy, ends)
     details: dict[DifferenceKind, list[str]] = {}
-    for partition in there | here:
-        mark, end = there.get(partition), ends[partition]
-        wanted = None if mark is None else next_offset(mark, end)
-        actual = here[partition].offset if partition in here else None
+    for partition in at_source | at_target:
+        group_offset, end = at_source.get(partition), ends[partition]
+        wanted = None if group_offset is None else next_offset(group_offset, end)
+        actual = at_target[partition].offset if partition in at_target else None
         if wanted != actual:
             waits = partition in writable or (wanted is not None and wanted > end)
-            offsets = ["no offset" if offset is None else f"offset {offset}" for offset in (actual, wanted)]
-            text = f"{offsets[0]} of {partition} at the target, and {offsets[1]} at the source"
+            offset_texts = ["no offset" if offset is None else f"offset {offset}" for offset in (actual, wanted)]
+            text = f"{offset_texts[0]} of {partition} at the target, and {offset_texts[1]} at the source"
             details.setdefault(DifferenceKind.BEHIND if waits else DifferenceKind.GROUP, []).append(text)
-        elif mark is not None and 0 < mark.lag < end - mark.offset:
-            text = f"finished {end - mark.offset - mark.lag:,} records after offset {mark.offset} of {partition}"
+        elif group_offset is not None and 0 < group_offset.lag < end - group_offset.offset:
+            finished = end - group_offset.offset - group_offset.lag
+            text = f"finished {finished:,} records after offset {group_offset.offset} of {partition}"
             details.setdefault(DifferenceKind.NOT_COPIED, []).append(f"{text}, which it gets again at the target")
-        elif mark is not None and partition not in writable and mark.metadata != here[partition].metadata:
+        elif (
+            group_offset is not None
+            and partition not in writable
+            and group_offset.metadata != at_target[partition].metadata
+        ):
             details.setdefault(DifferenceKind.NOT_COPIED, []).append(f"other metadata with its offset of {partition}")
     for kind, texts in details.items():
         advice = ": move it with odradek group reset-offsets" if kind is DifferenceKind.GROUP else ""
@@ -308,7 +330,7 @@ def _next_round_removes(difference: Difference) -> bool:
 class Verification(ComparingMachine):
     """One comparison of the topics that are being mirrored.  When it has ended, it has `differences` or a `failure`."""
 
-    def __init__(self, topics: NameChoice, groups: NameChoice, timeout_ms: int) -> None:
+    def __init__(self, topics: NameFilter, groups: NameFilter, timeout_ms: int) -> None:
         super().__init__(topics, groups)
         self.differences: list[Difference] = []
         self.failure = ""
@@ -324,7 +346,7 @@ class Verification(ComparingMachine):
                 self.topics = {
                     name: mirror
                     for name, mirror in described.items()
-                    if self.topic_choice.has(name) and mirror.source_cluster_id == self.source.id
+                    if self.topic_filter.has(name) and mirror.source_cluster_id == self.source.id
                 }
                 names = [name for name, mirror in self.topics.items() if mirror.state == wire.MIRRORING]
                 self.differences = (yield from self.compare(names)) if names else []

@@ -15,7 +15,7 @@ from odradek.core.features.mirroring.client.clusters import NO_LEADER, NamedPart
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, LENGTH_OVERHEAD, MAGIC
 from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_TIMESTAMP, Instant, Offset, TopicId, WallMs
 
-_outline = Struct(">qiib6xi30xi").unpack_from
+_header_fields = Struct(">qiib6xi30xi").unpack_from
 """Reads from a batch header the base offset, length, leader epoch, magic, last offset delta and record count."""
 
 MAGIC_AT = 16
@@ -30,28 +30,30 @@ class BatchSpan(NamedTuple):
     """The offset after the last batch."""
     epoch: int
     """The leader epoch of the last batch."""
-    inside: Offset
+    straddling_base: Offset
     """The base offset of a batch with records that begins before the fetch offset, or -1."""
-    holes: bool
+    skips_offsets: bool
     """Whether some offset has no record."""
-    fault: str
+    problem: str
     """Why no batch can be used; empty if there is no such problem."""
 
 
 def span_of(data: memoryview, offset: Offset) -> BatchSpan:
     """Find the usable batches in the data that was fetched from `offset`. Only the headers are read."""
     size, at, begin, after = len(data), 0, 0, offset
-    epoch, inside, holes, fault = NO_EPOCH, NO_OFFSET, False, ""
+    epoch, straddling_base, skips_offsets, problem = NO_EPOCH, NO_OFFSET, False, ""
     while size - at > MAGIC_AT:
         if data[at + MAGIC_AT] != MAGIC:
             old = data[at + MAGIC_AT] < MAGIC
-            fault = "the source has records in the format of Kafka 0.10 or older" if old else "the source sent no batch"
+            problem = (
+                "the source has records in the format of Kafka 0.10 or older" if old else "the source sent no batch"
+            )
             break
         if size - at < HEADER_BYTES:
             break
-        base, length, its_epoch, _, delta, count = _outline(data, at)
+        base, length, batch_epoch, _, delta, count = _header_fields(data, at)
         if length < LENGTH_MIN or delta < 0 or (at > begin and base < after):
-            fault = f"the source has a damaged batch after offset {after - 1}"
+            problem = f"the source has a damaged batch after offset {after - 1}"
             break
         if at + LENGTH_OVERHEAD + length > size:
             break
@@ -60,25 +62,26 @@ def span_of(data: memoryview, offset: Offset) -> BatchSpan:
             begin = at
             continue
         if base < offset and count:
-            inside = base
+            straddling_base = base
         if base > after or count <= delta:
-            holes = True
-        after, epoch = base + delta + 1, its_epoch
-    return BatchSpan(begin, at, after, epoch, inside, holes, fault if at == begin else "")
+            skips_offsets = True
+        after, epoch = base + delta + 1, batch_epoch
+    return BatchSpan(begin, at, after, epoch, straddling_base, skips_offsets, problem if at == begin else "")
 
 
 class FetchedFrame:
-    """A Fetch response from the source. It occupies memory until the last `CopyPiece` cut from it is committed or
+    """A Fetch response from the source. It occupies memory until the last `FetchedBatches` cut from it is committed or
     dropped."""
 
-    __slots__ = ("pieces", "size")
+    __slots__ = ("references", "size")
 
     def __init__(self, size: int) -> None:
         self.size = size
-        self.pieces = 0
+        self.references = 0
+        """The number of `FetchedBatches` that refer to this response."""
 
 
-class CopyPiece(NamedTuple):
+class FetchedBatches(NamedTuple):
     """A run of whole fetched batches that advances the copy from the offset `first` to the offset `after`."""
 
     first: Offset
@@ -108,11 +111,12 @@ class TopicCopy:
         self.settings_at: Instant | None = None
         """When the settings of the topic were last compared with the source. Nothing is copied before the first
         comparison."""
-        self.tombstones_ms: int | None = None
+        self.delete_retention_ms: int | None = None
         """The `delete.retention.ms` of the source topic. It applies with any cleanup policy, because the topic may have
         been compacted for a while."""
         self.earlier_retention: EarlierRetention | None = None
-        """The lower value that `tombstones_ms` had, until all partitions have been complete since it was raised."""
+        """The lower value that `delete_retention_ms` had, until all partitions have been complete since it was
+        raised."""
 
     def learn_retention(self, source_ms: int, target_ms: int, now_ms: WallMs) -> None:
         """Record the present `delete.retention.ms` of both clusters.
@@ -120,8 +124,8 @@ class TopicCopy:
         The target gets a higher value only when `earlier_retention` has ended. So its setting tells a new process the
         lowest value that an earlier process has seen, and that may still matter.
         """
-        known_ms = target_ms if self.tombstones_ms is None else self.tombstones_ms
-        self.tombstones_ms = source_ms
+        known_ms = target_ms if self.delete_retention_ms is None else self.delete_retention_ms
+        self.delete_retention_ms = source_ms
         earlier = self.earlier_retention
         if source_ms > known_ms:
             self.earlier_retention = EarlierRetention(min(known_ms, earlier.ms) if earlier else known_ms, now_ms)
@@ -133,9 +137,9 @@ class TopicCopy:
     def lowest_retention_ms(self, since: WallMs) -> int | None:
         """Return the lowest `delete.retention.ms` that the source is known to have had from the time `since` on."""
         earlier = self.earlier_retention
-        if earlier is None or self.tombstones_ms is None or since >= earlier.until:
-            return self.tombstones_ms
-        return min(earlier.ms, self.tombstones_ms)
+        if earlier is None or self.delete_retention_ms is None or since >= earlier.until:
+            return self.delete_retention_ms
+        return min(earlier.ms, self.delete_retention_ms)
 
 
 class PartitionCopy:
@@ -159,10 +163,10 @@ class PartitionCopy:
         """The log start and the high watermark at the target; the offset after all that was fetched."""
         self.epoch = NO_EPOCH
         """The source's leader epoch of the batch before `position`."""
-        self.in_flight: deque[CopyPiece] = deque()
-        """The pieces that were sent to the target, and are not committed yet."""
-        self.waiting: deque[CopyPiece] = deque()
-        """The pieces that were fetched, and are not sent yet."""
+        self.in_flight: deque[FetchedBatches] = deque()
+        """The batches that were sent to the target, and are not committed yet."""
+        self.waiting: deque[FetchedBatches] = deque()
+        """The batches that were fetched, and are not sent yet."""
 
         self.source_start = self.source_end = NO_OFFSET
         self.in_fetch_response = False
@@ -228,7 +232,7 @@ class PartitionCopy:
 
     def misses_deletions(self, now_ms: WallMs) -> bool:
         """Return whether the copy is so far behind that the source may have compacted away a tombstone or a transaction
-        marker for records that the copy has. A gap in the fetched offsets may then hide one.
+        marker for records that the copy has. Offsets that a fetch skips may then hide one.
 
         The source keeps tombstones and markers for `delete.retention.ms`. Only nine tenths of that time are trusted,
         because clocks differ.
@@ -236,8 +240,8 @@ class PartitionCopy:
         kept_ms = self.topic.lowest_retention_ms(self.current_ms)
         return kept_ms is not None and not self.is_empty and now_ms - self.current_ms >= kept_ms - kept_ms // 10
 
-    def committed(self, end: Offset) -> list[CopyPiece]:
-        """Record that the target has committed everything before `end`, and return the pieces that are done."""
+    def committed(self, end: Offset) -> list[FetchedBatches]:
+        """Record that the target has committed everything before `end`, and return the batches that are done."""
         self.copied = max(self.copied, end)
         if self._goal is not None and self._goal[0] <= end:
             self._complete(self._goal[1])
@@ -248,8 +252,8 @@ class PartitionCopy:
 
     def send_again(self, end: Offset) -> int:
         """Queue all batches in flight for sending again, from the offset `end` on. The target's leader took only the
-        batches before `end`, and will refuse the later appends. Returns how many bytes of the oldest `CopyPiece` (run
-        of batches) it took."""
+        batches before `end`, and will refuse the later appends. Returns how many bytes of the oldest `FetchedBatches`
+        it took."""
         self.generation += 1
         head = self.in_flight.popleft()
         taken = span_of(head.data, end).begin
@@ -258,11 +262,11 @@ class PartitionCopy:
         self.in_flight.clear()
         return taken
 
-    def abandon(self) -> list[CopyPiece]:
-        """Stop copying the partition. Returns the in-flight and waiting pieces, which are discarded."""
-        pieces = [*self.in_flight, *self.waiting]
+    def abandon(self) -> list[FetchedBatches]:
+        """Stop copying the partition. Returns the in-flight and waiting batches, which are discarded."""
+        runs = [*self.in_flight, *self.waiting]
         self.in_flight.clear()
         self.waiting.clear()
         self.running, self.in_fetch_response, self._goal = False, False, None
         self.generation += 1
-        return pieces
+        return runs

@@ -28,7 +28,7 @@ WAIT_MS = 500
 BEGIN, EPOCH_MAX = 0, 2**31 - 1
 
 
-class SourceFeed:
+class SourceFetchSession:
     """The fetch session for the running copies whose source partitions one broker leads."""
 
     def __init__(self) -> None:

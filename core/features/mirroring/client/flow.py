@@ -14,8 +14,8 @@ from functools import partial
 
 from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.client.clusters import per_topic
-from odradek.core.features.mirroring.client.copies import CopyPiece, FetchedFrame, PartitionCopy, span_of
-from odradek.core.features.mirroring.client.feed import SourceFeed
+from odradek.core.features.mirroring.client.copies import FetchedBatches, FetchedFrame, PartitionCopy, span_of
+from odradek.core.features.mirroring.client.feed import SourceFetchSession
 from odradek.core.features.mirroring.client.interface import (
     BROKER_WAIT_MS,
     TIMEOUT_MS,
@@ -52,9 +52,11 @@ SESSION_ERRORS = (
     ErrorCode.INVALID_FETCH_SESSION_EPOCH,
     ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR,
 )
-DIFFERS = "delete the topic here with its records to copy it anew, or end the copying for good with promote --force"
+DIVERGENCE_ADVICE = (
+    "delete the topic here with its records to copy it anew, or end the copying for good with promote --force"
+)
 
-Shipped = dict[tuple[str, int], tuple[PartitionCopy, int, Offset, Offset]]
+SentAppends = dict[tuple[str, int], tuple[PartitionCopy, int, Offset, Offset]]
 """For each partition of an append: its copy, the copy's generation, and the offsets before and after the batches."""
 
 
@@ -62,84 +64,98 @@ def next_fetch_at(state: MirrorState) -> Instant | None:
     """Return when the next fetch is due; None if the buffer is half full, or no fetch waits only for its time."""
     if 2 * state.held_bytes >= state.plan.buffer_bytes:
         return None
-    return min([feed.next_at for feed in state.feeds.values() if feed.members and not feed.busy], default=None)
+    return min(
+        [
+            fetch_session.next_at
+            for fetch_session in state.fetch_sessions.values()
+            if fetch_session.members and not fetch_session.busy
+        ],
+        default=None,
+    )
 
 
 def fetch(state: MirrorState) -> None:
     """Send the fetches that are due. Half of the buffer is reserved for their responses."""
     if 2 * state.held_bytes >= state.plan.buffer_bytes:
         return
-    for node, feed in state.feeds.items():
-        if feed.members and not feed.busy and feed.next_at <= state.now.mono:
-            share = min(REQUEST_BYTES_MAX, state.plan.buffer_bytes // 2 // len(state.feeds))
-            request = feed.request(max(1, share), state.now.wall)
+    for node, fetch_session in state.fetch_sessions.items():
+        if fetch_session.members and not fetch_session.busy and fetch_session.next_at <= state.now.mono:
+            share = min(REQUEST_BYTES_MAX, state.plan.buffer_bytes // 2 // len(state.fetch_sessions))
+            request = fetch_session.request(max(1, share), state.now.wall)
             state.send(
-                state.source.at(node, "fetch", request, highest=feed.max_version), partial(_fetched, state, feed)
+                state.source.at(node, "fetch", request, highest=fetch_session.max_version),
+                partial(_fetched, state, fetch_session),
             )
 
 
 def _fetched(
-    state: MirrorState, feed: SourceFeed, request: ScriptRequest, response: FetchResponse | NoResponse
+    state: MirrorState, fetch_session: SourceFetchSession, request: ScriptRequest, response: FetchResponse | NoResponse
 ) -> None:
-    feed.busy, feed.next_at = False, state.now.mono + LINGER_MS * MS
+    fetch_session.busy, fetch_session.next_at = False, state.now.mono + LINGER_MS * MS
     if isinstance(response, NoResponse) or response.error_code:
-        feed.reset_session()
+        fetch_session.reset_session()
         if isinstance(response, NoResponse) or response.error_code not in SESSION_ERRORS:
-            for copy in list(feed.members):
+            for copy in list(fetch_session.members):
                 state.make_idle(copy, f"the source: {response_error(response)}")
         elif response.error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND:  # The broker may have restarted.
-            for copy in [copy for copy in feed.members if state.source.has_one_replica(copy.topic.name)]:
+            for copy in [copy for copy in fetch_session.members if state.source.has_one_replica(copy.topic.name)]:
                 state.make_idle(copy, "")
         return
     if response.throttle_time_ms and not response.responses:
-        feed.reset_session()  # A quota has emptied the response: it does not say that nothing is new.
+        fetch_session.reset_session()  # A quota has emptied the response: it does not say that nothing is new.
         return
     frame = FetchedFrame(
         sum([len(_records(partition)) for topic in response.responses for partition in topic.partitions])
     )
     behind = False
-    for copy, partition_data in feed.current_partitions(response):
-        _take(state, feed, copy, partition_data, frame)
+    for copy, partition_data in fetch_session.current_partitions(response):
+        _take(state, fetch_session, copy, partition_data, frame)
         behind = behind or copy.position < partition_data.high_watermark
-    feed.last_successful_sent_ms = feed.last_sent_ms
-    if frame.pieces:
+    fetch_session.last_successful_sent_ms = fetch_session.last_sent_ms
+    if frame.references:
         state.held_bytes += frame.size
         if behind or frame.size >= SMALL_BYTES:
-            feed.next_at = state.now.mono
+            fetch_session.next_at = state.now.mono
 
 
 def _records(partition: PartitionData) -> memoryview:
-    assert not isinstance(partition.records, tuple), "only a broker's own responses are in pieces"
+    assert not isinstance(partition.records, tuple), "only a broker's own responses are in chunks"
     return memoryview(partition.records or b"")
 
 
 def _take(
-    state: MirrorState, feed: SourceFeed, copy: PartitionCopy, partition: PartitionData, frame: FetchedFrame
+    state: MirrorState,
+    fetch_session: SourceFetchSession,
+    copy: PartitionCopy,
+    partition: PartitionData,
+    frame: FetchedFrame,
 ) -> None:
     if partition.error_code:
         copy.out_of_range = partition.error_code == ErrorCode.OFFSET_OUT_OF_RANGE
         state.make_idle(copy, f"the source: {error_text(partition.error_code)}")
         return
-    copy.confirm(feed.last_successful_sent_ms)
-    copy.update_source_end(partition.high_watermark, feed.last_sent_ms)
+    copy.confirm(fetch_session.last_successful_sent_ms)
+    copy.update_source_end(partition.high_watermark, fetch_session.last_sent_ms)
     copy.source_start = max(copy.source_start, partition.log_start_offset)
     data = _records(partition)
     span = span_of(data, copy.position)
-    if span.fault:
-        state.make_idle(copy, span.fault)
-    elif span.inside != NO_OFFSET and copy.is_empty:
-        copy.reset_to, copy.first_batch = span.inside, (span.inside, copy.fetch_offset)
+    if span.problem:
+        state.make_idle(copy, span.problem)
+    elif span.straddling_base != NO_OFFSET and copy.is_empty:
+        copy.reset_to, copy.first_batch = span.straddling_base, (span.straddling_base, copy.fetch_offset)
         state.make_idle(copy, "")
-    elif span.inside != NO_OFFSET:
-        state.make_idle(copy, f"the source has another batch at offset {span.inside}: {DIFFERS}", halt=True)
-    elif span.holes and copy.misses_deletions(state.now.wall):
+    elif span.straddling_base != NO_OFFSET:
+        state.make_idle(
+            copy, f"the source has another batch at offset {span.straddling_base}: {DIVERGENCE_ADVICE}", halt=True
+        )
+    elif span.skips_offsets and copy.misses_deletions(state.now.wall):
         _copy_anew(state, copy)
     elif span.end > span.begin:
-        copy.waiting.append(CopyPiece(copy.position, span.after, data[span.begin : span.end], frame))
+        copy.waiting.append(FetchedBatches(copy.position, span.after, data[span.begin : span.end], frame))
         copy.position, copy.epoch = span.after, span.epoch
         copy.source_end = max(copy.source_end, span.after)
-        frame.pieces += 1
-        feed.moved(copy)
+        frame.references += 1
+        fetch_session.moved(copy)
         state.queue_of(copy).due[copy] = None
     elif copy.copied >= copy.source_end:
         copy.problem, copy.failures = "", 0
@@ -165,28 +181,28 @@ def append(state: MirrorState) -> None:
     """Send the waiting batches to the target's leaders. A copy without batches sends only its report."""
     for node, queue in state.queues.items():
         while queue.due and queue.in_flight < APPENDS_IN_FLIGHT:
-            shipped: Shipped = {}
+            sent_appends: SentAppends = {}
             entries: list[tuple[str, MirrorAppend]] = []
             budget = REQUEST_BYTES_MAX
             while queue.due and budget > 0 and len(entries) < PARTITIONS_MAX:
                 copy = next(iter(queue.due))
                 del queue.due[copy]
-                first, pieces = copy.sent, []
+                first, runs = copy.sent, []
                 while copy.waiting and budget > 0:
                     copy.in_flight.append(copy.waiting.popleft())
-                    pieces.append(copy.in_flight[-1].data)
-                    budget -= len(pieces[-1])
+                    runs.append(copy.in_flight[-1].data)
+                    budget -= len(runs[-1])
                 if copy.waiting:
                     queue.due[copy] = None
-                shipped[copy.partition] = copy, copy.generation, first, copy.sent
+                sent_appends[copy.partition] = copy, copy.generation, first, copy.sent
                 entry = report(state, copy)
                 entry.expected_end, entry.source_start = first, min(copy.source_start, first)
-                entry.records = tuple(pieces) if pieces else None
+                entry.records = tuple(runs) if runs else None
                 entries.append((copy.partition.topic, entry))
             queue.in_flight += 1
             timeout_ms = TIMEOUT_MS + min(queue.extra_timeout_ms, (REQUEST_BYTES_MAX - budget) // BYTES_PER_MS_MIN)
             request = state.target.at(node, "append", append_request(state, entries), timeout_ms=timeout_ms)
-            state.send(request, partial(_appended, state, queue, shipped, state.now.mono))
+            state.send(request, partial(_appended, state, queue, sent_appends, state.now.mono))
 
 
 def report(state: MirrorState, copy: PartitionCopy) -> MirrorAppend:
@@ -228,7 +244,7 @@ def refusal(response: AppendMirrorsResponse | NoResponse, position: MirrorPositi
 def _appended(
     state: MirrorState,
     queue: TargetQueue,
-    shipped: Shipped,
+    sent_appends: SentAppends,
     sent_at: Instant,
     request: ScriptRequest,
     response: AppendMirrorsResponse | NoResponse,
@@ -237,7 +253,7 @@ def _appended(
     if isinstance(response, NoResponse) and state.now.mono - sent_at >= request.timeout_ms * MS:
         queue.extra_timeout_ms = max(queue.extra_timeout_ms, 3 * request.timeout_ms)
     results = positions(response)
-    for partition, (copy, generation, first, after) in shipped.items():
+    for partition, (copy, generation, first, after) in sent_appends.items():
         if copy.generation != generation:
             continue
         result = results.get(partition)
@@ -249,7 +265,7 @@ def _appended(
         done = copy.committed(end)
         copy.start = result.log_start_offset
         state.copied_offsets += end - first
-        state.copied_bytes += sum([len(piece.data) for piece in done])
+        state.copied_bytes += sum([len(run.data) for run in done])
         state.release(done)
         if end < after:
             state.copied_bytes += copy.send_again(end)

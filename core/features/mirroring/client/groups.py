@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.mirroring.client.clusters import NamedPartition, SeenCluster, per_topic
+from odradek.core.features.mirroring.client.clusters import ClusterMetadata, NamedPartition, per_topic
 from odradek.core.features.mirroring.client.interface import (
     NoResponse,
     RetriableMirrorError,
@@ -43,7 +43,7 @@ partition is skipped. Any other error is reported as a failure of the group, bec
 offset that the share coordinator cannot return now."""
 
 
-class GroupMark(NamedTuple):
+class GroupOffset(NamedTuple):
     """The position at which a group continues in one partition."""
 
     offset: Offset
@@ -55,17 +55,17 @@ class GroupMark(NamedTuple):
     """In a share group, how many records from `offset` on are not finished; -1 if that is not known."""
 
 
-def next_offset(mark: GroupMark, end: Offset) -> Offset:
-    """Return the offset at which a group continues in a partition. `mark` is its position as read from the cluster, and
-    `end` an offset that the log had reached before that read.
+def next_offset(group_offset: GroupOffset, end: Offset) -> Offset:
+    """Return the offset at which a group continues in a partition. `group_offset` is its position as read from the
+    cluster, and `end` an offset that the log had reached before that read.
 
     Kafka's stored start offset of a share group can be one write behind. If the reported lag is 0, all records are
     finished, so the group continues at `end` or later.
     """
-    return max(mark.offset, end) if mark.lag == 0 else mark.offset
+    return max(group_offset.offset, end) if group_offset.lag == 0 else group_offset.offset
 
 
-class SeenGroup(NamedTuple):
+class GroupWithOffsets(NamedTuple):
     """A consumer group or share group with its offsets, as one cluster reported it."""
 
     node: int
@@ -73,9 +73,9 @@ class SeenGroup(NamedTuple):
     share: bool
     active: bool
     """Whether the group has members now."""
-    joined: bool
+    has_had_members: bool
     """Whether this is a consumer group that has, or once had, members."""
-    marks: dict[NamedPartition, GroupMark]
+    offsets: dict[NamedPartition, GroupOffset]
     unstable: list[NamedPartition]
     """The partitions with an offset in an open transaction."""
 
@@ -84,11 +84,11 @@ class GroupSurvey(NamedTuple):
     """The groups found in one cluster. `failures` explains each group, or broker's list of groups, that could not be
     read."""
 
-    groups: dict[str, SeenGroup]
+    groups: dict[str, GroupWithOffsets]
     failures: list[str]
 
 
-def read_groups(cluster: SeenCluster, chosen: Callable[[str], bool]) -> Script[GroupSurvey]:
+def read_groups(cluster: ClusterMetadata, chosen: Callable[[str], bool]) -> Script[GroupSurvey]:
     """Read the groups that `chosen` accepts, with their offsets. Each broker lists the groups that it coordinates."""
     survey, nodes = GroupSurvey({}, []), sorted(cluster.brokers)
     lists = yield from send_requests([cluster.at(node, LANE, ListGroupsRequest()) for node in nodes])
@@ -96,24 +96,26 @@ def read_groups(cluster: SeenCluster, chosen: Callable[[str], bool]) -> Script[G
         if why := response_error(response):
             survey.failures.append(f"the groups of broker {node} of the {cluster.side.value} cannot be listed: {why}")
             continue
-        here = {group.group_id: _listed(node, group) for group in response.groups if chosen(group.group_id)}
+        at_node = {group.group_id: _listed(node, group) for group in response.groups if chosen(group.group_id)}
         failures: dict[str, str] = {}
         for share, read in ((False, _read_commits), (True, _read_starts)):
-            for names in batched([name for name in here if here[name].share == share], GROUPS_AT_ONCE):
-                failures |= yield from read(cluster, node, {name: here[name] for name in names})
-        survey.groups.update({name: group for name, group in here.items() if name not in failures})
+            for names in batched([name for name in at_node if at_node[name].share == share], GROUPS_AT_ONCE):
+                failures |= yield from read(cluster, node, {name: at_node[name] for name in names})
+        survey.groups.update({name: group for name, group in at_node.items() if name not in failures})
         survey.failures.extend(f"group {name} of the {cluster.side.value}: {why}" for name, why in failures.items())
     return survey
 
 
-def _listed(node: int, listed: ListedGroup) -> SeenGroup:
+def _listed(node: int, listed: ListedGroup) -> GroupWithOffsets:
     share = SHARE in (listed.group_type.lower(), listed.protocol_type)
-    return SeenGroup(
+    return GroupWithOffsets(
         node, share, listed.group_state not in IDLE_STATES, bool(listed.protocol_type) and not share, {}, []
     )
 
 
-def _read_commits(cluster: SeenCluster, node: int, groups: Mapping[str, SeenGroup]) -> Script[dict[str, str]]:
+def _read_commits(
+    cluster: ClusterMetadata, node: int, groups: Mapping[str, GroupWithOffsets]
+) -> Script[dict[str, str]]:
     wanted = tuple([commits.OffsetFetchRequestGroup(group_id=name, topics=None) for name in groups])
     request = commits.OffsetFetchRequest(groups=wanted, require_stable=True)
     (response,) = yield [cluster.at(node, LANE, request, lowest=MANY_GROUPS, highest=BY_NAME)]
@@ -135,12 +137,14 @@ def _read_commits(cluster: SeenCluster, node: int, groups: Mapping[str, SeenGrou
                 if entry.error_code == ErrorCode.UNSTABLE_OFFSET_COMMIT:
                     groups[name].unstable.append(partition)
                 elif not entry.error_code and entry.committed_offset >= 0:
-                    mark = GroupMark(entry.committed_offset, entry.metadata or "", entry.committed_leader_epoch)
-                    groups[name].marks[partition] = mark
+                    group_offset = GroupOffset(
+                        entry.committed_offset, entry.metadata or "", entry.committed_leader_epoch
+                    )
+                    groups[name].offsets[partition] = group_offset
     return failures
 
 
-def _read_starts(cluster: SeenCluster, node: int, groups: Mapping[str, SeenGroup]) -> Script[dict[str, str]]:
+def _read_starts(cluster: ClusterMetadata, node: int, groups: Mapping[str, GroupWithOffsets]) -> Script[dict[str, str]]:
     wanted = tuple([share_offsets.DescribeShareGroupOffsetsRequestGroup(group_id=name) for name in groups])
     (response,) = yield [cluster.at(node, LANE, share_offsets.DescribeShareGroupOffsetsRequest(groups=wanted))]
     if why := response_error(response):
@@ -151,33 +155,38 @@ def _read_starts(cluster: SeenCluster, node: int, groups: Mapping[str, SeenGroup
             for entry in topic.partitions:
                 if not entry.error_code and entry.start_offset >= 0:
                     partition = NamedPartition(topic.topic_name, entry.partition_index)
-                    groups[described.group_id].marks[partition] = GroupMark(entry.start_offset, lag=entry.lag)
+                    groups[described.group_id].offsets[partition] = GroupOffset(entry.start_offset, lag=entry.lag)
                 elif entry.error_code and entry.error_code not in NOT_SEEN:
                     failures[described.group_id] = error_text(entry.error_code, entry.error_message)
     return failures
 
 
 def offsets_to_write(
-    there: SeenGroup, here: SeenGroup | None, copied: Mapping[NamedPartition, Offset], *, renew: bool = False
-) -> dict[NamedPartition, GroupMark]:
-    """Return the offsets that must be written at the target, for a group that is `there` at the source and `here` at
-    the target.
+    at_source: GroupWithOffsets,
+    at_target: GroupWithOffsets | None,
+    copied: Mapping[NamedPartition, Offset],
+    *,
+    renew: bool = False,
+) -> dict[NamedPartition, GroupOffset]:
+    """Return the offsets that must be written at the target, given the state of a group in each cluster.
 
-    `copied` has the high watermark of each partition that is mirrored now, from before `there` was read.  With `renew`,
-    committed offsets that are equal are written too, because their retention counts from the last commit.
+    `copied` has the high watermark of each partition that is mirrored now, from before `at_source` was read.  With
+    `renew`, committed offsets that are equal are written too, because their retention counts from the last commit.
     """
     to_write = {}
-    for partition, mark in there.marks.items():
+    for partition, group_offset in at_source.offsets.items():
         if partition not in copied:
             continue
-        wanted = GroupMark(min(next_offset(mark, copied[partition]), copied[partition]), mark.metadata)
-        old = None if here is None else here.marks.get(partition)
-        if here is None or old is None or old.offset < wanted.offset:
+        wanted = GroupOffset(
+            min(next_offset(group_offset, copied[partition]), copied[partition]), group_offset.metadata
+        )
+        old = None if at_target is None else at_target.offsets.get(partition)
+        if at_target is None or old is None or old.offset < wanted.offset:
             to_write[partition] = wanted
         elif (old.offset, old.metadata) == (wanted.offset, wanted.metadata):
-            if renew and not (there.share or here.active):
+            if renew and not (at_source.share or at_target.active):
                 to_write[partition] = wanted
-        elif mark.offset <= old.offset and not here.joined and old.epoch == NO_EPOCH:
+        elif group_offset.offset <= old.offset and not at_target.has_had_members and old.epoch == NO_EPOCH:
             to_write[partition] = wanted  # The group was reset at the source, and the offset here is an earlier copy.
     return to_write
 
@@ -192,27 +201,27 @@ class GroupsCopied(NamedTuple):
 
 
 def write_groups(
-    target: SeenCluster,
-    there: Mapping[str, SeenGroup],
-    here: Mapping[str, SeenGroup],
+    target: ClusterMetadata,
+    at_source: Mapping[str, GroupWithOffsets],
+    at_target: Mapping[str, GroupWithOffsets],
     copied: Mapping[NamedPartition, Offset],
     *,
     renew: bool = False,
 ) -> Script[GroupsCopied]:
-    """Write the offsets of the source's groups (`there`) at the target, as `offsets_to_write` selects them. Raises
+    """Write the offsets of the source's groups (`at_source`) at the target, as `offsets_to_write` selects them. Raises
     `RetriableMirrorError`."""
     result = GroupsCopied([], [], [])
-    marks = {
+    offsets = {
         name: some
-        for name, group in there.items()
-        if (some := offsets_to_write(group, here.get(name), copied, renew=renew))
+        for name, group in at_source.items()
+        if (some := offsets_to_write(group, at_target.get(name), copied, renew=renew))
     }
-    result.busy.extend(name for name in marks if name in here and here[name].active)
-    for names in batched([name for name in marks if name not in result.busy], GROUPS_AT_ONCE):
-        nodes = yield from _coordinators(target, names, here)
-        requests = [_write_request(target, nodes[name], name, there[name].share, marks[name]) for name in names]
+    result.busy.extend(name for name in offsets if name in at_target and at_target[name].active)
+    for names in batched([name for name in offsets if name not in result.busy], GROUPS_AT_ONCE):
+        nodes = yield from _coordinators(target, names, at_target)
+        requests = [_write_request(target, nodes[name], name, at_source[name].share, offsets[name]) for name in names]
         for name, response in zip(names, (yield requests), strict=True):
-            code, why = _outcome(response, there[name].share)
+            code, why = _outcome(response, at_source[name].share)
             if code in HAS_MEMBERS:
                 result.busy.append(name)
             elif why:
@@ -222,8 +231,10 @@ def write_groups(
     return result
 
 
-def _coordinators(target: SeenCluster, names: Sequence[str], here: Mapping[str, SeenGroup]) -> Script[dict[str, int]]:
-    nodes = {name: here[name].node for name in names if name in here}
+def _coordinators(
+    target: ClusterMetadata, names: Sequence[str], at_target: Mapping[str, GroupWithOffsets]
+) -> Script[dict[str, int]]:
+    nodes = {name: at_target[name].node for name in names if name in at_target}
     if unknown := tuple([name for name in names if name not in nodes]):
         response = yield from send_request(
             target.anywhere(LANE, FindCoordinatorRequest(coordinator_keys=unknown), lowest=4)
@@ -237,19 +248,19 @@ def _coordinators(target: SeenCluster, names: Sequence[str], here: Mapping[str, 
 
 
 def _write_request(
-    target: SeenCluster, node: int, name: str, share: bool, marks: Mapping[NamedPartition, GroupMark]
+    target: ClusterMetadata, node: int, name: str, share: bool, offsets: Mapping[NamedPartition, GroupOffset]
 ) -> ScriptRequest:
     if share:
         start = share_offsets.AlterShareGroupOffsetsRequestPartition
         starts = per_topic(
-            (at.topic, start(partition_index=at.partition, start_offset=it.offset)) for at, it in marks.items()
+            (at.topic, start(partition_index=at.partition, start_offset=it.offset)) for at, it in offsets.items()
         )
         named = [share_offsets.AlterShareGroupOffsetsRequestTopic(topic_name=n, partitions=some) for n, some in starts]
         return target.at(node, LANE, share_offsets.AlterShareGroupOffsetsRequest(group_id=name, topics=tuple(named)))
     entry = commits.OffsetCommitRequestPartition
     entries = per_topic(
         (at.topic, entry(partition_index=at.partition, committed_offset=it.offset, committed_metadata=it.metadata))
-        for at, it in marks.items()
+        for at, it in offsets.items()
     )
     topics = tuple([commits.OffsetCommitRequestTopic(name=topic, partitions=some) for topic, some in entries])
     return target.at(node, LANE, commits.OffsetCommitRequest(group_id=name, topics=topics), highest=BY_NAME)

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 
 from odradek.core.features.mirroring.client.clusters import NO_LEADER, NamedPartition, per_topic
 from odradek.core.features.mirroring.client.copies import PartitionCopy
-from odradek.core.features.mirroring.client.flow import DIFFERS, append_request, positions, refusal, report
+from odradek.core.features.mirroring.client.flow import DIVERGENCE_ADVICE, append_request, positions, refusal, report
 from odradek.core.features.mirroring.client.interface import (
     RetriableMirrorError,
     Script,
@@ -120,7 +120,7 @@ def _check_last_batches(
             state.make_idle(copy, compared.unreadable[copy.partition])
         elif copy.partition in differing:
             cause = "has made the topic anew" if copy.topic.source_id == NO_TOPIC_ID else "has lost records"
-            why = f"the source has another record at offset {copy.position - 1}, so it {cause}: {DIFFERS}"
+            why = f"the source has another record at offset {copy.position - 1}, so it {cause}: {DIVERGENCE_ADVICE}"
             state.make_idle(copy, why, halt=True)
 
 
@@ -138,7 +138,7 @@ def _decide_on_copy(state: MirrorState, copy: PartitionCopy, log: SourceLog | st
         cut = log.high_watermark
     if cut != NO_OFFSET:
         why = f"the source has lost its records from offset {cut} on, and the copy has them up to {copy.position}"
-        state.make_idle(copy, f"{why}: {DIFFERS}", halt=True)
+        state.make_idle(copy, f"{why}: {DIVERGENCE_ADVICE}", halt=True)
     elif not state.knows_settings(copy.topic):
         state.make_idle(copy, "the settings of the topic cannot be read: the mirror's log says why")
     elif copy.fetch_offset < log.start and (copy.is_empty or copy.out_of_range):

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from typing import NamedTuple, TypeVar
 
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.mirroring.client.clusters import NamedPartition, SeenCluster, per_topic
+from odradek.core.features.mirroring.client.clusters import ClusterMetadata, NamedPartition, per_topic
 from odradek.core.features.mirroring.client.feed import BY_NAME, WAIT_MS
 from odradek.core.features.mirroring.client.interface import Script, error_text, send_request
 from odradek.core.records.batch import parse, scan
@@ -36,7 +36,7 @@ class ComparedEnds(NamedTuple):
 
 
 def compare_ends(
-    source: SeenCluster, target: SeenCluster, lane: str, ends: Mapping[NamedPartition, Offset]
+    source: ClusterMetadata, target: ClusterMetadata, lane: str, ends: Mapping[NamedPartition, Offset]
 ) -> Script[ComparedEnds]:
     """Find the partitions whose last batch before the given end differs between source and target. Raises
     `RetriableMirrorError` if a broker does not respond."""
@@ -72,7 +72,7 @@ def _differ(original: bytes, copy: bytes) -> bool:
 
 
 def _read(
-    cluster: SeenCluster,
+    cluster: ClusterMetadata,
     lane: str,
     ends: Mapping[NamedPartition, Offset],
     keep: Callable[[memoryview], T],

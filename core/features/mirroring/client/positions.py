@@ -6,7 +6,7 @@ It uses ListOffsets and OffsetForLeaderEpoch as a consumer does to detect trunca
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from odradek.core.features.mirroring.client.clusters import NamedPartition, SeenCluster, per_topic
+from odradek.core.features.mirroring.client.clusters import ClusterMetadata, NamedPartition, per_topic
 from odradek.core.features.mirroring.client.interface import (
     BROKER_WAIT_MS,
     NoResponse,
@@ -26,7 +26,7 @@ class SourceLog(NamedTuple):
     """The offsets of one partition at the source."""
 
     start: Offset
-    stable: Offset
+    last_stable_offset: Offset
     """The last stable offset."""
     high_watermark: Offset
     """The high watermark."""
@@ -35,7 +35,7 @@ class SourceLog(NamedTuple):
 
 
 def read_logs(
-    source: SeenCluster, node: int, lane: str, ends: Mapping[NamedPartition, tuple[Offset, int]]
+    source: ClusterMetadata, node: int, lane: str, ends: Mapping[NamedPartition, tuple[Offset, int]]
 ) -> Script[dict[NamedPartition, SourceLog | str]]:
     """Read the offsets of partitions from one leader.
 
@@ -82,9 +82,9 @@ def read_logs(
                 f"the copy has records of leader epoch {epoch}, and the source is at {epochs[topic_partition]}"
             )
         else:
-            start, stable, high_watermark = (result.offset for result in results)
+            start, last_stable_offset, high_watermark = (result.offset for result in results)
             logs[topic_partition] = SourceLog(
-                start, stable, high_watermark, _divergence_offset(part, end, epoch, start)
+                start, last_stable_offset, high_watermark, _divergence_offset(part, end, epoch, start)
             )
     return logs
 
@@ -102,7 +102,7 @@ def _divergence_offset(part: wire.EpochEndOffset | None, end: Offset, epoch: int
 
 
 def _list_offsets_request(
-    source: SeenCluster, node: int, lane: str, epochs: Mapping[NamedPartition, int], timestamp: int, isolation: int
+    source: ClusterMetadata, node: int, lane: str, epochs: Mapping[NamedPartition, int], timestamp: int, isolation: int
 ) -> ScriptRequest:
     entry = wire.ListOffsetsPartition
     entries = per_topic(

@@ -29,10 +29,10 @@ from odradek.core.features.mirroring.client.comparison import (
     DifferenceKind,
 )
 from odradek.core.features.mirroring.client.comparison import abbreviated_list as abbreviated_list  # noqa: PLC0414 - programs import it from here
-from odradek.core.features.mirroring.client.groups import GroupMark, SeenGroup, read_groups, write_groups
+from odradek.core.features.mirroring.client.groups import GroupOffset, GroupWithOffsets, read_groups, write_groups
 from odradek.core.features.mirroring.client.interface import RetriableMirrorError, Script, error_text, send_request
 from odradek.core.features.mirroring.client.machine import report_interval_ms
-from odradek.core.features.mirroring.client.state import NameChoice
+from odradek.core.features.mirroring.client.state import NameFilter
 from odradek.core.features.mirroring.client.topics import TOPICS_AT_ONCE, describe_at
 from odradek.core.types import MS, NO_EPOCH, Instant, Offset, batched
 from odradek.core.wire import mirrors as wire
@@ -44,8 +44,8 @@ LASTING = (DifferenceKind.DIVERGED, DifferenceKind.HEAD_MISSING)
 class PromotionPlan(NamedTuple):
     """The options of a promotion."""
 
-    topics: NameChoice = NameChoice()
-    groups: NameChoice = NameChoice()
+    topics: NameFilter = NameFilter()
+    groups: NameFilter = NameFilter()
     force: bool = False
     """Promote without contacting the source."""
     quiet_ms: int = 2000
@@ -58,7 +58,7 @@ class _SourceObservation(NamedTuple):
     """One observation of the source: its end offsets and group offsets, which must not change for `quiet_ms`."""
 
     ends: Mapping[NamedPartition, Offset]
-    marks: Mapping[str, Mapping[NamedPartition, GroupMark]]
+    offsets: Mapping[str, Mapping[NamedPartition, GroupOffset]]
 
 
 class Promotion(ComparingMachine):
@@ -72,7 +72,7 @@ class Promotion(ComparingMachine):
     def __init__(self, plan: PromotionPlan) -> None:
         super().__init__(plan.topics, plan.groups)
         self.plan = plan
-        self.groups: dict[str, SeenGroup] = {}
+        self.groups: dict[str, GroupWithOffsets] = {}
         """The groups of the source that have offsets in these topics."""
         self.moved_groups: list[str] = []
         """The names of the groups that continue at the target where they were at the source."""
@@ -166,8 +166,10 @@ class Promotion(ComparingMachine):
         groups = yield from self.read_offsets(self.source, ends)
         for name in [name for name, group in groups.items() if group.unstable]:
             raise RetriableMirrorError(f"group {name} has offsets in an open transaction at the source")
-        self.groups = {name: group for name, group in groups.items() if group.marks}
-        self._require_quiet(last, _SourceObservation(ends, {name: group.marks for name, group in self.groups.items()}))
+        self.groups = {name: group for name, group in groups.items() if group.offsets}
+        self._require_quiet(
+            last, _SourceObservation(ends, {name: group.offsets for name, group in self.groups.items()})
+        )
 
         warnings = yield from self._check_mirror_runs(names)
         yield from self._write_settings(names)
@@ -216,8 +218,8 @@ class Promotion(ComparingMachine):
             self._quiet_reason = "the source still gets records: stop its producers"
         elif moving := [
             name
-            for name, marks in observation.marks.items()
-            if not marks.items() <= last[0].marks.get(name, {}).items()
+            for name, offsets in observation.offsets.items()
+            if not offsets.items() <= last[0].offsets.get(name, {}).items()
         ]:
             self._quiet_reason = (
                 f"offsets are still committed at the source: stop the consumers of {abbreviated_list(moving)}"
@@ -258,10 +260,10 @@ class Promotion(ComparingMachine):
         """Write the offsets of the source's groups at the target. Returns warnings."""
         if not self.groups:
             return []
-        here = yield from read_groups(self.target, self.groups.__contains__)
-        for failure in here.failures:
+        at_target = yield from read_groups(self.target, self.groups.__contains__)
+        for failure in at_target.failures:
             raise RetriableMirrorError(failure)
-        result = yield from write_groups(self.target, self.groups, here.groups, ends, renew=renew)
+        result = yield from write_groups(self.target, self.groups, at_target.groups, ends, renew=renew)
         for failure in result.failures:
             raise RetriableMirrorError(f"{failure}; --exclude-group leaves a group out")
         active = [name for name, group in self.groups.items() if group.active]
@@ -275,7 +277,7 @@ class Promotion(ComparingMachine):
         ends = dict.fromkeys(self.statuses, wire.OFFSET_MAX)
         with suppress(RetriableMirrorError):
             groups = yield from self.read_offsets(self.target, ends)
-            copied = {name: group for name, group in groups.items() if not (group.share or group.joined)}
+            copied = {name: group for name, group in groups.items() if not (group.share or group.has_had_members)}
             yield from write_groups(self.target, copied, groups, ends, renew=True)
 
     def _await(self) -> Script[None]:
@@ -285,9 +287,9 @@ class Promotion(ComparingMachine):
         views = []
         for node in sorted(self.target.brokers):
             views.append((yield from describe_at(self.target, LANE, node)))
-        self._drop_deleted([name for name in self.topics if not any(name in there for there in views)])
-        for there in views:
-            if late := [name for name in self.topics if name not in there or there[name].state != wire.PROMOTED]:
+        self._drop_deleted([name for name in self.topics if not any(name in view for view in views)])
+        for view in views:
+            if late := [name for name in self.topics if name not in view or view[name].state != wire.PROMOTED]:
                 raise RetriableMirrorError(
                     f"each partition of {abbreviated_list(late)} needs a leader, and enough replicas in sync"
                 )

@@ -11,27 +11,27 @@ from odradek.core.config.setting import CopyRule
 from odradek.core.config.tiering import SAME_AS_TOTAL
 from odradek.core.config.topic import ACCEPTED
 from odradek.core.errors import ErrorCode
-from odradek.core.features.mirroring.client.clusters import SeenCluster
+from odradek.core.features.mirroring.client.clusters import ClusterMetadata
 from odradek.core.features.mirroring.client.interface import Script, error_text, response_error, send_requests
 from odradek.core.types import batched
 from odradek.core.wire import configs as wire
 
-TOPIC_RESOURCE, OF_THE_TOPIC, SET = 2, 1, 0
+TOPIC_RESOURCE, DYNAMIC_TOPIC_CONFIG, SET = 2, 1, 0
 TOPICS_AT_ONCE = 100
 
 LOCAL_RETENTION = ("local.retention.ms", "local.retention.bytes")
-ISR_MIN = "min.insync.replicas"
-TOMBSTONES = "delete.retention.ms"
+MIN_ISR = "min.insync.replicas"
+DELETE_RETENTION = "delete.retention.ms"
 TOMBSTONES_MS_DEFAULT = 86_400_000
 CLEANUP = (
     *("cleanup.policy", "retention.ms", "retention.bytes", *LOCAL_RETENTION),
-    *(TOMBSTONES, "min.compaction.lag.ms", "max.compaction.lag.ms"),
+    *(DELETE_RETENTION, "min.compaction.lag.ms", "max.compaction.lag.ms"),
 )
 """These settings change only together. For example, a short retention deletes nothing under the policy `compact`, but
 would delete records of a copy that has refused this policy."""
 
 
-class TopicValues(NamedTuple):
+class TopicSettings(NamedTuple):
     """The settings in force for a topic, and the names of those that are set on the topic itself."""
 
     values: Mapping[str, str]
@@ -43,7 +43,7 @@ def _copied(name: str) -> CopyRule:
     return (ACCEPTED[name].copied if name in ACCEPTED else None) or CopyRule.BY_BACKUP
 
 
-def changes_for_copy(source: TopicValues, replicas: int, target: TopicValues | None) -> dict[str, str]:
+def changes_for_copy(source: TopicSettings, replicas: int, target: TopicSettings | None) -> dict[str, str]:
     """Return the settings that must be set on a copy with `replicas` replicas. `target` is None for a copy that does
     not exist yet."""
     changes = {}
@@ -52,7 +52,7 @@ def changes_for_copy(source: TopicValues, replicas: int, target: TopicValues | N
         copied = _copied(name)
         if copied in (CopyRule.BY_BACKUP, CopyRule.NEVER) or (copied is CopyRule.IF_SET and not own):
             continue
-        value = str(min(int(text), replicas)) if name == ISR_MIN and text.isdecimal() else text
+        value = str(min(int(text), replicas)) if name == MIN_ISR and text.isdecimal() else text
         if target is None:
             if own or copied is CopyRule.ALWAYS:
                 changes[name] = value
@@ -69,16 +69,16 @@ def changes_for_copy(source: TopicValues, replicas: int, target: TopicValues | N
     return changes
 
 
-def tombstones_ms(topic: TopicValues) -> int:
+def delete_retention_ms(topic: TopicSettings) -> int:
     """Return the `delete.retention.ms` of a topic."""
-    text = topic.values.get(TOMBSTONES, "")
+    text = topic.values.get(DELETE_RETENTION, "")
     return int(text) if text.isdecimal() else TOMBSTONES_MS_DEFAULT
 
 
-def lowers_min_isr(changes: Mapping[str, str], target: TopicValues) -> bool:
+def lowers_min_isr(changes: Mapping[str, str], target: TopicSettings) -> bool:
     """Whether these changes would give a copy a lower `min.insync.replicas` than it has."""
-    wanted = changes.get(ISR_MIN, "")
-    return wanted.isdecimal() and int(wanted) < int(target.values.get(ISR_MIN, 0))
+    wanted = changes.get(MIN_ISR, "")
+    return wanted.isdecimal() and int(wanted) < int(target.values.get(MIN_ISR, 0))
 
 
 def is_same(value: str | None, other: str) -> bool:
@@ -98,7 +98,7 @@ def _elements(value: str) -> list[str]:
     return sorted(value.replace(" ", "").split(","))
 
 
-def tiering(source: TopicValues) -> dict[str, str]:
+def tiering(source: TopicSettings) -> dict[str, str]:
     """The settings that make a new copy tiered as its source is; none if the source is not tiered."""
     if source.values.get("remote.storage.enable") != "true":
         return {}
@@ -106,16 +106,16 @@ def tiering(source: TopicValues) -> dict[str, str]:
     return {"remote.storage.enable": "true", **local}
 
 
-def left_out(source: TopicValues) -> list[str]:
+def left_out(source: TopicSettings) -> list[str]:
     """Return the names of the source topic's own settings that are not copied to the mirrored topic, apart from
     replication throttles."""
     return [name for name in source.own if _copied(name) is CopyRule.BY_BACKUP]
 
 
-def read_values(cluster: SeenCluster, lane: str, names: Sequence[str]) -> Script[dict[str, TopicValues | str]]:
+def read_values(cluster: ClusterMetadata, lane: str, names: Sequence[str]) -> Script[dict[str, TopicSettings | str]]:
     """Read the settings of the topics with DescribeConfigs. Returns for each topic its settings, or a message that
     explains why they cannot be read."""
-    by_topic: dict[str, TopicValues | str] = dict.fromkeys(names, "the response does not name it")
+    by_topic: dict[str, TopicSettings | str] = dict.fromkeys(names, "the response does not name it")
     for some in batched(names, TOPICS_AT_ONCE):
         resources = [
             wire.DescribeConfigsResource(resource_type=TOPIC_RESOURCE, resource_name=name, configuration_keys=None)
@@ -126,14 +126,16 @@ def read_values(cluster: SeenCluster, lane: str, names: Sequence[str]) -> Script
             return by_topic | {name: why for name, value in by_topic.items() if isinstance(value, str)}
         for result in response.results:
             values = {config.name: config.value for config in result.configs if config.value is not None}
-            own = tuple([config.name for config in result.configs if config.config_source == OF_THE_TOPIC])
+            own = tuple([config.name for config in result.configs if config.config_source == DYNAMIC_TOPIC_CONFIG])
             failure = error_text(result.error_code, result.error_message) if result.error_code else ""
             if result.resource_name in by_topic:
-                by_topic[result.resource_name] = failure or TopicValues(values, own)
+                by_topic[result.resource_name] = failure or TopicSettings(values, own)
     return by_topic
 
 
-def change_values(cluster: SeenCluster, lane: str, changes: Mapping[str, Mapping[str, str]]) -> Script[dict[str, str]]:
+def change_values(
+    cluster: ClusterMetadata, lane: str, changes: Mapping[str, Mapping[str, str]]
+) -> Script[dict[str, str]]:
     """Change settings of topics, and return an error text for each topic that failed.
 
     If the cluster's rules for topics forbid the value of `min.insync.replicas`, the topic keeps its higher value and
@@ -161,8 +163,8 @@ def change_values(cluster: SeenCluster, lane: str, changes: Mapping[str, Mapping
             continue
         for result in response.responses:
             rejected = changes.get(result.resource_name, {})
-            if result.error_code == ErrorCode.POLICY_VIOLATION and ISR_MIN in rejected:
-                if others := {name: value for name, value in rejected.items() if name != ISR_MIN}:
+            if result.error_code == ErrorCode.POLICY_VIOLATION and MIN_ISR in rejected:
+                if others := {name: value for name, value in rejected.items() if name != MIN_ISR}:
                     without_min_isr[result.resource_name] = others
             elif result.error_code == ErrorCode.INVALID_CONFIG and len(parts := _independent_parts(rejected)) > 1:
                 separate_changes += [(result.resource_name, part) for part in parts]

@@ -12,9 +12,9 @@ from fnmatch import fnmatchcase
 from typing import NamedTuple
 
 from odradek.core.base.backoff import ExponentialBackoff
-from odradek.core.features.mirroring.client.clusters import SeenCluster
-from odradek.core.features.mirroring.client.copies import CopyPiece, PartitionCopy, TopicCopy
-from odradek.core.features.mirroring.client.feed import SourceFeed
+from odradek.core.features.mirroring.client.clusters import ClusterMetadata
+from odradek.core.features.mirroring.client.copies import FetchedBatches, PartitionCopy, TopicCopy
+from odradek.core.features.mirroring.client.feed import SourceFetchSession
 from odradek.core.features.mirroring.client.interface import ScriptMachine, Side
 from odradek.core.types import MS, NO_TIMESTAMP
 
@@ -32,7 +32,7 @@ TRANSIENT_MS = 5000
 """A problem that ends within this time, as an election does, is not reported."""
 
 
-class NameChoice(NamedTuple):
+class NameFilter(NamedTuple):
     """A selection of names by shell patterns. If `included` is empty, it selects all names that are not excluded."""
 
     included: Sequence[str] = ()
@@ -53,8 +53,8 @@ class MirrorPlan(NamedTuple):
 
     owner: bytes
     """Sixteen random bytes that identify this process."""
-    topics: NameChoice = NameChoice()
-    groups: NameChoice = NameChoice()
+    topics: NameFilter = NameFilter()
+    groups: NameFilter = NameFilter()
     replicas: int | None = None
     """The replication factor of new copies. None means that of the source, if the target has enough brokers."""
     interval_ms: int = 5000
@@ -87,14 +87,14 @@ class MirrorState(ScriptMachine):
     def __init__(self, plan: MirrorPlan) -> None:
         super().__init__()
         self.plan = plan
-        self.source, self.target = SeenCluster(Side.SOURCE), SeenCluster(Side.TARGET)
+        self.source, self.target = ClusterMetadata(Side.SOURCE), ClusterMetadata(Side.TARGET)
         self.topics: dict[str, TopicCopy] = {}
         self.refused_topics: dict[str, str] = {}
         """The topics that the mirror could not create at the target in its last check of the topics, each with the
         reason."""
         self.idle: dict[PartitionCopy, None] = {}
         """The copies that wait for `joining` to find their position."""
-        self.feeds: dict[int, SourceFeed] = {}
+        self.fetch_sessions: dict[int, SourceFetchSession] = {}
         self.queues: dict[int, TargetQueue] = {}
         self.held_bytes = 0
         self.copied_bytes = self.copied_offsets = self.resets = self.group_writes = 0
@@ -132,14 +132,14 @@ class MirrorState(ScriptMachine):
         """Return the latest time up to which the copy is known to be complete: it has every record that the source had
         at that time."""
         if copy.running:
-            copy.confirm(self.feeds[copy.source_node].last_successful_sent_ms)
+            copy.confirm(self.fetch_sessions[copy.source_node].last_successful_sent_ms)
         return copy.current_ms
 
     def run(self, copy: PartitionCopy) -> None:
         """Begin to fetch for a copy, on whose position both clusters agree."""
         del self.idle[copy]
         copy.running = True
-        self.feeds.setdefault(copy.source_node, SourceFeed()).add(copy)
+        self.fetch_sessions.setdefault(copy.source_node, SourceFetchSession()).add(copy)
 
     def make_idle(self, copy: PartitionCopy, why: str, *, halt: bool = False) -> None:
         """Make a copy idle, and drop its batches. It rejoins after a pause; with `halt` it never does, and only its
@@ -160,7 +160,7 @@ class MirrorState(ScriptMachine):
         """Stop fetching and appending for a copy, and release its batches."""
         if copy.running:
             self.current_ms(copy)
-            self.feeds[copy.source_node].remove(copy)
+            self.fetch_sessions[copy.source_node].remove(copy)
             self.queue_of(copy).due.pop(copy, None)
         self.idle.pop(copy, None)
         self.release(copy.abandon())
@@ -170,8 +170,8 @@ class MirrorState(ScriptMachine):
             self.queues[copy.target_node] = TargetQueue()
         return self.queues[copy.target_node]
 
-    def release(self, pieces: Iterable[CopyPiece]) -> None:
-        for piece in pieces:
-            piece.frame.pieces -= 1
-            if not piece.frame.pieces:
-                self.held_bytes -= piece.frame.size
+    def release(self, runs: Iterable[FetchedBatches]) -> None:
+        for run in runs:
+            run.frame.references -= 1
+            if not run.frame.references:
+                self.held_bytes -= run.frame.size

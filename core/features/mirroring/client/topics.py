@@ -11,9 +11,9 @@ from collections.abc import Mapping, Sequence
 from odradek.core.controller.state.names import INTERNAL_TOPICS
 from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.client import settings
-from odradek.core.features.mirroring.client.clusters import SeenCluster, SeenTopic
+from odradek.core.features.mirroring.client.clusters import ClusterMetadata, TopicMetadata
 from odradek.core.features.mirroring.client.copies import PartitionCopy, TopicCopy
-from odradek.core.features.mirroring.client.flow import DIFFERS
+from odradek.core.features.mirroring.client.flow import DIVERGENCE_ADVICE
 from odradek.core.features.mirroring.client.interface import (
     BROKER_WAIT_MS,
     RetriableMirrorError,
@@ -27,7 +27,7 @@ from odradek.core.features.mirroring.client.state import (
     SETTINGS_EVERY,
     MirrorNotice,
     MirrorState,
-    NameChoice,
+    NameFilter,
 )
 from odradek.core.types import MS, NO_TOPIC_ID, TopicId, batched
 from odradek.core.wire import mirrors as wire
@@ -41,7 +41,7 @@ RETRY_MS = 500
 Described = Mapping[str, wire.DescribedMirror]
 
 
-def describe_at(target: SeenCluster, lane: str, node: int | None = None) -> Script[dict[str, wire.DescribedMirror]]:
+def describe_at(target: ClusterMetadata, lane: str, node: int | None = None) -> Script[dict[str, wire.DescribedMirror]]:
     """Describe the topics of the target that are or were mirrored; with `node`, also the partitions that this broker
     leads. Raises `RetriableMirrorError`."""
     described: dict[str, wire.DescribedMirror] = {}
@@ -62,7 +62,7 @@ def describe_at(target: SeenCluster, lane: str, node: int | None = None) -> Scri
     return described
 
 
-def mismatch(source: SeenCluster, name: str, cluster_id: str, topic_id: TopicId) -> str:
+def mismatch(source: ClusterMetadata, name: str, cluster_id: str, topic_id: TopicId) -> str:
     """Return a message that explains why the source's topic of this name is not the topic that was copied, or "" if it
     is the same topic."""
     if source.id != cluster_id:
@@ -73,25 +73,25 @@ def mismatch(source: SeenCluster, name: str, cluster_id: str, topic_id: TopicId)
             "or promote --force, which ends the copying for good"
         )
     if topic_id not in (NO_TOPIC_ID, source.topics[name].id):
-        return f"the source has deleted the topic and made it anew: {DIFFERS}"
+        return f"the source has deleted the topic and made it anew: {DIVERGENCE_ADVICE}"
     return ""
 
 
-def is_internal(name: str, topic: SeenTopic | None) -> bool:
+def is_internal(name: str, topic: TopicMetadata | None) -> bool:
     """Whether a topic holds the state of the cluster itself.  Such a topic is never copied."""
     return name in INTERNAL_TOPICS or name == "__remote_log_metadata" or (topic is not None and topic.internal)
 
 
-def is_chosen(choice: NameChoice, name: str, topic: SeenTopic | None) -> bool:
+def is_chosen(name_filter: NameFilter, name: str, topic: TopicMetadata | None) -> bool:
     """Whether the mirror copies this topic.
 
     Vendors give their own topics names that begin with two underscores, and so does Debezium.  Such a topic is copied
     only if a pattern other than `*` includes it.
     """
-    explicit = [pattern for pattern in choice.included if pattern != "*"]
-    if name.startswith("__") and not (explicit and NameChoice(explicit).has(name)):
+    explicit = [pattern for pattern in name_filter.included if pattern != "*"]
+    if name.startswith("__") and not (explicit and NameFilter(explicit).has(name)):
         return False
-    return choice.has(name) and not is_internal(name, topic)
+    return name_filter.has(name) and not is_internal(name, topic)
 
 
 def _is_tiered(change: wire.MirrorChange) -> bool:
@@ -120,9 +120,9 @@ class TopicFollower:
                 if (yield from self._round()):
                     pause_ms = BACKOFF.first_ms
                 state.set_warnings(LANE, self._warnings)
-                state.set_warnings("setback", ())
+                state.set_warnings("retriable error", ())
             except RetriableMirrorError as retriable_error:
-                state.set_warnings("setback", [str(retriable_error)])
+                state.set_warnings("retriable error", [str(retriable_error)])
                 pause_ms = min(pause_ms, RETRY_MS)
             if any(not topic.copies or topic.settings_at is None for topic in state.topics.values()):
                 pause_ms = min(pause_ms, RETRY_MS)
@@ -267,15 +267,15 @@ class TopicFollower:
             if isinstance(values, str):
                 self._refuse(name, f"its settings cannot be read: {values}")
                 continue
-            there = state.source.topics[name]
-            replicas = state.plan.replicas or min(there.replicas, brokers)
+            at_source = state.source.topics[name]
+            replicas = state.plan.replicas or min(at_source.replicas, brokers)
             configs = settings.changes_for_copy(values, replicas, None)
             if name not in self._untiered:
                 configs |= settings.tiering(values)
             changes[name] = wire.MirrorChange(
                 generation=0,
-                source_topic_id=there.id,
-                num_partitions=len(there.leaders),
+                source_topic_id=at_source.id,
+                num_partitions=len(at_source.leaders),
                 replication_factor=replicas,
                 configs=tuple([wire.MirrorSetting(name=key, value=value) for key, value in configs.items()]),
             )
@@ -290,8 +290,8 @@ class TopicFollower:
         for name, topic in state.topics.items():
             if name not in described:
                 continue
-            has, there = described[name].num_partitions, state.source.topics.get(name)
-            needs = has if there is None or topic.problem else len(there.leaders)
+            has, at_source = described[name].num_partitions, state.source.topics.get(name)
+            needs = has if at_source is None or topic.problem else len(at_source.leaders)
             for number in range(len(topic.copies), min(has, needs)):
                 topic.copies.append(PartitionCopy(topic, number))
                 state.idle[topic.copies[-1]] = None
@@ -320,19 +320,21 @@ class TopicFollower:
             and not topic.problem
             and (topic.settings_at is None or topic.settings_at <= old or topic.earlier_retention is not None)
         ]
-        there = yield from settings.read_values(state.source, LANE, names)
-        here = yield from settings.read_values(state.target, LANE, names)
+        at_source = yield from settings.read_values(state.source, LANE, names)
+        at_target = yield from settings.read_values(state.target, LANE, names)
         changes, failures = {}, {}
         for name in names:
-            topic, source, target = state.topics[name], there[name], here[name]
+            topic, source, target = state.topics[name], at_source[name], at_target[name]
             if isinstance(source, str) or isinstance(target, str):
                 failures[name] = source if isinstance(source, str) else str(target)
                 continue
-            topic.learn_retention(settings.tombstones_ms(source), settings.tombstones_ms(target), state.now.wall)
+            topic.learn_retention(
+                settings.delete_retention_ms(source), settings.delete_retention_ms(target), state.now.wall
+            )
             topic.settings_at = state.now.mono
             values = settings.changes_for_copy(source, state.target.topics[name].replicas, target)
-            if topic.earlier_retention and settings.tombstones_ms(source) > settings.tombstones_ms(target):
-                values.pop(settings.TOMBSTONES, None)  # A new process must still find the lower value.
+            if topic.earlier_retention and settings.delete_retention_ms(source) > settings.delete_retention_ms(target):
+                values.pop(settings.DELETE_RETENTION, None)  # A new process must still find the lower value.
             if values:
                 changes[name] = values
         failures |= yield from settings.change_values(state.target, LANE, changes)

@@ -10,7 +10,7 @@ import attrs
 
 from odradek.core.features.mirroring.client import flow
 from odradek.core.features.mirroring.client.machine import Mirror
-from odradek.core.features.mirroring.client.state import MirrorPlan, NameChoice
+from odradek.core.features.mirroring.client.state import MirrorPlan, NameFilter
 from odradek.io.client import Client
 from odradek.io.client.link import addresses
 from odradek.io.testing import Broker
@@ -59,7 +59,7 @@ class ImpatientMirror(Mirror):
 
 def test_a_batch_is_fetched_and_appended_over_slow_links(odradek, monkeypatch):
     monkeypatch.setattr(flow, "TIMEOUT_MS", TIMEOUT_MS)
-    mirror = ImpatientMirror(MirrorPlan(os.urandom(16), groups=NameChoice(excluded=["*"]), interval_ms=200))
+    mirror = ImpatientMirror(MirrorPlan(os.urandom(16), groups=NameFilter(excluded=["*"]), interval_ms=200))
     deadline = monotonic() + 120
 
     def tick():

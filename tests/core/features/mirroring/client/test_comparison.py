@@ -4,8 +4,8 @@ import pytest
 
 from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.mirroring.client.comparison import DifferenceKind, Verification
-from odradek.core.features.mirroring.client.groups import GroupMark, next_offset
-from odradek.core.features.mirroring.client.state import NameChoice
+from odradek.core.features.mirroring.client.groups import GroupOffset, next_offset
+from odradek.core.features.mirroring.client.state import NameFilter
 from odradek.core.wire.membership import LeaveGroupRequest
 from tests.support import exchanges
 from tests.support.exchanges import TOPIC, batch, create, produce
@@ -25,7 +25,7 @@ def mirrored(**settings):
 
 
 def verified(two):
-    two.machines.append(verification := Verification(NameChoice(), NameChoice(), 4000))
+    two.machines.append(verification := Verification(NameFilter(), NameFilter(), 4000))
     assert two.run(10_000, lambda: verification.ended) and not verification.failure
     return {difference.subject: difference.kind for difference in verification.differences}
 
@@ -85,7 +85,7 @@ def test_the_retention_of_copied_offsets_begins_with_the_promotion(force):
 
 
 def test_a_share_group_without_lag_goes_on_at_the_end():
-    assert [next_offset(GroupMark(3, lag=lag), 10) for lag in (-1, 0, 2)] == [3, 10, 3]
+    assert [next_offset(GroupOffset(3, lag=lag), 10) for lag in (-1, 0, 2)] == [3, 10, 3]
 
 
 def test_a_topic_with_two_underscores_is_named_or_copied_on_request():
@@ -93,7 +93,7 @@ def test_a_topic_with_two_underscores_is_named_or_copied_on_request():
     create(two.old, "__heartbeat")
     assert two.promote().warnings == ["these topics of the source were not mirrored: __heartbeat"]
     produce(two.old, "__heartbeat", batch(b"beat"))
-    two.mirror(topics=NameChoice(["__*"]))
+    two.mirror(topics=NameFilter(["__*"]))
 
     assert two.catch_up("__heartbeat")
 

@@ -17,7 +17,7 @@ def test_batches_before_the_offset_and_a_torn_one_are_left_out():
 def test_holes_and_a_batch_around_the_offset_are_noticed():
     assert span_of(memoryview(source_batch(0, 2)), 0).holes
     assert span_of(memoryview(source_batch(1 << 33)), 0).holes
-    assert span_of(memoryview(source_batch(3, 4)), 4).inside == 3
+    assert span_of(memoryview(source_batch(3, 4)), 4).straddling_base == 3
 
 
 def test_any_bytes_give_a_span_within_them():

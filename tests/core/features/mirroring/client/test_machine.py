@@ -7,7 +7,7 @@ import pytest
 from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.broker.controller import TOPICS_MAX
 from odradek.core.features.mirroring.client.interface import Side
-from odradek.core.features.mirroring.client.state import NameChoice
+from odradek.core.features.mirroring.client.state import NameFilter
 from odradek.core.records.batch import HEADER_BYTES
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource
 from odradek.core.wire.fetch import FetchRequest, PartitionData
@@ -379,7 +379,7 @@ def test_offsets_of_groups_follow_in_both_directions_and_never_pass_the_copy(two
     for client in (two.old, two.new):
         exchanges.find(client, "g")
     two.run(500)
-    two.mirror(groups=NameChoice(excluded=["other"]))
+    two.mirror(groups=NameFilter(excluded=["other"]))
     exchanges.commit(two.old, "other", "t", 1)
 
     for offset, copied in ((1, 1), (50, 2), (0, 0)):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.features.mirroring.client.state import NameChoice
+from odradek.core.features.mirroring.client.state import NameFilter
 from odradek.core.wire.mirrors import AlterMirrorsRequest
 from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
 from tests.support import exchanges
@@ -17,7 +17,7 @@ def two():
     create(clusters.old, "t", 2, retention_ms="-1")
     produce(clusters.old, "t", batch(b"a", b"b"))
     exchanges.find(clusters.old, "g")
-    clusters.mirror(groups=NameChoice(excluded=["*"]))
+    clusters.mirror(groups=NameFilter(excluded=["*"]))
     clusters.catch_up()
     return clusters
 
@@ -61,8 +61,8 @@ def test_only_the_chosen_topics_are_promoted(two):
     create(two.old, "later")
     two.catch_up("later")
 
-    assert two.promote(topics=NameChoice(["none"])).failure == "no mirrored topic matches"
-    assert two.promote(topics=NameChoice(["t"])).failure == ""
+    assert two.promote(topics=NameFilter(["none"])).failure == "no mirrored topic matches"
+    assert two.promote(topics=NameFilter(["t"])).failure == ""
     produce(two.old, "later", batch(b"x"))
     assert two.catch_up("later") and is_open(two) and not is_open(two, "later")
 
@@ -79,7 +79,7 @@ def test_a_topic_that_is_deleted_meanwhile_fails_the_promotion_only_if_it_is_nam
         return response
 
     two.tamper = delete_copy
-    promotion = two.promote(topics=NameChoice(["t", "scratch" if is_named else "s*"]), force=True)
+    promotion = two.promote(topics=NameFilter(["t", "scratch" if is_named else "s*"]), force=True)
 
     assert ("scratch" in promotion.failure) == is_named
     assert any("scratch was deleted meanwhile" in warning for warning in promotion.warnings) != is_named
