@@ -209,7 +209,7 @@ def test_a_retry_that_is_answered_from_memory_is_judged_by_what_it_is_told():
     walk.stepped(shown(2, after(header(0, 2))), 0, [header(0, 2)], [])
     log = shown(2, after(header(0, 2)))
     log.producers.unappended = []
-    log.producers.record_verdict(header(0, 2), Duplicate(3, 4, 0))
+    log.producers.record_unappended(header(0, 2), Duplicate(3, 4, 0))
 
     with pytest.raises(Violation, match="Recognise"):
         walk.stepped(log, 0, [], [])
