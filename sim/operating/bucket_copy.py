@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Final, TypeVar
 
 from odradek.core.features.tiering.layout.formats import DamagedObject
-from odradek.core.offline.restore.remains import Gone, Missing
+from odradek.core.offline.restore.remains import MissingObject, UnusableObject
 from odradek.core.records.batch import Damage
 from odradek.sim.world import Violation
 
@@ -22,12 +22,12 @@ class BucketCopy(dict[str, bytes]):
 
     def read(self, name: str, size: int, decode: Callable[[bytes], T], at: int = 0) -> T:
         if name not in self:
-            raise Missing("is missing")
+            raise MissingObject("is missing")
         data = self[name][at : at + size]
         try:
             return decode(data)
         except (DamagedObject, Damage) as error:
-            raise Gone(f"is damaged: {error}", data) from None
+            raise UnusableObject(f"is damaged: {error}", data) from None
 
     def in_order(self, tasks: Iterable[Callable[[], T]]) -> Iterator[T]:
         return (task() for task in tasks)

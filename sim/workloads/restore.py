@@ -14,7 +14,7 @@ from typing import Final
 import attrs
 
 from odradek.core.offline.restore.lost_logs import TIERED, LostLogs, newest_backup
-from odradek.core.offline.restore.remains import Gone, Remains
+from odradek.core.offline.restore.remains import Remains, UnusableObject
 from odradek.sim.checkers.account.evidence import Partition
 from odradek.sim.checkers.account.stored import Records, records_in
 from odradek.sim.clients.client import Client, Program
@@ -65,8 +65,8 @@ def restorer(run: Simulation, client: Client) -> Program:
                 for partition in run.ledger.evidence.partitions.values():
                     _check(run, logs, partition, spoiled)
                 run.operator.did_routine("restores", client.name)
-        except Gone as gone:
-            raise copy.failure(f"an object {gone.problem}") from None
+        except UnusableObject as unusable:
+            raise copy.failure(f"an object {unusable.problem}") from None
 
 
 def _spoil(copy: BucketCopy, rng: Random) -> Records:

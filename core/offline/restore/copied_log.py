@@ -14,7 +14,7 @@ from odradek.core.features.tiering.layout.formats import DamagedObject
 from odradek.core.log.segments.epochs import AFTER_ALL_OFFSETS
 from odradek.core.offline.restore.damage import PartitionDamage
 from odradek.core.offline.restore.holes import BatchRun, JoinedLog, intact_run, salvaged
-from odradek.core.offline.restore.remains import Gone, Missing, Remains
+from odradek.core.offline.restore.remains import MissingObject, Remains, UnusableObject
 from odradek.core.types import Buffer, TopicPartition
 
 
@@ -59,15 +59,17 @@ class CopyReader:
             return None
         try:
             if not lists:
-                raise Missing("has no list of its pieces")
+                raise MissingObject("has no list of its pieces")
             return remains.read(lists[0], backup_objects.decode_copy)
-        except Gone as gone:
-            if isinstance(gone, Missing) and not refreshed:  # A broker that still runs may have stored another list.
+        except UnusableObject as unusable:
+            if (
+                isinstance(unusable, MissingObject) and not refreshed
+            ):  # A broker that still runs may have stored another list.
                 remains.refresh(self._subject)
                 return self._newest_list(refreshed=True)
             copy = self._list_from_parts()
             name = lists[0].text if lists else f"{backup_objects.folder_of(remains.incarnation)}/{self._subject}/"
-            self._damage.add_bad_object(name, gone.problem, copy.start, copy.end)
+            self._damage.add_bad_object(name, unusable.problem, copy.start, copy.end)
             self._lost_until = self._reported.stop
             self._damage.add_lost(max(copy.start, copy.end), self._lost_until)
             return copy
@@ -90,9 +92,9 @@ class CopyReader:
         offsets that its intact batches span. Returns None if no batch is intact."""
         try:
             runs = [self._remains.read(name, intact_run)]
-        except Gone as gone:
-            self._damage.add_bad_object(name.text, gone.problem)
-            runs = [run for run in salvaged(gone.data, 0, AFTER_ALL_OFFSETS) if run.data]
+        except UnusableObject as unusable:
+            self._damage.add_bad_object(name.text, unusable.problem)
+            runs = [run for run in salvaged(unusable.data, 0, AFTER_ALL_OFFSETS) if run.data]
         size = self._remains.sizes[self._subject][name]
         return CopiedPart(name.stamp, runs[0].first, runs[-1].end, size) if runs else None
 
@@ -114,13 +116,13 @@ class CopyReader:
         name = self._name(part).text
         try:
             return [self._remains.bucket.read(name, part.size, decode)]
-        except Gone as gone:
-            if isinstance(gone, Missing) and self._was_replaced(part):
+        except UnusableObject as unusable:
+            if isinstance(unusable, MissingObject) and self._was_replaced(part):
                 raise self._remains.bucket.failure(
                     f"cannot read {name}: its cluster still runs, and has replaced it"
                 ) from None
-            self._damage.add_bad_object(name, gone.problem, part.base, part.next)
-            return list(salvaged(gone.data, part.base, part.next))
+            self._damage.add_bad_object(name, unusable.problem, part.base, part.next)
+            return list(salvaged(unusable.data, part.base, part.next))
 
     def _was_replaced(self, part: CopiedPart) -> bool:
         """Whether the bucket now has a newer list of the copy's objects that no longer includes `part`. The part is
@@ -129,5 +131,5 @@ class CopyReader:
         lists = [(name, size) for name, size in self._remains.bucket.listing(folder) if name.endswith(f".{COPY}")]
         try:
             return bool(lists) and part not in self._remains.bucket.read(*lists[-1], backup_objects.decode_copy).parts
-        except Gone:
+        except UnusableObject:
             return False

@@ -1,6 +1,6 @@
 """This module finds the backup that a cluster has left in its bucket.
 
-Invariant: a restore goes past an object only if it is proven to be absent or damaged (`Gone`).
+Invariant: a restore goes past an object only if it is proven to be absent or damaged (`UnusableObject`).
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -13,7 +13,7 @@ from odradek.core.offline.restore.damage import BadObject, DamageReport
 T = TypeVar("T")
 
 
-class Gone(Exception):
+class UnusableObject(Exception):
     """Raised when an object in the bucket is proven to be missing or damaged. `problem` completes a sentence that
     begins with the object's name, such as "is missing". `data` has the bytes that were read, if any."""
 
@@ -23,7 +23,7 @@ class Gone(Exception):
         self.data = data
 
 
-class Missing(Gone):
+class MissingObject(UnusableObject):
     """Raised when an object is proven to be absent: reading it gave "not found", and the listing of its folder lacks it
     too."""
 
@@ -35,8 +35,8 @@ class ReadableBucket(Protocol):
         """Yield the name and the size of each object in a folder, in the order of the names."""
 
     def read(self, name: str, size: int, decode: Callable[[bytes], T], at: int = 0) -> T:
-        """Return what `decode` makes of `size` bytes from position `at`. Raises `Gone` if the object is missing, or if
-        `decode` raises `DamagedObject` or `Damage` for its true bytes."""
+        """Return what `decode` makes of `size` bytes from position `at`. Raises `UnusableObject` if the object is
+        missing, or if `decode` raises `DamagedObject` or `Damage` for its true bytes."""
 
     def in_order(self, tasks: Iterable[Callable[[], T]]) -> Iterator[T]:
         """Run tasks that read the bucket, possibly several at once, and yield their results in order."""
@@ -77,8 +77,12 @@ class Remains:
         """Read a listed object, as `ReadableBucket.read` does."""
         try:
             return self.bucket.read(name.text, max(1, self.sizes[name.subject][name]), decode)
-        except Gone as gone:
-            if name.kind != backup_objects.PART and gone.data and gone.data == formats.with_crc(gone.data[:-4]):
+        except UnusableObject as unusable:
+            if (
+                name.kind != backup_objects.PART
+                and unusable.data
+                and unusable.data == formats.with_crc(unusable.data[:-4])
+            ):
                 why = "its checksum is right, but this release cannot read it: use the release of the lost cluster"
                 raise self.bucket.failure(f"cannot read {name.text}: {why}") from None
             raise
@@ -89,8 +93,8 @@ class Remains:
         for name in self.newest_first(backup_objects.CLUSTER, backup_objects.CLUSTER):
             try:
                 return name, self.read(name, backup_objects.decode_cluster)
-            except Gone as gone:
-                problem = f"{gone.problem}; the latest changes of topics, users and settings may be lost"
+            except UnusableObject as unusable:
+                problem = f"{unusable.problem}; the latest changes of topics, users and settings may be lost"
                 self.damage.bad_objects[name.text] = BadObject(name.text, problem)
         return None
 
@@ -103,9 +107,9 @@ class Remains:
         for name in sorted(name for names in self.sizes.values() for name in names if name.kind == backup_objects.ENDS):
             try:
                 reports.append(self.read(name, backup_objects.decode_ends))
-            except Missing:
+            except MissingObject:
                 continue  # A broker that still runs has replaced it.
-            except Gone as gone:
-                problem = f"{gone.problem}; offsets whose records were never uploaded may be used again"
+            except UnusableObject as unusable:
+                problem = f"{unusable.problem}; offsets whose records were never uploaded may be used again"
                 self.damage.bad_objects[name.text] = BadObject(name.text, problem)
         return sorted(reports, key=lambda report: report.at)

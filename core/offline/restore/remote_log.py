@@ -17,7 +17,7 @@ from odradek.core.log.producers import producer_table
 from odradek.core.log.producers.producer_txns import TxnMarker, marker_batch
 from odradek.core.offline.restore.damage import PartitionDamage
 from odradek.core.offline.restore.holes import BatchRun, JoinedLog, intact_run, salvaged
-from odradek.core.offline.restore.remains import Gone, Remains
+from odradek.core.offline.restore.remains import Remains, UnusableObject
 from odradek.core.records.batch import place
 from odradek.core.types import Buffer, TopicPartition
 
@@ -82,8 +82,8 @@ class RemoteLog:
         damaged, report that and return None."""
         try:
             return self._bucket.read(name, size, decode)
-        except Gone as gone:
-            self._damage.add_bad_object(name, gone.problem, first, end)
+        except UnusableObject as unusable:
+            self._damage.add_bad_object(name, unusable.problem, first, end)
             return None
 
     # Segments ----------------------------------------------------------------------------------------------------
@@ -195,9 +195,9 @@ class RemoteLog:
 
         try:
             return self._bucket.read(name, chunks[-1].at + chunks[-1].size - position, decode, position)
-        except Gone as gone:
-            self._damage.add_bad_object(name, gone.problem, chunks[0].base, chunks[-1].next)
-            data = gone.data
+        except UnusableObject as unusable:
+            self._damage.add_bad_object(name, unusable.problem, chunks[0].base, chunks[-1].next)
+            data = unusable.data
         return [
             run for chunk in chunks for run in salvaged(bytes_of(chunk, data), chunk.base, chunk.next, index.aborted)
         ]
@@ -207,9 +207,9 @@ class RemoteLog:
         is reported."""
         try:
             return [self._bucket.read(name, max(1, size), intact_run)]
-        except Gone as gone:
-            self._damage.add_bad_object(name, gone.problem, segment.index_name.offset, segment.end)
-            return list(salvaged(gone.data, segment.index_name.offset, segment.end))
+        except UnusableObject as unusable:
+            self._damage.add_bad_object(name, unusable.problem, segment.index_name.offset, segment.end)
+            return list(salvaged(unusable.data, segment.index_name.offset, segment.end))
 
     # The end -----------------------------------------------------------------------------------------------------
 

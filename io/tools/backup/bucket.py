@@ -1,7 +1,7 @@
 """Reads the objects of a bucket for a restore.
 
-A restore goes past an object only if it is proven to be absent or damaged (`Gone`).  Every other failure is `Failed`,
-which stops the restore, because a later attempt may succeed.  The bucket is never changed.
+A restore goes past an object only if it is proven to be absent or damaged (`UnusableObject`).  Every other failure is
+`Failed`, which stops the restore, because a later attempt may succeed.  The bucket is never changed.
 """
 
 from collections import deque
@@ -12,7 +12,7 @@ from typing import TypeVar
 
 from odradek.core.events import DENIED, MISSING, UNAVAILABLE
 from odradek.core.features.tiering.layout.formats import DamagedObject
-from odradek.core.offline.restore.remains import Gone, Missing
+from odradek.core.offline.restore.remains import MissingObject, UnusableObject
 from odradek.core.records.batch import Damage
 from odradek.io.base.errors import Failed
 from odradek.io.base.outages import Outage
@@ -52,8 +52,8 @@ class Bucket:
 
     def read(self, name: str, size: int, decode: Callable[[bytes], T], at: int = 0) -> T:
         """Read `size` bytes of an object from position `at`, and return the result of `decode` for them. `decode`
-        raises `DamagedObject` or `Damage` for invalid bytes. Raises `Gone` if the object is proven to be missing or
-        damaged, and `Failed` for other failures.
+        raises `DamagedObject` or `Damage` for invalid bytes. Raises `UnusableObject` if the object is proven to be
+        missing or damaged, and `Failed` for other failures.
 
         Bytes can be corrupted in transit, so an object counts as damaged only when two reads give the same invalid
         bytes.
@@ -65,7 +65,9 @@ class Bucket:
                 return decode(data)
             except (DamagedObject, Damage) as error:
                 if data == previous:
-                    raise Gone(f"is damaged: {error.why if isinstance(error, Damage) else error}", data) from None
+                    raise UnusableObject(
+                        f"is damaged: {error.why if isinstance(error, Damage) else error}", data
+                    ) from None
             previous = data
         raise Failed(f"cannot read {name}: each of {READS_MAX} reads gave other bytes; check the way to the bucket")
 
@@ -79,7 +81,7 @@ class Bucket:
                 raise
             if name in dict(self._store.listing(name.rpartition("/")[0], name[:-1], PAGE_NAMES)):
                 raise StoreFailure(UNAVAILABLE, "the store lists the object, but does not find it") from None
-        raise Missing("is missing")
+        raise MissingObject("is missing")
 
     def _patiently(self, what: str, request: Callable[[], T]) -> T:
         attempts = Outage(self._patience_s, has_responded=True).attempts()

@@ -29,7 +29,7 @@ from odradek.io.client.admin.quotas import list_quotas
 from odradek.io.client.admin.share_groups import share_offsets
 from odradek.io.client.admin.users import set_password, upsertion, users
 from odradek.io.testing import Broker
-from odradek.io.tools.backup.bucket import Bucket, Gone
+from odradek.io.tools.backup.bucket import Bucket, UnusableObject
 from odradek.io.tools.backup.from_bucket import planned
 from odradek.io.tools.backup.restore import Choice
 from odradek.io.web.registry.rules.state import State
@@ -386,7 +386,7 @@ def test_only_an_object_that_is_proven_bad_is_passed():
 
     assert read(b"changed on its way", encode_manifest(())) == ()
     for results in ((b"damaged", b"damaged"), (StoreFailure(MISSING),)):
-        with pytest.raises(Gone):
+        with pytest.raises(UnusableObject):
             read(*results)
     for results in ([b"%d" % n for n in range(9)], *([StoreFailure(why)] for why in (DENIED, TIMED_OUT, MISSING))):
         with pytest.raises(Failed):
