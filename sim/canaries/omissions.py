@@ -205,7 +205,7 @@ OMISSION_CANARIES: Final = (
         "a transaction whose markers are written is never completed",
         "TxnCoordinator.MustComplete",
         _compared("transactions"),
-        _edit(TRANSACTIONS, "if marking is not None and not marking.left:", "if False:"),
+        _edit(TRANSACTIONS, "if pending is not None and not pending.unacknowledged:", "if False:"),
     ),
     _omission(
         "lock",

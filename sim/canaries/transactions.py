@@ -17,9 +17,9 @@ from odradek.core.features.groups.classic import commits as classic_commits
 from odradek.core.features.groups.shard import commits
 from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.features.transactions import marker_sender, markers, rules
-from odradek.core.features.transactions.admission import Admissions
 from odradek.core.features.transactions.schema import PREPARED, TxnState
 from odradek.core.features.transactions.shard import TxnShard
+from odradek.core.features.transactions.verification import TxnVerifications
 from odradek.core.log.partition import checked
 from odradek.core.log.partition.log import Log
 from odradek.core.log.producers import producers
@@ -35,18 +35,18 @@ from odradek.sim.world.randomness import between, chosen, stream
 
 
 def _unverified() -> list[Patch]:
-    def send_request(self: Any, admission: Any, now: Any, out: Any) -> None:
-        if admission.adds:
-            original(self, admission, now, out)
+    def send_request(self: Any, verification: Any, now: Any, out: Any) -> None:
+        if verification.adds_partitions:
+            original(self, verification, now, out)
         else:
-            admission.settle(dict.fromkeys(admission.pending, ErrorCode.NONE), out)
+            verification.settle(dict.fromkeys(verification.pending, ErrorCode.NONE), out)
 
-    original = Admissions._send_request
-    return [Patch(Admissions, "_send_request", send_request)]
+    original = TxnVerifications._send_request
+    return [Patch(TxnVerifications, "_send_request", send_request)]
 
 
 def _verified_too_early() -> list[Patch]:
-    return [Patch(Admissions, "marked", lambda *_: None)]
+    return [Patch(TxnVerifications, "marker_appended", lambda *_: None)]
 
 
 def _repeated_marker_refused() -> list[Patch]:
@@ -58,7 +58,7 @@ def _repeated_marker_refused() -> list[Patch]:
             raise Refused(ErrorCode.INVALID_PRODUCER_EPOCH)
         producers.check_marker(marker, producer)
 
-    return [Patch(markers, "check_marker", check_marker), Patch(marker_sender, "DONE", (ErrorCode.NONE,))]
+    return [Patch(markers, "check_marker", check_marker), Patch(marker_sender, "FINAL_RESULTS", (ErrorCode.NONE,))]
 
 
 def _refused_state_kept() -> list[Patch]:
@@ -125,7 +125,7 @@ def _prepared_not_resumed() -> list[Patch]:
     def _open(self: Any, now: Any, out: Any) -> None:
         self.serving = True
         for txn_id, entry in self.entries.items():
-            self._arm(txn_id, entry, now)
+            self._set_timer(txn_id, entry, now)
 
     return [Patch(TxnShard, "_open", _open)]
 
@@ -289,7 +289,7 @@ TXN_CANARIES: Final = (
         ("RequestAnswered",),
         list,
         partial(focused, kinds=()),
-        edit=Edit(Admissions.__module__, "self._by_conn.setdefault(conn, deque()).append(admission)", "pass"),
+        edit=Edit(TxnVerifications.__module__, "self._by_conn.setdefault(conn, deque()).append(verification)", "pass"),
     ),
     _bug(
         "T24",

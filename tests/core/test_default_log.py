@@ -7,7 +7,7 @@ import pytest
 from odradek.core.base import notes
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.handlers import resets
-from odradek.core.features.transactions.admission import Admission
+from odradek.core.features.transactions.verification import TxnVerification
 from odradek.core.wire import share_offsets
 from odradek.core.wire.groups import DeleteGroupsRequest
 from odradek.core.wire.sasl import SaslHandshakeRequest
@@ -61,13 +61,13 @@ def test_each_rejected_producer_gets_one_line(acks):
 )
 def test_a_transactional_write_is_retried_without_a_warning_while_its_coordinator_moves(monkeypatch, result, is_logged):
     lab, producer = with_producer(v2=True)
-    check = Admission.check
+    check = TxnVerification.check
 
-    def check_with_result(admission, leader, *arguments, **options):
-        admission.codes[leader] = result
-        check(admission, leader, *arguments, **options)
+    def check_with_result(verification, leader, *arguments, **options):
+        verification.codes[leader] = result
+        check(verification, leader, *arguments, **options)
 
-    monkeypatch.setattr(Admission, "check", check_with_result)
+    monkeypatch.setattr(TxnVerification, "check", check_with_result)
 
     assert producer.produce(b"v") == ErrorCode.NOT_ENOUGH_REPLICAS
     assert bool(default_log(lab, notes.RECORDS_REJECTED)) == is_logged

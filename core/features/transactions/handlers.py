@@ -63,7 +63,7 @@ BROKER_MARKER_WAIT_MS: Final = 100
 client's request waits longer; here the requests of other producers are queued behind it."""
 
 FENCED: Final = ErrorCode.PRODUCER_FENCED
-NO_PAIR: Final = (NO_PRODUCER, NO_EPOCH)
+NO_PRODUCER_AND_EPOCH: Final = (NO_PRODUCER, NO_EPOCH)
 
 _ended, _added = maker(EndTxnResponse), maker(AddPartitionsToTxnResponse)
 _added_topic, _added_partition = maker(AddPartitionsToTxnTopicResult), maker(AddPartitionsToTxnPartitionResult)
@@ -140,13 +140,13 @@ def init(broker: Broker, call: Call, now: Now, out: Out) -> None:
     body: InitProducerIdRequest = call.body
     pair = (body.producer_id, body.producer_epoch)
     if pair == (0, 0):
-        pair = NO_PAIR  # The first request of @platformatic/kafka.
+        pair = NO_PRODUCER_AND_EPOCH  # The first request of @platformatic/kafka.
     ticket = TxnCall(broker, call, TxnInitRequest(*pair, body.transaction_timeout_ms))
     if not level.reached(broker.metadata.image, level.TRANSACTIONS):
         ticket.on_shard_response(
             TxnResponse(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED), out
         )  # As in FindCoordinator.
-    elif not body.transactional_id or (pair != NO_PAIR and min(pair) < 0):
+    elif not body.transactional_id or (pair != NO_PRODUCER_AND_EPOCH and min(pair) < 0):
         ticket.on_shard_response(TxnResponse(ErrorCode.INVALID_REQUEST), out)
     elif not 0 < body.transaction_timeout_ms <= broker.config.transaction_max_timeout_ms:
         code = ErrorCode.INVALID_TRANSACTION_TIMEOUT
@@ -162,9 +162,11 @@ def end(broker: Broker, call: Call, now: Now, out: Out) -> None:
     afterwards."""
     body: EndTxnRequest = call.body
     request = TxnEndRequest(body.producer_id, body.producer_epoch, body.committed, call.version >= BUMPS_SINCE)
-    if not request.bumps and TRANSACTIONS.of(broker).returned_since(body.transactional_id, call.session.opened):
+    if not request.bumps_epoch and TRANSACTIONS.of(broker).is_coordinator_again_since(
+        body.transactional_id, call.session.opened
+    ):
         drop_delayed(call, out)
-    elif request.bumps or TRANSACTIONS.of(broker).newest.admits(
+    elif request.bumps_epoch or TRANSACTIONS.of(broker).newest.admits(
         call, sender_of(body.transactional_id, *request[:2]), out
     ):
         TxnCall(broker, call, request).send(broker, call, now, out)

@@ -15,7 +15,7 @@ from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
 from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.features.transactions.markers import write_marker
-from odradek.core.features.transactions.schema import BUMPING, TxnPartition, by_topic
+from odradek.core.features.transactions.schema import TRANSACTION_VERSION_2, TxnPartition, by_topic
 from odradek.core.kernel.broker import Broker
 from odradek.core.log.producers.producer_txns import TxnMarker
 from odradek.core.types import MS, Now
@@ -58,7 +58,7 @@ class MarkersCall:
             epoch=requested.producer_epoch,
             commit=requested.transaction_result,
             coordinator_epoch=requested.coordinator_epoch,
-            bumped=requested.transaction_version >= BUMPING,
+            bumped=requested.transaction_version >= TRANSACTION_VERSION_2,
         )
         named = {(topic.name, index): None for topic in requested.topics for index in topic.partition_indexes}
         topics = []
@@ -114,7 +114,12 @@ def _is_current(broker: Broker, call: Call, out: Out) -> bool:
     The coordinator may have sent the markers again: on a newer connection, or to a node that led a partition between
     two leader epochs of this node.
     """
-    topics = [topic for marker in call.body.markers if marker.transaction_version < BUMPING for topic in marker.topics]
+    topics = [
+        topic
+        for marker in call.body.markers
+        if marker.transaction_version < TRANSACTION_VERSION_2
+        for topic in marker.topics
+    ]
     for leader in [broker.local_leader(topic.name, index) for topic in topics for index in topic.partition_indexes]:
         if leader is not None and leader.epoch >= 2 and leader.leading_since > call.session.opened:
             drop_delayed(call, out)

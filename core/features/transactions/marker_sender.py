@@ -3,7 +3,7 @@
 A marker is retried, with a pause that doubles, until every partition has acknowledged it.
 
 Invariant: a marker is in flight to a partition at most once at a time, and only for a shard that serves. Results belong
-to one `Marking`, never to the next transaction of the same id (KAFKA-16352).
+to one `PendingMarkers`, never to the next transaction of the same id (KAFKA-16352).
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from odradek.core.errors import ErrorCode
 from odradek.core.features.transactions.batching import Batcher
 from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.features.transactions.markers import write_marker
-from odradek.core.features.transactions.schema import BUMPING, TxnPartition, by_topic
-from odradek.core.features.transactions.shard import Marking
+from odradek.core.features.transactions.schema import TRANSACTION_VERSION_2, TxnPartition, by_topic
+from odradek.core.features.transactions.shard import PendingMarkers
 from odradek.core.types import MS, NodeId, Now
 from odradek.core.wire.transactions import (
     WritableTxnMarker,
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 LANE: Final = "markers"
 BACKOFF = ExponentialBackoff(first_ms=10, max_ms=500)
 
-DONE: Final = (ErrorCode.NONE, ErrorCode.INVALID_PRODUCER_EPOCH)
+FINAL_RESULTS: Final = (ErrorCode.NONE, ErrorCode.INVALID_PRODUCER_EPOCH)
 """The results after which a marker is not sent again.
 
 A partition that knows a later epoch of the producer has nothing open that this marker could end.
@@ -44,11 +44,13 @@ A partition that knows a later epoch of the producer has nothing open that this 
 class MarkerDelivery:
     """One attempt to send a marker to those of its partitions that one node leads."""
 
-    __slots__ = ("awaited", "marking", "partitions", "pause_ms", "sender")
+    __slots__ = ("awaited", "partitions", "pause_ms", "pending", "sender")
 
-    def __init__(self, sender: MarkerSender, marking: Marking, partitions: list[TxnPartition], pause_ms: int) -> None:
+    def __init__(
+        self, sender: MarkerSender, pending: PendingMarkers, partitions: list[TxnPartition], pause_ms: int
+    ) -> None:
         self.sender = sender
-        self.marking = marking
+        self.pending = pending
         self.partitions = partitions
         self.pause_ms = pause_ms
         """The pause before the next attempt, if this one fails."""
@@ -62,19 +64,19 @@ class MarkerDelivery:
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:
         """Record the error code, which may be NONE, of writing the marker to the partition at `index`, which this node
         leads (see `Waiter`). The attempt ends when all its partitions have a result."""
-        if code in DONE:
-            del self.marking.left[self.partitions[index]]
+        if code in FINAL_RESULTS:
+            del self.pending.unacknowledged[self.partitions[index]]
         self.awaited -= 1
         if not self.awaited:
             self.sender.attempt_ended(self, out)
 
     @property
     def failed(self) -> list[TxnPartition]:
-        return [partition for partition in self.partitions if partition in self.marking.left]
+        return [partition for partition in self.partitions if partition in self.pending.unacknowledged]
 
     def expire(self, now: Now, out: Out) -> None:
         """Retry the partitions that failed, now that the pause is over."""
-        self.sender.send(self.marking, self.failed, BACKOFF.after(self.pause_ms), now, out)
+        self.sender.send(self.pending, self.failed, BACKOFF.after(self.pause_ms), now, out)
         self.sender.batcher.flush(now, out)
 
 
@@ -89,42 +91,42 @@ class MarkerSender:
         """The attempts that have all their results, and are not yet retried or finished."""
         self.batcher = Batcher(broker, LANE, self)
 
-    def on_response(self, markings: list[Marking], now: Now, out: Out) -> None:
+    def on_response(self, all_pending: list[PendingMarkers], now: Now, out: Out) -> None:
         """Send the markers of these prepared transactions, and retry or finish the attempts to send markers that have
         ended.
 
         Despite its name, this handles no response: it is the method that the internal message `facts.LocalResponse`
         calls.
         """
-        for marking in markings:
-            self.send(marking, list(marking.left), BACKOFF.first_ms, now, out)
+        for pending in all_pending:
+            self.send(pending, list(pending.unacknowledged), BACKOFF.first_ms, now, out)
         self.batcher.flush(now, out)
         over, self._ended_attempts = self._ended_attempts, []
         for delivery in over:
-            if delivery.marking.left and delivery.failed:
+            if delivery.pending.unacknowledged and delivery.failed:
                 self._broker.timers.set(delivery, now.mono + delivery.pause_ms * MS)
             else:
-                self._finish(delivery.marking, now, out)
+                self._finish(delivery.pending, now, out)
 
-    def send(self, marking: Marking, partitions: list[TxnPartition], pause_ms: int, now: Now, out: Out) -> None:
+    def send(self, pending: PendingMarkers, partitions: list[TxnPartition], pause_ms: int, now: Now, out: Out) -> None:
         """Start an attempt to send the transaction's marker to each leader of these partitions. A deleted partition
         needs no marker."""
-        if not marking.shard.serving:
+        if not pending.shard.serving:
             return
         broker = self._broker
         by_leader: dict[NodeId, list[TxnPartition]] = {}
         for name, index in partitions:
             topic = broker.metadata.image.topics.get(name)
             if topic is None or index >= len(topic.partitions):
-                del marking.left[name, index]
+                del pending.unacknowledged[name, index]
             else:
                 by_leader.setdefault(topic.partitions[index].leader, []).append((name, index))
-        self._finish(marking, now, out)
+        self._finish(pending, now, out)
         for node, led_partitions in by_leader.items():
-            delivery = MarkerDelivery(self, marking, led_partitions, pause_ms)
+            delivery = MarkerDelivery(self, pending, led_partitions, pause_ms)
             if node == broker.config.node_id:
                 for number, partition in enumerate(led_partitions):
-                    write_marker(broker, partition, marking.marker, delivery, number, now, out)
+                    write_marker(broker, partition, pending.marker, delivery, number, now, out)
             else:
                 self.batcher.add(node, delivery)
 
@@ -134,11 +136,11 @@ class MarkerSender:
             out.emit(LocalResponse(self, []))
         self._ended_attempts.append(delivery)
 
-    def _finish(self, marking: Marking, now: Now, out: Out) -> None:
-        shard = marking.shard
-        if shard.serving and not marking.left:
+    def _finish(self, pending: PendingMarkers, now: Now, out: Out) -> None:
+        shard = pending.shard
+        if shard.serving and not pending.unacknowledged:
             step = ShardOut()
-            shard.marked(marking, now, step)
+            shard.markers_acknowledged(pending, now, step)
             TRANSACTIONS.of(self._broker).shards.hosts[shard.partition].perform(step, now, out)
 
     def request_for(self, items: list[MarkerDelivery]) -> WriteTxnMarkersRequest:
@@ -151,14 +153,14 @@ class MarkerSender:
             for delivery, result in zip(items, response.markers, strict=True):
                 for topic in result.topics:
                     for partition in topic.partitions:
-                        if partition.error_code in DONE:
-                            delivery.marking.left.pop((topic.name, partition.partition_index), None)
+                        if partition.error_code in FINAL_RESULTS:
+                            delivery.pending.unacknowledged.pop((topic.name, partition.partition_index), None)
         for delivery in items:
             self.attempt_ended(delivery, out)
 
 
 def _writable(delivery: MarkerDelivery) -> WritableTxnMarker:
-    marker = delivery.marking.marker
+    marker = delivery.pending.marker
     topics = [
         WritableTxnMarkerTopic(name=name, partition_indexes=indexes) for name, indexes in by_topic(delivery.partitions)
     ]
@@ -168,5 +170,5 @@ def _writable(delivery: MarkerDelivery) -> WritableTxnMarker:
         transaction_result=marker.commit,
         topics=tuple(topics),
         coordinator_epoch=marker.coordinator_epoch,
-        transaction_version=BUMPING if marker.bumped else 0,
+        transaction_version=TRANSACTION_VERSION_2 if marker.bumped else 0,
     )

@@ -56,7 +56,7 @@ def write_marker(
         return
 
     leader.promise(upto)
-    TRANSACTIONS.of(broker).admissions.marked(leader, marker)
+    TRANSACTIONS.of(broker).verifications.marker_appended(leader, marker)
     if groups is not None:
         step = ShardOut()
         groups.shard.end_txn(marker.producer_id, marker.commit, now, step)

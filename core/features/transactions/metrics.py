@@ -15,7 +15,7 @@ from odradek.core.replica.leader import Leader
 if TYPE_CHECKING:
     from odradek.core.features.transactions.ids import TxnIds
     from odradek.core.features.transactions.service import Transactions
-    from odradek.core.features.transactions.shard import Marking
+    from odradek.core.features.transactions.shard import PendingMarkers
 
 
 def coordinator(source: Source) -> Iterator[Transactions]:
@@ -32,11 +32,11 @@ def tables(source: Source) -> Iterator[TxnIds]:
             yield host.shard.entries
 
 
-def markings(source: Source) -> Iterator[Marking]:
+def pending_markers(source: Source) -> Iterator[PendingMarkers]:
     """The transactions whose markers are being written."""
     for transactions in coordinator(source):
         for host in tuple(transactions.shards.hosts.values()):
-            yield from tuple(host.shard.marking.values())
+            yield from tuple(host.shard.pending_markers_by_id.values())
 
 
 def transacted(source: Source) -> Iterator[Leader | None]:
@@ -85,10 +85,12 @@ IDS = Table(
 )
 
 MARKERS = Table(
-    markings,
+    pending_markers,
     sums=(
         Metric(
-            "odradek_unwritten_markers", "Markers that are not acknowledged yet.", lambda marking: len(marking.left)
+            "odradek_unwritten_markers",
+            "Markers that are not acknowledged yet.",
+            lambda pending: len(pending.unacknowledged),
         ),
     ),
     role=BROKER_ROLE,

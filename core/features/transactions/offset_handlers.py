@@ -1,7 +1,7 @@
 """This module handles TxnOffsetCommit, which commits offsets of a group that take effect when their transaction
 commits.
 
-The request is first admitted: the transaction coordinator must have the group's partition of the offsets topic in the
+The request is first verified: the transaction coordinator must have the group's partition of the offsets topic in the
 transaction.  It is then converted to an OffsetCommit for the group's shard, which decides whether the member may commit
 (`groups/shard/commits.py`).  An OffsetFetch comes here only to wait for the markers of such offsets.
 
@@ -20,9 +20,9 @@ from odradek.core.features.groups.handlers.offset_handlers import PartitionOutco
 from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.groups.shard.commits import commit_refused
 from odradek.core.features.groups.shard.shard import GROUP_ID_MISSING_SINCE
-from odradek.core.features.transactions.admission import Admission
 from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.features.transactions.marker_waits import MarkerWait
+from odradek.core.features.transactions.verification import TxnVerification
 from odradek.core.kernel.broker import Broker
 from odradek.core.types import Now
 from odradek.core.wire.commits import OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic
@@ -54,13 +54,13 @@ def commit(broker: Broker, call: Call, now: Now, out: Out) -> None:
         ticket.on_shard_response(commit_refused(request, refused.code), out)
         return
     producer = (body.producer_id, body.producer_epoch)
-    admission = Admission(broker, call, producer, call.version >= ADDS_SINCE, partial(_admitted, broker))
-    TRANSACTIONS.of(broker).admissions.begin(admission, [host.leader], now, out)
+    verification = TxnVerification(broker, call, producer, call.version >= ADDS_SINCE, partial(_verified, broker))
+    TRANSACTIONS.of(broker).verifications.begin(verification, [host.leader], now, out)
 
 
-def _admitted(broker: Broker, admission: Admission, now: Now, out: Out) -> None:
-    version = admission.call.version
-    ticket, request = _as_offset_commit(broker, admission.call)
+def _verified(broker: Broker, verification: TxnVerification, now: Now, out: Out) -> None:
+    version = verification.call.version
+    ticket, request = _as_offset_commit(broker, verification.call)
     retriable_error = (
         ErrorCode.COORDINATOR_LOAD_IN_PROGRESS if version >= LOADING_SINCE else ErrorCode.COORDINATOR_NOT_AVAILABLE
     )
@@ -68,7 +68,7 @@ def _admitted(broker: Broker, admission: Admission, now: Now, out: Out) -> None:
         host = GROUPS.of(broker).host_of(request.group_id)
         if host.loading:
             raise Refused(retriable_error)
-        admission.check(host.leader, retriable_error, version >= ABORTABLE_SINCE)
+        verification.check(host.leader, retriable_error, version >= ABORTABLE_SINCE)
     except Refused as refused:
         ticket.on_shard_response(commit_refused(request, refused.code), out)
         return
@@ -76,10 +76,10 @@ def _admitted(broker: Broker, admission: Admission, now: Now, out: Out) -> None:
     commit_version = (
         GROUP_ID_MISSING_SINCE if version >= TOPIC_IDS_SINCE else version
     )  # The shard counts as OffsetCommit does.
-    host.shard.commit(request, commit_version, ticket, now, step, (admission.producer_id, admission.epoch))
+    host.shard.commit(request, commit_version, ticket, now, step, (verification.producer_id, verification.epoch))
     host.perform(step, now, out)
-    if admission.producer_id in host.shard.ledger.by_producer:
-        host.shard.txn_ids[admission.producer_id] = admission.txn_id
+    if verification.producer_id in host.shard.ledger.by_producer:
+        host.shard.txn_ids[verification.producer_id] = verification.txn_id
 
 
 def _as_offset_commit(broker: Broker, call: Call) -> tuple[PartitionOutcomes, OffsetCommitRequest]:

@@ -1,7 +1,7 @@
 """This module handles a Produce that has a transactional id.
 
 Its batches are appended only when the transaction coordinator has their partitions in the transaction.  This check is
-called admission (`admission.py`).  After it, `requests/produce/general.py` appends the batches as usual.
+called verification (`verification.py`).  After it, `requests/produce/general.py` appends the batches as usual.
 
 Invariant: a later batch is never appended in place of a first batch that has to be sent again (KAFKA-14904).
 """
@@ -12,8 +12,8 @@ from typing import Final, NamedTuple
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.transactions.admission import Admission
 from odradek.core.features.transactions.key import TRANSACTIONS
+from odradek.core.features.transactions.verification import TxnVerification
 from odradek.core.kernel.broker import Broker
 from odradek.core.records.batch import HEADER_BYTES, Header, parse
 from odradek.core.replica.leader import Leader
@@ -46,15 +46,17 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
                 producer = (header.producer_id, header.producer_epoch)
                 leaders.append(leader)
     # A call without a transactional batch has no producer whose connections could be compared.
-    admission = Admission(broker, call, producer, call.version >= ADDS_SINCE or not leaders, partial(_admitted, broker))
-    TRANSACTIONS.of(broker).admissions.begin(admission, leaders, now, out)
+    verification = TxnVerification(
+        broker, call, producer, call.version >= ADDS_SINCE or not leaders, partial(_verified, broker)
+    )
+    TRANSACTIONS.of(broker).verifications.begin(verification, leaders, now, out)
 
 
-def _admitted(broker: Broker, admission: Admission, now: Now, out: Out) -> None:
-    produce.serve(broker, admission.call, now, out, AdmittedBatches(admission))
+def _verified(broker: Broker, verification: TxnVerification, now: Now, out: Out) -> None:
+    produce.serve(broker, verification.call, now, out, VerifiedBatches(verification))
 
 
-class AdmittedBatches(NamedTuple):
+class VerifiedBatches(NamedTuple):
     """Checks each batch of a transactional Produce against the coordinator's verification of its partitions (see
     `TxnGuard`).
 
@@ -62,38 +64,42 @@ class AdmittedBatches(NamedTuple):
     verification, so markers are watched for during the pause.
     """
 
-    admission: Admission
+    verification: TxnVerification
 
     def check(self, leader: Leader, header: Header) -> None:
-        _guard(self.admission, leader, header)
+        _guard(self.verification, leader, header)
 
     def pause(self) -> None:
-        TRANSACTIONS.of(self.admission.broker).admissions.watch(self.admission)
+        TRANSACTIONS.of(self.verification.broker).verifications.watch(self.verification)
 
     def end(self) -> None:
-        TRANSACTIONS.of(self.admission.broker).admissions.unwatch(self.admission)
+        TRANSACTIONS.of(self.verification.broker).verifications.unwatch(self.verification)
 
 
-def _guard(admission: Admission, leader: Leader, header: Header) -> None:
+def _guard(verification: TxnVerification, leader: Leader, header: Header) -> None:
     """Raise `Refused` unless this transactional batch may be appended now."""
     producer = (header.producer_id, header.producer_epoch)
-    if leader in admission.codes and producer != (admission.producer_id, admission.epoch):
+    if leader in verification.codes and producer != (verification.producer_id, verification.epoch):
         raise Refused(ErrorCode.INVALID_PRODUCER_ID_MAPPING, "the batches of one request have different producers")
-    abortable = admission.call.version >= produce.ABORTABLE_SINCE
+    abortable = verification.call.version >= produce.ABORTABLE_SINCE
     if header.producer_id in leader.log.producers.table:
-        admission.check(leader, RETRIABLE_ERROR, abortable)
+        verification.check(leader, RETRIABLE_ERROR, abortable)
         return
 
     # The log would take any sequence from a producer that it does not know.
     rejected_sequences, key = (
-        TRANSACTIONS.of(admission.broker).admissions.rejected_sequences,
+        TRANSACTIONS.of(verification.broker).verifications.rejected_sequences,
         (leader.log.name, *producer),
     )
-    first = 0 if admission.adds else min(header.base_sequence, rejected_sequences.get(key, header.base_sequence))
+    first = (
+        0
+        if verification.adds_partitions
+        else min(header.base_sequence, rejected_sequences.get(key, header.base_sequence))
+    )
     rejected_sequences[key] = first
-    if len(rejected_sequences) > admission.broker.limits.txn_senders_max:
+    if len(rejected_sequences) > verification.broker.limits.txn_senders_max:
         rejected_sequences.popitem(last=False)
-    admission.check(leader, RETRIABLE_ERROR, abortable)
+    verification.check(leader, RETRIABLE_ERROR, abortable)
     if header.base_sequence != first:
         raise Refused(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, f"sequence {header.base_sequence}, expected {first}")
     del rejected_sequences[key]

@@ -13,7 +13,7 @@ one more is always left to fence it (KAFKA-19367).
 from typing import Final, NamedTuple
 
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.transactions.schema import BUMPING, PREPARED, TxnEntry, TxnPartition, TxnState
+from odradek.core.features.transactions.schema import PREPARED, TRANSACTION_VERSION_2, TxnEntry, TxnPartition, TxnState
 from odradek.core.types import NO_EPOCH, NO_PRODUCER, NO_TIMESTAMP, WallMs
 
 ONGOING: Final = TxnState.ONGOING
@@ -45,7 +45,7 @@ class TxnEndRequest(NamedTuple):
     producer_id: int
     epoch: int
     commit: bool
-    bumps: bool
+    bumps_epoch: bool
     """Whether the client takes a new epoch from the response (version 2 of the transaction protocol)."""
     fresh_id: int = NO_PRODUCER
     """An unused producer id, supplied after a response with `TxnResponse.needs_id`."""
@@ -144,7 +144,7 @@ def end(entry: TxnEntry, request: TxnEndRequest, wall: WallMs, epoch_max: int) -
     gets the same response again."""
     state = entry.state
     same_outcome = state is not TxnState.EMPTY and request.commit == (state in COMMITTING)
-    if request.bumps and is_retry(entry, request):
+    if request.bumps_epoch and is_retry(entry, request):
         if not same_outcome:
             # A correct producer's commit can meet the coordinator's abort after a timeout. INVALID_TXN_STATE would end
             # its application, whereas a fenced one begins again (KAFKA-20785).
@@ -153,25 +153,25 @@ def end(entry: TxnEntry, request: TxnEndRequest, wall: WallMs, epoch_max: int) -
             return TxnDecision(None, _next_epoch(entry))
         # It timed out in its last epoch.
         return WAIT if state in PREPARED else _rotate(entry._replace(updated=wall), request.fresh_id)
-    if request.bumps and state in PREPARED:
+    if request.bumps_epoch and state in PREPARED:
         return WAIT  # KAFKA-18464
     check_current(entry, request, epoch_max)
     # A client of version 2 may abort without knowing whether any partition was added.
-    if state is not ONGOING and (request.commit or not request.bumps):
-        if request.bumps or not same_outcome:
+    if state is not ONGOING and (request.commit or not request.bumps_epoch):
+        if request.bumps_epoch or not same_outcome:
             raise Refused(ErrorCode.INVALID_TXN_STATE)
         return TxnDecision(None, OK)
 
     outcome = TxnState.PREPARE_COMMIT if request.commit else TxnState.PREPARE_ABORT
     started = entry.started if state is ONGOING else wall
     prepared = TxnEntry(*entry[:3], outcome, entry.partitions, wall, started, entry.previous_id)
-    if not request.bumps:
+    if not request.bumps_epoch:
         return TxnDecision(prepared, OK)
     if entry.epoch == epoch_max:
         if request.fresh_id == NO_PRODUCER:
             return NEEDS_ID
         prepared = prepared._replace(next_id=request.fresh_id)
-    return _granted(prepared._replace(epoch=entry.epoch + 1, last_epoch=entry.epoch, version=BUMPING))
+    return _granted(prepared._replace(epoch=entry.epoch + 1, last_epoch=entry.epoch, version=TRANSACTION_VERSION_2))
 
 
 def fenced(entry: TxnEntry, last_epoch: int, wall: WallMs) -> TxnEntry:
@@ -182,7 +182,11 @@ def fenced(entry: TxnEntry, last_epoch: int, wall: WallMs) -> TxnEntry:
     """
     assert entry.state is ONGOING
     return entry._replace(
-        epoch=entry.epoch + 1, state=TxnState.PREPARE_ABORT, updated=wall, version=BUMPING, last_epoch=last_epoch
+        epoch=entry.epoch + 1,
+        state=TxnState.PREPARE_ABORT,
+        updated=wall,
+        version=TRANSACTION_VERSION_2,
+        last_epoch=last_epoch,
     )
 
 

@@ -20,7 +20,7 @@ TxnPartition = tuple[str, int]
 
 VALUE_VERSION: Final = 1
 
-BUMPING: Final = 2
+TRANSACTION_VERSION_2: Final = 2
 """The version of the protocol in which the end of a transaction raises the epoch (KIP-890)."""
 
 
@@ -57,7 +57,7 @@ class TxnEntry(NamedTuple):
     next_id: int = NO_PRODUCER
     """The producer id that takes over when the markers are written."""
     version: int = 0
-    """`BUMPING` if the end of the last transaction raised the epoch."""
+    """`TRANSACTION_VERSION_2` if the end of the last transaction raised the epoch."""
     last_epoch: int = NO_EPOCH
     """The previous epoch, which the current producer still uses if it has not received the new one. It is -1 if the
     producer was replaced."""

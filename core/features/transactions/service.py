@@ -16,13 +16,13 @@ from odradek.core.coordinator.memory import CoordinatorMemory
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.transactions.admission import Admissions
 from odradek.core.features.transactions.ids import IdFamily
 from odradek.core.features.transactions.listing import TxnListings
 from odradek.core.features.transactions.marker_sender import MarkerSender
 from odradek.core.features.transactions.rules import TxnRequest, TxnResponse
 from odradek.core.features.transactions.schema import entry_record
 from odradek.core.features.transactions.shard import TxnContext, TxnShard, next_slice
+from odradek.core.features.transactions.verification import TxnVerifications
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant, Now
 
@@ -43,7 +43,7 @@ WARN_EVERY_MS: Final = 600_000
 class Transactions:
     """The transaction state of one node (`TRANSACTIONS.of`). It is created when it is first needed."""
 
-    __slots__ = ("_first_epochs", "_warn_at", "admissions", "context", "forgotten", "listings", "newest", "shards")
+    __slots__ = ("_first_epochs", "_warn_at", "context", "forgotten", "listings", "newest", "shards", "verifications")
 
     def __init__(self, broker: TransactionServices) -> None:
         limits, expiration_ms = broker.limits, broker.config.transactional_id_expiration_ms
@@ -55,7 +55,7 @@ class Transactions:
         kind = ShardKind(TRANSACTIONS_TOPIC, txn_shard_of, self._shard, entry_record("", None)[0])
         self.shards = ShardHosts(broker, kind, Random(0))
         """The transaction coordinators on this node."""
-        self.admissions = Admissions(broker)
+        self.verifications = TxnVerifications(broker)
         """The verifications of writes to the partitions that this node leads."""
         self.listings = TxnListings(broker)
         self.forgotten = 0
@@ -76,7 +76,7 @@ class Transactions:
             raise Refused(ErrorCode.INVALID_REQUEST)
         return self.shards.host_of(txn_id)
 
-    def returned_since(self, txn_id: str, then: Instant) -> bool:
+    def is_coordinator_again_since(self, txn_id: str, then: Instant) -> bool:
         """Return whether this node has become the id's coordinator again after the time `then`, with an open
         transaction that another coordinator may have begun."""
         try:
@@ -93,20 +93,20 @@ class Transactions:
         ticket: ShardRequester,
         now: Now,
         out: Out,
-        patience_ms: int | None = None,
+        marker_wait_ms: int | None = None,
     ) -> None:
         """Pass a request to the coordinator of `txn_id` on this node. `ticket.on_shard_response` gets one
-        `TxnResponse`, at once or later. The request waits at most `patience_ms` for the previous transaction to end,
+        `TxnResponse`, at once or later. The request waits at most `marker_wait_ms` for the previous transaction to end,
         by default `MARKER_WAIT_MS`."""
-        if patience_ms is None:
-            patience_ms = MARKER_WAIT_MS
+        if marker_wait_ms is None:
+            marker_wait_ms = MARKER_WAIT_MS
         try:
             host = self.host_of(txn_id)
         except Refused as refused:
             ticket.on_shard_response(TxnResponse(refused.code), out)
             return
         step = ShardOut()
-        host.shard.handle_request(txn_id, request, ticket, now.mono + patience_ms * MS, now, step)
+        host.shard.handle_request(txn_id, request, ticket, now.mono + marker_wait_ms * MS, now, step)
         host.perform(step, now, out)
         budget = self.context.idle_budget
         if budget.became_nearly_full():

@@ -25,8 +25,8 @@ from odradek.core.features.transactions import rules
 from odradek.core.features.transactions.ids import IdFamily, TxnIds, is_idle, open_weight
 from odradek.core.features.transactions.rules import TxnRequest, TxnResponse
 from odradek.core.features.transactions.schema import (
-    BUMPING,
     PREPARED,
+    TRANSACTION_VERSION_2,
     TxnEntry,
     TxnState,
     entry_record,
@@ -95,7 +95,7 @@ class TxnContext(NamedTuple):
     open_budget: CoordinatorMemory
     """The memory budget of open and prepared transactions."""
     sender: Any
-    """The `MarkerSender`, which gets each list of new `Marking`s."""
+    """The `MarkerSender`, which gets each list of new `PendingMarkers`."""
     outcomes: Counter[bool]
     """The number of transactions that were decided here, by whether they were committed."""
 
@@ -108,21 +108,23 @@ class TxnWritten(NamedTuple):
     entry: TxnEntry | None
 
 
-class Marking:
+class PendingMarkers:
     """A prepared transaction whose markers are being written."""
 
-    __slots__ = ("left", "marker", "shard", "txn_id")
+    __slots__ = ("marker", "shard", "txn_id", "unacknowledged")
 
     def __init__(self, shard: "TxnShard", txn_id: str, entry: TxnEntry) -> None:
         self.shard = shard
         self.txn_id = txn_id
         commit = entry.state is TxnState.PREPARE_COMMIT
-        self.marker = TxnMarker(entry.producer_id, entry.epoch, commit, shard.epoch, entry.version == BUMPING)
-        self.left = dict.fromkeys(entry.partitions)
+        self.marker = TxnMarker(
+            entry.producer_id, entry.epoch, commit, shard.epoch, entry.version == TRANSACTION_VERSION_2
+        )
+        self.unacknowledged = dict.fromkeys(entry.partitions)
         """The partitions that have not acknowledged the marker."""
 
 
-class Deferred(NamedTuple):
+class DeferredRequest(NamedTuple):
     """A request that waits for the end of a transaction.  It is also the key of its timer."""
 
     txn_id: str
@@ -139,9 +141,9 @@ class TxnShard:
         "entries",
         "epoch",
         "inherited",
-        "marking",
         "partition",
         "paused_until",
+        "pending_markers_by_id",
         "serving",
         "sweeps",
         "timers",
@@ -162,15 +164,15 @@ class TxnShard:
         self.inherited: set[str] = set()
         """The transactional ids whose open transaction was begun under an earlier coordinator, and has not been changed
         by this one."""
-        self.marking: dict[str, Marking] = {}
+        self.pending_markers_by_id: dict[str, PendingMarkers] = {}
         """The prepared transactions whose markers were sent and whose completion is not written yet, by id."""
-        self.waiting: dict[str, list[Deferred]] = {}
+        self.waiting: dict[str, list[DeferredRequest]] = {}
         """By id, the requests that wait for its transaction to end."""
         self.timers = Timers()
         """The timers of the shard, which have three kinds of key.
 
         An id in a transaction is the key of its timeout or its completion. The number of a family of idle ids is the
-        key of its check for expiry. A `Deferred` is the key of its own deadline.
+        key of its check for expiry. A `DeferredRequest` is the key of its own deadline.
         """
         self.sweeps: dict[int, IdSweep] = {}
         """The checks for expiry that are in progress, by the number of their family."""
@@ -208,7 +210,7 @@ class TxnShard:
         if entry is not None:
             self._write(txn_id, entry, now, out)
         if response is None:
-            self._defer(Deferred(txn_id, request, ticket, until), out)
+            self._defer(DeferredRequest(txn_id, request, ticket, until), out)
         else:
             # A coordinator that was replaced must neither fence a producer nor let it write.
             out.acts.append(Reply(ticket, response, txn_id in self.uncommitted, not response.needs_id, True))
@@ -226,7 +228,7 @@ class TxnShard:
         reserve = budget.bytes_max if len(entry.partitions) <= SMALL_PARTITIONS else 0
         return entry.state is not TxnState.ONGOING or budget.used + added_bytes <= budget.bytes_max + reserve
 
-    def _defer(self, deferred: Deferred, out: ShardOut) -> None:
+    def _defer(self, deferred: DeferredRequest, out: ShardOut) -> None:
         queue = self.waiting.setdefault(deferred.txn_id, [])
         if len(queue) >= WAITING_MAX:
             out.reply(deferred.ticket, TxnResponse(ErrorCode.CONCURRENT_TRANSACTIONS))
@@ -243,10 +245,14 @@ class TxnShard:
             (_, entry), (_, after) = self.uncommitted[txn_id][:2]
             completes = entry is not None and entry.state in PREPARED and after is not None and is_idle(after)
             return after if completes else entry  # A completion is written when all markers are committed.
-        entry, marking = self.entries.get(txn_id), self.marking.get(txn_id)
-        if entry is None or marking is None:
+        entry, pending = self.entries.get(txn_id), self.pending_markers_by_id.get(txn_id)
+        if entry is None or pending is None:
             return entry
-        return entry._replace(partitions=tuple(marking.left)) if marking.left else rules.completed(entry, entry.updated)
+        return (
+            entry._replace(partitions=tuple(pending.unacknowledged))
+            if pending.unacknowledged
+            else rules.completed(entry, entry.updated)
+        )
 
     @staticmethod
     def failed(body: Any, code: ErrorCode) -> TxnResponse:
@@ -267,9 +273,9 @@ class TxnShard:
                 prepared.append(step.txn_id)
                 self.context.outcomes[step.entry.state is TxnState.PREPARE_COMMIT] += 1
         if prepared:
-            markings = {txn_id: Marking(self, txn_id, self.entries[txn_id]) for txn_id in prepared}
-            self.marking |= markings
-            out.facts.append(LocalResponse(self.context.sender, list(markings.values())))
+            all_pending = {txn_id: PendingMarkers(self, txn_id, self.entries[txn_id]) for txn_id in prepared}
+            self.pending_markers_by_id |= all_pending
+            out.facts.append(LocalResponse(self.context.sender, list(all_pending.values())))
 
     def _settle(self, step: TxnWritten) -> bool:
         """Note that the record `step` is committed, and return whether it is the newest record of its transactional id.
@@ -284,19 +290,19 @@ class TxnShard:
             del self.uncommitted[step.txn_id]
         return len(states) == 1
 
-    def marked(self, marking: Marking, now: Now, out: ShardOut) -> None:
+    def markers_acknowledged(self, pending: PendingMarkers, now: Now, out: ShardOut) -> None:
         """Decide the waiting requests in order, now that every partition has acknowledged the marker."""
-        txn_id = marking.txn_id
-        if self.marking.get(txn_id) is marking:
+        txn_id = pending.txn_id
+        if self.pending_markers_by_id.get(txn_id) is pending:
             self.timers.set(txn_id, now.mono + COMPLETE_MS * MS)
         for deferred in self.waiting.pop(txn_id, ()):
             self.timers.cancel(deferred)
             self.handle_request(*deferred, now, out)
 
     def _complete(self, txn_id: str, now: Now, out: ShardOut) -> None:
-        marking = self.marking.get(txn_id)
-        if marking is not None and not marking.left:
-            del self.marking[txn_id]
+        pending = self.pending_markers_by_id.get(txn_id)
+        if pending is not None and not pending.unacknowledged:
+            del self.pending_markers_by_id[txn_id]
             self._write(txn_id, rules.completed(self.entries[txn_id], now.wall), now, out)
 
     # Time --------------------------------------------------------------------------------------------------------
@@ -317,7 +323,7 @@ class TxnShard:
                 self._due(due, now, out)
             elif isinstance(due, int):
                 self._sweep(due, budget, now, out)
-            elif isinstance(due, Deferred):
+            elif isinstance(due, DeferredRequest):
                 self.waiting[due.txn_id].remove(due)
                 if not self.waiting[due.txn_id]:
                     del self.waiting[due.txn_id]
@@ -327,7 +333,7 @@ class TxnShard:
 
     def _due(self, txn_id: str, now: Now, out: ShardOut) -> None:
         entry = self.entries[txn_id]
-        if txn_id in self.marking:
+        if txn_id in self.pending_markers_by_id:
             self._complete(txn_id, now, out)
         elif entry.state in PREPARED:
             self._write(txn_id, entry._replace(updated=now.wall), now, out)  # The log refused it in `_open`.
@@ -336,7 +342,7 @@ class TxnShard:
             out.client_events += _timeout_events(txn_id, entry)
             self._write(txn_id, rules.fenced(entry, entry.epoch, now.wall), now, out)
 
-    def _arm(self, txn_id: str, entry: TxnEntry | None, now: Now) -> None:
+    def _set_timer(self, txn_id: str, entry: TxnEntry | None, now: Now) -> None:
         if entry is not None and entry.state is TxnState.ONGOING:
             # The clock of the node that wrote the record may be ahead of this one.
             left_ms = min(entry.timeout_ms, entry.started + entry.timeout_ms - now.wall)
@@ -409,7 +415,7 @@ class TxnShard:
         self._change(txn_id, before, entry, out)
         self.inherited.discard(txn_id)
         if before is None or not before.state is entry.state is TxnState.ONGOING:
-            self._arm(txn_id, entry, now)
+            self._set_timer(txn_id, entry, now)
 
         out.append(written, now.wall, (), undo)
 
@@ -429,13 +435,13 @@ class TxnShard:
             if len(states) == 1:
                 del self.uncommitted[txn_id]
             self.entries.put(txn_id, entry)
-            self._arm(txn_id, entry, now)
+            self._set_timer(txn_id, entry, now)
             if entry is not None and undone is None:
                 self.timers.set(family_of(txn_id), now.mono)
             if entry is not None and entry.state in PREPARED:
                 self.timers.set(txn_id, now.mono)
                 if undone is not None and undone.state not in PREPARED:
-                    self.marking[txn_id] = Marking(self, txn_id, entry._replace(partitions=()))
+                    self.pending_markers_by_id[txn_id] = PendingMarkers(self, txn_id, entry._replace(partitions=()))
 
     def replayed(self, header: Header, records: list[LogRecord]) -> None:
         """Apply records of the log while the shard loads. Raises `Refused(CORRUPT_MESSAGE)`."""
@@ -456,7 +462,7 @@ class TxnShard:
         for number in self.entries.families:
             self.timers.set(number, now.mono)
         for txn_id, entry in list(self.entries.active.items()):
-            self._arm(txn_id, entry, now)
+            self._set_timer(txn_id, entry, now)
             if entry.state is TxnState.ONGOING:
                 self.inherited.add(txn_id)
             else:
@@ -484,7 +490,7 @@ class TxnShard:
         tables = [family.packed for family in self.entries.families.values()]
         self.entries.clear()
         self.waiting.clear()
-        self.marking.clear()
+        self.pending_markers_by_id.clear()
         self.sweeps.clear()
         self.to_restate = []
         self.timers = Timers()

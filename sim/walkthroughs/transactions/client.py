@@ -120,5 +120,5 @@ class TxnClient(SandboxClient):
         for node in self.cluster.running.values():
             if transactions := TRANSACTIONS.if_loaded(node.broker):
                 for host in transactions.shards.hosts.values():
-                    names += [*host.shard.waiting, *host.shard.marking, *host.shard.uncommitted]
+                    names += [*host.shard.waiting, *host.shard.pending_markers_by_id, *host.shard.uncommitted]
         return names

@@ -133,7 +133,7 @@ def test_the_rest_of_an_aborted_transaction_stays_hidden_when_its_start_is_delet
 def test_a_full_table_of_rejected_batches_still_keeps_the_newest_producer_in_order() -> None:
     lab, p = with_producer(limits=Limits(txn_senders_max=1))
     assert [p.produce(b"first", index) for index in (0, 1)] == [E.INVALID_TXN_STATE] * 2
-    assert len(TRANSACTIONS.of(lab.node.broker).admissions.rejected_sequences) == 1
+    assert len(TRANSACTIONS.of(lab.node.broker).verifications.rejected_sequences) == 1
     assert (p.add(1), p.produce(b"second", 1)) == ([0], E.OUT_OF_ORDER_SEQUENCE_NUMBER)
 
 
@@ -149,4 +149,4 @@ def test_a_long_request_of_a_transaction_appends_nothing_after_its_connection_ha
     lab.gives_turns = True
     p.client = lab.connect()
     assert (p.end(), visible(p.client, 1)) == (0, [b"a"])
-    assert not TRANSACTIONS.of(lab.node.broker).admissions._by_producer
+    assert not TRANSACTIONS.of(lab.node.broker).verifications._by_producer

@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 
 LANE: Final = "transactions"
 
-FINAL: Final[dict[int, tuple[ErrorCode, str]]] = {
+NON_RETRIABLE_ERRORS: Final[dict[int, tuple[ErrorCode, str]]] = {
     ErrorCode.PRODUCER_FENCED: (ErrorCode.INVALID_PRODUCER_EPOCH, "the producer was replaced, or it timed out"),
     ErrorCode.TRANSACTION_ABORTABLE: (ErrorCode.TRANSACTION_ABORTABLE, "the partition is not in an open transaction"),
     ErrorCode.INVALID_PRODUCER_ID_MAPPING: (
@@ -50,7 +50,7 @@ FINAL: Final[dict[int, tuple[ErrorCode, str]]] = {
     ErrorCode.INVALID_REQUEST: (ErrorCode.INVALID_REQUEST, "the transactional id is empty"),
 }
 """The coordinator's errors that are not retriable, each with the code and the message that the producer gets."""
-ROUTINE: Final = (
+ROUTINE_ERRORS: Final = (
     ErrorCode.NOT_COORDINATOR,
     ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
     ErrorCode.NOT_LEADER_OR_FOLLOWER,
@@ -59,25 +59,36 @@ ROUTINE: Final = (
 """The results of a check during which the coordinator or the leader changes, or the previous transaction ends."""
 
 
-class Admission:
+class TxnVerification:
     """The check with the transaction coordinator that the partitions of one transactional write request are in its
     transaction (KIP-890)."""
 
-    __slots__ = ("adds", "broker", "call", "codes", "epoch", "pending", "producer_id", "queued", "then", "txn_id")
+    __slots__ = (
+        "adds_partitions",
+        "broker",
+        "call",
+        "codes",
+        "epoch",
+        "pending",
+        "producer_id",
+        "queued",
+        "then",
+        "txn_id",
+    )
 
     def __init__(
         self,
         broker: TransactionServices,
         call: Call,
         producer: tuple[int, int],
-        adds: bool,
-        then: Callable[[Admission, Now, Out], None],
+        adds_partitions: bool,
+        then: Callable[[TxnVerification, Now, Out], None],
     ) -> None:
         self.broker = broker
         self.call = call
         self.txn_id: str = call.body.transactional_id
         self.producer_id, self.epoch = producer
-        self.adds = adds
+        self.adds_partitions = adds_partitions
         """Whether the partitions are added to the transaction (version 2), and not only verified."""
         self.then = then
         """The callback that serves the request when the verification has ended."""
@@ -88,10 +99,10 @@ class Admission:
         self.queued = False
         """Whether the request had to wait in the queue of its connection."""
 
-    def check(self, leader: Leader, again: ErrorCode, abortable: bool) -> None:
+    def check(self, leader: Leader, retriable_error: ErrorCode, abortable: bool) -> None:
         """Raise `Refused` unless the request may append to this leader now.
 
-        `again` is the error code after which the client retries, and `abortable` is whether the client knows
+        `retriable_error` is the error code after which the client retries, and `abortable` is whether the client knows
         TRANSACTION_ABORTABLE. Clients of version 2 also retry after CONCURRENT_TRANSACTIONS.
         """
         code = self.codes.get(leader, ErrorCode.NOT_LEADER_OR_FOLLOWER)
@@ -99,13 +110,13 @@ class Admission:
             code = ErrorCode.TRANSACTION_ABORTABLE
         if not code:
             return
-        if code == ErrorCode.CONCURRENT_TRANSACTIONS and self.adds:
+        if code == ErrorCode.CONCURRENT_TRANSACTIONS and self.adds_partitions:
             raise Refused(ErrorCode.CONCURRENT_TRANSACTIONS, "the last transaction has not ended yet; try again")
-        client_code, why = FINAL.get(
-            code, (again, f"the transaction cannot be checked now (error {code:d}); try again")
+        client_code, why = NON_RETRIABLE_ERRORS.get(
+            code, (retriable_error, f"the transaction cannot be checked now (error {code:d}); try again")
         )
         unknown = client_code is ErrorCode.TRANSACTION_ABORTABLE and not abortable
-        refusal = RoutineRefusal if code in ROUTINE else Refused
+        refusal = RoutineRefusal if code in ROUTINE_ERRORS else Refused
         raise refusal(ErrorCode.INVALID_TXN_STATE if unknown else client_code, why)
 
     def _would_adopt_earlier_records(self, leader: Leader) -> bool:
@@ -127,10 +138,10 @@ class Admission:
             self.codes[leader] = self.codes[leader] or codes.get(partition, ErrorCode.COORDINATOR_NOT_AVAILABLE)
         self.pending.clear()
         if self.queued:
-            TRANSACTIONS.of(self.broker).admissions.settled(self.call.session.conn, out)
+            TRANSACTIONS.of(self.broker).verifications.settled(self.call.session.conn, out)
 
 
-class Admissions:
+class TxnVerifications:
     """The transactional writes on one node that wait for their coordinators to verify their partitions (KIP-890). The
     limits on requests in flight bound their number."""
 
@@ -139,9 +150,9 @@ class Admissions:
     def __init__(self, broker: TransactionServices) -> None:
         self._broker = broker
         self._batcher = Batcher(broker, LANE, self)
-        self._by_conn: dict[ConnId, deque[Admission]] = {}
-        """The waiting admissions of each connection, in the order of their requests."""
-        self._by_producer: dict[int, dict[Admission, None]] = {}
+        self._by_conn: dict[ConnId, deque[TxnVerification]] = {}
+        """The waiting verifications of each connection, in the order of their requests."""
+        self._by_producer: dict[int, dict[TxnVerification, None]] = {}
         """The verifications of transactional writes, by producer id, whose results become invalid if a transaction
         marker of that producer is appended."""
         self._settled: dict[ConnId, None] = {}
@@ -152,65 +163,70 @@ class Admissions:
         log name, producer id and epoch. Without it, the log would accept a later batch from a producer that it does not
         know."""
 
-    def begin(self, admission: Admission, leaders: list[Leader], now: Now, out: Out) -> None:
+    def begin(self, verification: TxnVerification, leaders: list[Leader], now: Now, out: Out) -> None:
         """Verify the partitions in which the transaction is not open yet, and then serve the request."""
         for leader in leaders:
-            known = leader.log.producers.get(admission.producer_id)
-            admission.codes[leader] = ErrorCode.NONE
-            if known is None or known.txn_first == NO_OFFSET or known.epoch != admission.epoch:
-                admission.pending[leader.name, leader.partition.partition] = leader
-        if admission.pending:
-            self._send_request(admission, now, out)
-        conn = admission.call.session.conn
-        if admission.pending or conn in self._by_conn:
-            admission.queued = True
-            self._by_conn.setdefault(conn, deque()).append(admission)
-            self.watch(admission)
+            known = leader.log.producers.get(verification.producer_id)
+            verification.codes[leader] = ErrorCode.NONE
+            if known is None or known.txn_first == NO_OFFSET or known.epoch != verification.epoch:
+                verification.pending[leader.name, leader.partition.partition] = leader
+        if verification.pending:
+            self._send_request(verification, now, out)
+        conn = verification.call.session.conn
+        if verification.pending or conn in self._by_conn:
+            verification.queued = True
+            self._by_conn.setdefault(conn, deque()).append(verification)
+            self.watch(verification)
         else:
-            self._serve(admission, now, out)
+            self._serve(verification, now, out)
 
-    def watch(self, admission: Admission) -> None:
+    def watch(self, verification: TxnVerification) -> None:
         """From now on, let a transaction marker of the same producer invalidate the coordinator's results for this
         write, because they may be about the transaction that the marker ends."""
-        self._by_producer.setdefault(admission.producer_id, {})[admission] = None
+        self._by_producer.setdefault(verification.producer_id, {})[verification] = None
 
-    def unwatch(self, admission: Admission) -> None:
-        """Remove an admission from the index by producer id, to which `watch` added it. An admission that is not in the
-        index is ignored."""
-        others = self._by_producer.get(admission.producer_id)
+    def unwatch(self, verification: TxnVerification) -> None:
+        """Remove a verification from the index by producer id, to which `watch` added it. A verification that is not in
+        the index is ignored."""
+        others = self._by_producer.get(verification.producer_id)
         if others is not None:
-            others.pop(admission, None)
+            others.pop(verification, None)
             if not others:
-                del self._by_producer[admission.producer_id]
+                del self._by_producer[verification.producer_id]
 
-    def _send_request(self, admission: Admission, now: Now, out: Out) -> None:
+    def _send_request(self, verification: TxnVerification, now: Now, out: Out) -> None:
         broker = self._broker
         topic = broker.metadata.image.topics.get(TRANSACTIONS_TOPIC)
         if topic is None:
             # Only in a cluster can a coordinator exist that this node has not heard of.
-            unknown = admission.pending if broker.metadata.is_alone else ()
-            admission.settle(dict.fromkeys(unknown, ErrorCode.INVALID_PRODUCER_ID_MAPPING), out)
+            unknown = verification.pending if broker.metadata.is_alone else ()
+            verification.settle(dict.fromkeys(unknown, ErrorCode.INVALID_PRODUCER_ID_MAPPING), out)
             return
-        node = topic.partitions[txn_shard_of(admission.txn_id, len(topic.partitions))].leader
+        node = topic.partitions[txn_shard_of(verification.txn_id, len(topic.partitions))].leader
         if node == broker.config.node_id:
             request = TxnAddRequest(
-                admission.producer_id, admission.epoch, tuple(admission.pending), not admission.adds
+                verification.producer_id,
+                verification.epoch,
+                tuple(verification.pending),
+                not verification.adds_partitions,
             )
-            TRANSACTIONS.of(broker).submit(admission.txn_id, request, admission, now, out)
+            TRANSACTIONS.of(broker).submit(verification.txn_id, request, verification, now, out)
         else:
-            self._batcher.add(node, admission)
+            self._batcher.add(node, verification)
             self._batcher.flush(now, out)
 
-    def marked(self, leader: Leader, marker: TxnMarker) -> None:
-        """Invalidate the producer's pending admissions to a partition, because a marker was appended there.
+    def marker_appended(self, leader: Leader, marker: TxnMarker) -> None:
+        """Invalidate the producer's pending verifications of a partition, because a marker was appended there.
 
         Their responses may be about the transaction that the marker has ended. After a marker with a bumped epoch this
         is not needed: the log itself rejects the batches of that transaction.
         """
-        for admission in () if marker.bumped else self._by_producer.get(marker.producer_id, ()):
-            if leader in admission.codes:
-                admission.codes[leader] = (
-                    ErrorCode.CONCURRENT_TRANSACTIONS if admission.adds else ErrorCode.TRANSACTION_ABORTABLE
+        for verification in () if marker.bumped else self._by_producer.get(marker.producer_id, ()):
+            if leader in verification.codes:
+                verification.codes[leader] = (
+                    ErrorCode.CONCURRENT_TRANSACTIONS
+                    if verification.adds_partitions
+                    else ErrorCode.TRANSACTION_ABORTABLE
                 )
 
     def settled(self, conn: ConnId, out: Out) -> None:
@@ -226,41 +242,43 @@ class Admissions:
         for conn in settled:
             queue = self._by_conn.get(conn)
             while queue and not queue[0].pending:
-                admission = queue.popleft()
-                self.unwatch(admission)
-                self._serve(admission, now, out)
+                verification = queue.popleft()
+                self.unwatch(verification)
+                self._serve(verification, now, out)
             if not queue:
                 self._by_conn.pop(conn, None)
 
-    def _serve(self, admission: Admission, now: Now, out: Out) -> None:
-        call, newest = admission.call, TRANSACTIONS.of(self._broker).newest
-        sender = sender_of(admission.txn_id, admission.producer_id, admission.epoch)
-        if not call.session.closing and (admission.adds or newest.admits(call, sender, out)):
-            admission.then(admission, now, out)
+    def _serve(self, verification: TxnVerification, now: Now, out: Out) -> None:
+        call, newest = verification.call, TRANSACTIONS.of(self._broker).newest
+        sender = sender_of(verification.txn_id, verification.producer_id, verification.epoch)
+        if not call.session.closing and (verification.adds_partitions or newest.admits(call, sender, out)):
+            verification.then(verification, now, out)
 
-    def request_for(self, items: list[Admission]) -> AddPartitionsToTxnRequest:
-        """Build the AddPartitionsToTxn request for these admissions (see `BatchOwner`)."""
-        return AddPartitionsToTxnRequest(transactions=tuple([_transaction(admission) for admission in items]))
+    def request_for(self, items: list[TxnVerification]) -> AddPartitionsToTxnRequest:
+        """Build the AddPartitionsToTxn request for these verifications (see `BatchOwner`)."""
+        return AddPartitionsToTxnRequest(transactions=tuple([_transaction(verification) for verification in items]))
 
-    def ended(self, items: list[Admission], response: AddPartitionsToTxnResponse | None, now: Now, out: Out) -> None:
-        """Pass each admission its results, which are in the order of the request (see `BatchOwner`)."""
+    def ended(
+        self, items: list[TxnVerification], response: AddPartitionsToTxnResponse | None, now: Now, out: Out
+    ) -> None:
+        """Pass each verification its results, which are in the order of the request (see `BatchOwner`)."""
         results = () if response is None else response.results_by_transaction
-        for index, admission in enumerate(items):
+        for index, verification in enumerate(items):
             codes = {
                 (topic.name, result.partition_index): result.partition_error_code
                 for topic in (results[index].topic_results if len(results) == len(items) else ())
                 for result in topic.results_by_partition
             }
-            admission.settle(codes, out)
+            verification.settle(codes, out)
 
 
-def _transaction(admission: Admission) -> AddPartitionsToTxnTransaction:
+def _transaction(verification: TxnVerification) -> AddPartitionsToTxnTransaction:
     return AddPartitionsToTxnTransaction(
-        transactional_id=admission.txn_id,
-        producer_id=admission.producer_id,
-        producer_epoch=admission.epoch,
-        verify_only=not admission.adds,
+        transactional_id=verification.txn_id,
+        producer_id=verification.producer_id,
+        producer_epoch=verification.epoch,
+        verify_only=not verification.adds_partitions,
         topics=tuple(
-            [AddPartitionsToTxnTopic(name=name, partitions=indexes) for name, indexes in by_topic(admission.pending)]
+            [AddPartitionsToTxnTopic(name=name, partitions=indexes) for name, indexes in by_topic(verification.pending)]
         ),
     )
