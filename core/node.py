@@ -253,7 +253,7 @@ class Node:
                 self.broker.links.received(conn, frame, now, out)
         elif session.closing or session.is_draining or self.broker.outdated:
             return
-        elif session.gate is None or session.gate.admits(frame, now, out):
+        elif session.pending_login is None or session.pending_login.admits(frame, now, out):
             receive(self.broker, session, frame, now, out)
 
     def _receive_kept(self, session: Session, frame: memoryview, now: Now, out: Out) -> None:

@@ -18,9 +18,9 @@ from odradek.core.config.authentication import OAUTHBEARER, PLAIN, ListenerSetti
 from odradek.core.config.jaas import plain_users
 from odradek.core.config.principal_rules import RULES, rules_of, user_of
 from odradek.core.config.secured import accepting, mechanisms, own_logins
-from odradek.core.connections.accounts import Accounts
 from odradek.core.connections.login import Login
 from odradek.core.connections.ports import LoginServices
+from odradek.core.connections.scram_keys import ScramKeyLookup
 from odradek.core.connections.session import Session
 from odradek.core.controller.access.tokens import SECRET, TokenRules
 from odradek.core.security.sasl.bearer import KEY_WANTED, BearerVerifier, UnknownKey
@@ -94,7 +94,7 @@ class Authenticator:
         self.overdue: dict[Session, Login] = {}
         """The first logins that have taken longer than `limits.login_ms_max`, oldest first."""
         self._rules = {ssl.listener: rules_of(ssl) for ssl in accepting(config, "SSL")}
-        self._accounts = Accounts(broker, self.tokens)
+        self._scram_keys = ScramKeyLookup(broker, self.tokens)
         self.on_failure: Callable[[FailedLogin, Now, Out], None] | None = None
         """If set, it is called for each failed SASL login and TLS handshake."""
 
@@ -123,7 +123,7 @@ class Authenticator:
         if scram is None:
             return listener.shared[mechanism]
         serves_nodes = listener.is_controller_listener or listener.name == self.broker.config.inter_broker_listener_name
-        find = partial(self._accounts.find, scram, listener.is_controller_listener, serves_nodes)
+        find = partial(self._scram_keys.find, scram, listener.is_controller_listener, serves_nodes)
         return ScramVerifier(scram, self._entropy.nonce(), find)
 
     def failed(self, session: Session, failure: LoginFailed, now: Now, out: Out) -> None:
@@ -154,11 +154,11 @@ class Authenticator:
     def _change_password(self, password: str, now: Now) -> None:
         broker = self.broker
         user = ListenerSettings(broker.config.properties).user_of_password_file
-        previous = self._accounts.own_passwords.get(user, "")
+        previous = self._scram_keys.own_passwords.get(user, "")
         if previous and broker.ready and broker.metadata.is_alone:
             previous = ""  # No other node needs it.
-        self._accounts.own_passwords[user] = password
-        self._accounts.previous_password = previous
+        self._scram_keys.own_passwords[user] = password
+        self._scram_keys.previous_password = previous
         for credentials in self.own.values():
             if credentials.user == user:
                 credentials.use_password(password, previous)
@@ -167,6 +167,6 @@ class Authenticator:
 
     def expire(self, now: Now, out: Out) -> None:
         """End the use of the previous password."""
-        self._accounts.previous_password = ""
+        self._scram_keys.previous_password = ""
         for credentials in self.own.values():
             credentials.previous_password = ""

@@ -10,10 +10,10 @@ from odradek.core.connections.session import Call
 from odradek.core.types import CLI_SOFTWARE, NODE_SOFTWARE
 from odradek.core.wire.keys import ApiKey
 
-GREETING: Final = frozenset({ApiKey.API_VERSIONS, ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE})
+GREETING_APIS: Final = frozenset({ApiKey.API_VERSIONS, ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE})
 """The APIs with which a connection begins."""
 
-FOR_UNDOING_LIMITS: Final = frozenset(
+LIMIT_CHANGING_APIS: Final = frozenset(
     {
         ApiKey.DESCRIBE_CLUSTER,
         ApiKey.DESCRIBE_CONFIGS,
@@ -44,5 +44,5 @@ def permits(claim: Claim, call: Call) -> bool:
     """Whether a reserved connection with this claim may send this request, which is no traffic between nodes."""
     if claim is Claim.OPERATOR:
         lists_only_brokers = call.api_key == ApiKey.METADATA and call.version > 0 and call.body.topics in ((), [])
-        return lists_only_brokers or call.api_key in GREETING or call.api_key in FOR_UNDOING_LIMITS
-    return claim is Claim.NODE and call.api_key in GREETING
+        return lists_only_brokers or call.api_key in GREETING_APIS or call.api_key in LIMIT_CHANGING_APIS
+    return claim is Claim.NODE and call.api_key in GREETING_APIS

@@ -52,22 +52,23 @@ class PriorityServices(NodeServices, Protocol):
     topics: dict[str, Topic]
 
 
-class Gate:
-    """A gate is a task of the node's scheduler that holds back the later tasks of one connection until it is opened."""
+class Barrier:
+    """A barrier is a task of the node's scheduler that holds back the later tasks of one connection until it is
+    opened."""
 
     def __init__(self, scheduler: Scheduler, conn: ConnId, leader: Leader, made_at: Instant) -> None:
         self.made_at = made_at
         self.leader = leader
-        """The partition whose consumers were behind when the gate was made."""
+        """The partition whose consumers were behind when the barrier was made."""
         self.partial: Sliced[Any] | None = None
-        """Always None, because a gate computes nothing (see `work.Task`)."""
+        """Always None, because a barrier computes nothing (see `work.Task`)."""
         self._scheduler = scheduler
         self._conn = conn
         self._is_open = False
         self._has_suspended = False
 
     def advance(self, now: Now, out: Out) -> bool:
-        """Return True if the gate is open, and otherwise suspend the tasks of the connection."""
+        """Return True if the barrier is open, and otherwise suspend the tasks of the connection."""
         if not self._is_open:
             self._has_suspended = True
             self._scheduler.suspend(self._conn)
@@ -90,7 +91,7 @@ class CommitPriority:
         self.held_ns = 0
         """The total time for which connections have waited in pauses."""
         self._gain = CommitGain()
-        self._gates: dict[ConnId, Gate] = {}
+        self._barriers: dict[ConnId, Barrier] = {}
         """The connections that wait for the end of the pause."""
         self._pause_until: Instant | None = None
         """The latest end of the pause; None while there is no pause."""
@@ -115,12 +116,12 @@ class CommitPriority:
 
     def admit(self, call: Call, leader: Leader, now: Now, out: Out) -> None:
         """Begin to measure a bulk request, whose first partition is that of `leader`. If the request must wait, this
-        puts a gate into the scheduler, so call it before the task of the request is given to the scheduler."""
+        puts a barrier into the scheduler, so call it before the task of the request is given to the scheduler."""
         call.response_hooks += (self._responding,)
         conn = call.session.conn
-        if self._pause_until is not None and conn not in self._gates and _consumers_are_behind(leader):
-            gate = self._gates[conn] = Gate(self._broker.scheduler, conn, leader, now.mono)
-            self._broker.scheduler.run(conn, gate, now, out)
+        if self._pause_until is not None and conn not in self._barriers and _consumers_are_behind(leader):
+            barrier = self._barriers[conn] = Barrier(self._broker.scheduler, conn, leader, now.mono)
+            self._broker.scheduler.run(conn, barrier, now, out)
             out.note("a producer waits for offset commits", level="debug", conn=conn, topic=leader.name)
 
     def _responding(self, call: Call, response: object, out: Out) -> None:
@@ -142,12 +143,14 @@ class CommitPriority:
             self._pause_until = now.mono + min(PAUSE_FACTOR * self._slow_request_ns, longest_ns)
         end = min(self._pause_until, self.offsets_written_at + self._slow_request_ns)
         is_over = now.mono >= end
-        released = [conn for conn, gate in self._gates.items() if is_over or not _consumers_are_behind(gate.leader)]
+        released = [
+            conn for conn, barrier in self._barriers.items() if is_over or not _consumers_are_behind(barrier.leader)
+        ]
         for conn in released:
-            gate = self._gates.pop(conn)
-            self.held_ns += now.mono - gate.made_at
-            gate.open()
-        if is_over or (released and not self._gates):
+            barrier = self._barriers.pop(conn)
+            self.held_ns += now.mono - barrier.made_at
+            barrier.open()
+        if is_over or (released and not self._barriers):
             self._pause_until = None
             self._pause_ended_at = now.mono
         else:

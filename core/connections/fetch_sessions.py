@@ -30,7 +30,7 @@ EVICT_AFTER_NS = 120_000_000_000
 """A session that was not used for two minutes may be replaced by a new one: Kafka's
 `min.incremental.fetch.session.eviction.ms`."""
 EXPIRE_AFTER_NS = 600_000_000_000
-"""A session that was not used for ten minutes is removed even if the cache has room."""
+"""A session that was not used for ten minutes is removed even if the cache is not full."""
 
 Key = tuple[str, TopicId, int]
 """Topic name ("" if the client uses ids), topic id (zeroes if it uses names), partition."""
@@ -117,9 +117,9 @@ class FetchSession:
         "epoch",
         "id",
         "isolation_level",
+        "last_used_at",
         "owner",
         "tail_fetch",
-        "used",
         "waiting",
         "watched",
     )
@@ -133,7 +133,7 @@ class FetchSession:
         """The isolation level of the last request, on which it depends whether the client is up to date."""
         self.owner: NodeId | None = None
         """The follower that has opened the session; None for a consumer."""
-        self.used: Instant = 0
+        self.last_used_at: Instant = 0
         """When the session was last used."""
         self.cached: dict[Key, CachedPartition] = {}
         """All partitions of the session."""
@@ -182,7 +182,7 @@ class FetchSession:
         }
         return len(named.difference(self.cached)) - len(self.cached.keys() & (forgotten - named))
 
-    def served(self, key: Key) -> None:
+    def move_to_end(self, key: Key) -> None:
         """Move a partition that got records to the end, so that the next fetch begins with the others and each gets its
         share (KIP-227)."""
         cached = self.dirty.pop(key, None)
@@ -330,7 +330,7 @@ class FetchSessions:
         if epoch != session.epoch or self._by_use.get(session.id) is not session:
             return False
         session.epoch = epoch + 1 if epoch < EPOCH_MAX else 1
-        session.used = now
+        session.last_used_at = now
         self._by_use[session.id] = self._by_use.pop(session.id)
         return True
 
@@ -339,7 +339,7 @@ class FetchSessions:
         have been idle for `EVICT_AFTER_NS`. Returns None if the session still does not fit."""
         while len(self._by_use) >= self._slots or self.partitions + count > total_max:
             oldest = next(iter(self._by_use.values()), None)
-            if oldest is None or now - oldest.used < EVICT_AFTER_NS:
+            if oldest is None or now - oldest.last_used_at < EVICT_AFTER_NS:
                 return None
             self._forget(oldest.id)
             self.evicted += 1
@@ -347,7 +347,7 @@ class FetchSessions:
         while session_id in self._by_use:
             session_id = self._rng.randrange(1, 2**31)
         session = FetchSession(session_id, by_id)
-        session.used = now
+        session.last_used_at = now
         self._by_use[session_id] = session
         self._schedule(now)
         return session
@@ -359,7 +359,7 @@ class FetchSessions:
     def expire(self, now: Now, out: Out) -> None:
         """Remove the sessions whose clients have gone without closing them."""
         for session in list(self._by_use.values()):
-            if now.mono - session.used >= EXPIRE_AFTER_NS and not session.waiting:
+            if now.mono - session.last_used_at >= EXPIRE_AFTER_NS and not session.waiting:
                 self._forget(session.id)
         self._schedule(now.mono)
 

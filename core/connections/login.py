@@ -2,11 +2,11 @@
 
 It decides which request may come when, and when the session ends.  A `Verifier` implements each mechanism.
 
-    NEW ──handshake──▶ EXCHANGING ──proven──▶ IN ──handshake──▶ EXCHANGING …
+    NEW ──handshake──▶ EXCHANGING ──proven──▶ LOGGED_IN ──handshake──▶ EXCHANGING …
      └──────────────────────┴──wrong──▶ REFUSED ──delay, respond──▶ closed
 
-Invariant: unless a login is in force, the `Login` is the `gate` of its session, and only the requests of a login are
-decoded.  After the first login the principal never changes.
+Invariant: unless a login is in force, the `Login` is the `pending_login` of its session, and only the requests of a
+login are decoded.  After the first login the principal never changes.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ class LoginStage(Enum):
 
     NEW = "a handshake"
     EXCHANGING = "the next message of the mechanism"
-    IN = "the end of the session"
+    LOGGED_IN = "the end of the session"
     REFUSED = "the time to answer and close"
 
 
@@ -75,7 +75,7 @@ class Login:
         self._renew_from: Instant | None = None
         """The earliest time at which the client may re-authenticate; None while the session has no end."""
         self._refusal: tuple[Call, Any] | None = None
-        session.login = session.gate = self
+        session.login = session.pending_login = self
         listener.waiting[self] = None
         self._broker.timers.set(self, now.mono + self._broker.limits.login_ms_max * MS)
 
@@ -114,7 +114,7 @@ class Login:
 
     def serve(self, call: Call, now: Now, out: Out) -> bool:
         """Serve a SaslHandshake or SaslAuthenticate request; False if it is not expected in this stage."""
-        may_renew = self.stage is LoginStage.IN and self._renew_from is not None and now.mono >= self._renew_from
+        may_renew = self.stage is LoginStage.LOGGED_IN and self._renew_from is not None and now.mono >= self._renew_from
         if call.api_key == AUTHENTICATE and self.stage is LoginStage.EXCHANGING:
             self._step(call, bytes(call.body.auth_bytes), now, out)
         elif call.api_key == HANDSHAKE and (self.stage is LoginStage.NEW or (may_renew and call.version > 0)):
@@ -176,8 +176,8 @@ class Login:
         if lifetime_ms:
             self._broker.timers.set(self, now.mono + lifetime_ms * MS)
             self._renew_from = now.mono + (min(RENEW_MS_MIN, lifetime_ms // 2) * MS if self._logins else 0)
-        session.principal, session.by_token, session.gate = identity.principal, identity.by_token, None
-        self.stage, self._verifier, self._raw, self._frames = LoginStage.IN, None, False, 0
+        session.principal, session.by_token, session.pending_login = identity.principal, identity.by_token, None
+        self.stage, self._verifier, self._raw, self._frames = LoginStage.LOGGED_IN, None, False, 0
         self._logins += 1
         about = {"conn": session.conn, "principal": identity.principal, "peer": session.peer[0]}
         out.note(LOGGED_IN if self._logins == 1 else LOGGED_IN_AGAIN, level="debug", **about)
@@ -186,7 +186,7 @@ class Login:
     def _refuse(self, call: Call | None, response: Any, failure: LoginFailed, now: Now, out: Out) -> None:
         """Fail the login. Both the error response and the closing of the connection are delayed, so that guessing
         passwords is slow (KAFKA-10798)."""
-        self.stage, self._session.gate = LoginStage.REFUSED, self
+        self.stage, self._session.pending_login = LoginStage.REFUSED, self
         self._session.held.clear()
         self._refusal = None if call is None else (call, response)
         self._broker.timers.set(self, now.mono + self._listener.delay_ms * MS)
@@ -202,7 +202,7 @@ class Login:
         elif self.stage is LoginStage.REFUSED:
             self._session.close_at_once(out)  # The requests before the login have responses, and later ones get none.
         elif self._logins:
-            self._session.gate = self
+            self._session.pending_login = self
         else:
             self._owner.overdue[self._session] = self
 
@@ -215,7 +215,7 @@ class Login:
     def closed(self) -> None:
         """Cancel the timer and detach from the session, because the connection has closed."""
         self._stop_waiting()
-        self._session.login = self._session.gate = None
+        self._session.login = self._session.pending_login = None
 
     def _stop_waiting(self) -> None:
         self._listener.waiting.pop(self, None)

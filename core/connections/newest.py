@@ -40,7 +40,7 @@ class NewestConnections:
         self._senders_max = senders_max
         self._conns: OrderedDict[Hashable, ConnId] = OrderedDict()
 
-    def saw(self, sender: Hashable, conn: ConnId) -> bool:
+    def record_use(self, sender: Hashable, conn: ConnId) -> bool:
         """Record that the sender has used this connection, and return whether it is the sender's newest."""
         conns = self._conns
         newest = conns[sender] = max(conn, conns.pop(sender, conn))
@@ -55,7 +55,7 @@ class NewestConnections:
 
         Each API is tracked separately, because clients have different connections for different APIs.
         """
-        if self.saw((call.api_key, sender), call.session.conn):
+        if self.record_use((call.api_key, sender), call.session.conn):
             return True
         drop_delayed(call, out)
         return False

@@ -26,7 +26,7 @@ from typing import Final
 from odradek.core.base.facts import CallSoon
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import CONNECTION_REFUSED, CONNECTION_WAITS, NODE_CLAIMED, NODE_CONNECTED
-from odradek.core.connections.claims import GREETING, Claim, claim_in, permits
+from odradek.core.connections.claims import GREETING_APIS, Claim, claim_in, permits
 from odradek.core.connections.client_limits import ClientLimits, ReachedLimit
 from odradek.core.connections.ports import AcceptorServices
 from odradek.core.connections.rate import ConnectionRate
@@ -154,7 +154,7 @@ class Reserve:
                 self._treat_as_node(newcomer, out)
                 return True
             claim = claim_in(call) if newcomer.claim is Claim.NONE else newcomer.claim
-            if call.api_key in GREETING and self._honours(newcomer, claim):
+            if call.api_key in GREETING_APIS and self._honours(newcomer, claim):
                 self._reserve(newcomer, claim, now, out)
         if newcomer.state is NewcomerState.RESERVED:
             if permits(newcomer.claim, call):
@@ -166,7 +166,7 @@ class Reserve:
             self._keep(newcomer, frame, out)
             return False
         # A node may still prove itself later, because this node may not have read the ACLs yet.
-        if call.api_key not in GREETING and newcomer.claim is not Claim.NODE:
+        if call.api_key not in GREETING_APIS and newcomer.claim is not Claim.NODE:
             self._rate.forget(session)
             session.newcomer = None
         return True
@@ -194,7 +194,7 @@ class Reserve:
         self._broker.timers.set(newcomer, now.mono + (CLAIM_MS if claim is Claim.NONE else PROOF_MS) * MS)
 
     def _displace(self, now: Now, out: Out) -> None:
-        """Make room in the full reserve."""
+        """Free a slot in the full reserve."""
         largest_group: dict[Newcomer, None] = max(self._groups.values(), key=len)
         oldest = next(iter(largest_group))
         self.treat_as_client(oldest, now, out)

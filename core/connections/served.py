@@ -16,7 +16,7 @@ TIMED_PER_SECOND: Final = 100
 
 STRIDE_MAX: Final = 4096
 
-_GAP: Final = 1000 * MS // TIMED_PER_SECOND
+_TIMED_INTERVAL: Final = 1000 * MS // TIMED_PER_SECOND
 
 
 class ServedApi:
@@ -75,7 +75,7 @@ class ServedApi:
     def time_next(self, now: Instant) -> None:
         """Choose how many requests pass until the next one whose duration is measured, now that `calls_until_timed` is
         0. The number varies, so that the samples do not line up with a periodic pattern in the clients' requests."""
-        if now - self._timed_at < _GAP:
+        if now - self._timed_at < _TIMED_INTERVAL:
             self._stride = min(2 * self._stride, STRIDE_MAX)
         else:
             self._stride = max(self._stride // 2, 1)
@@ -86,8 +86,8 @@ class ServedApi:
     def time_soon(self) -> None:
         """Make the next request of this API one whose duration is measured.
 
-        The driver triggers this periodically. A burst widens the gap between two samples to thousands of requests, and
-        once requests are rare again, the next sample would otherwise take very long to come.
+        The driver triggers this periodically. A burst raises the distance between two samples to thousands of requests,
+        and once requests are rare again, the next sample would otherwise take very long to come.
         """
         self._counted -= self.calls_until_timed - 1
         self.calls_until_timed = self._stride = 1

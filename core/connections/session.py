@@ -17,7 +17,7 @@ from odradek.core.base.client_notes import ClientIdentity
 from odradek.core.base.machine import Out
 from odradek.core.connections.backlog import Backlog, RequestPool
 from odradek.core.connections.served import ServedApi
-from odradek.core.connections.throttling import Account
+from odradek.core.connections.throttling import QuotaState
 from odradek.core.effects import Chunks, Close, Pause, Resume, Send
 from odradek.core.types import ConnId, Instant, Now, made
 from odradek.core.wire.keys import ApiKey
@@ -119,16 +119,14 @@ class Session:
     """The state of one connection."""
 
     __slots__ = (
-        "account",
         "backlog",
         "by_token",
         "calls",
         "closing",
         "conn",
         "decoded_produces",
-        "expected",
+        "expected_produce",
         "forwarding_id",
-        "gate",
         "handlers",
         "has_input_ended",
         "has_moved_offsets",
@@ -146,7 +144,9 @@ class Session:
         "opened",
         "paused",
         "peer",
+        "pending_login",
         "principal",
+        "quota_state",
         "sessionless_fetch",
         "software",
         "tail_fetch",
@@ -172,7 +172,7 @@ class Session:
         self.paused = False
         self.muted_until: Instant = 0
         """Until when the connection is muted because it is over a quota; 0 if it is not muted."""
-        self.account: Account | None = None
+        self.quota_state: QuotaState | None = None
         """The connection's quota allowances."""
         self.has_input_ended = False
         """Whether the client has shut down its sending side. The session then counts as paused, until it closes."""
@@ -192,7 +192,7 @@ class Session:
         """Whether the connection claims to be a node's, and has sent nothing but its greeting and its login so far."""
         self.handlers: Handlers = {}
         """The APIs that are served on that listener."""
-        self.expected: object = None
+        self.expected_produce: object = None
         """A template of the client's earlier Produce requests, with which further requests of the same layout are
         served without being decoded in full. It belongs to `requests/produce/fast.py`."""
         self.tail_fetch: Any = None
@@ -207,7 +207,7 @@ class Session:
         """The group and the time of the last commit by name that was confirmed to be for the present topics."""
         self.login: Login | None = None
         """The SASL state; set only on a listener with SASL."""
-        self.gate: Login | None = None
+        self.pending_login: Login | None = None
         """The same object as `login` while the connection has yet to log in, or to log in again; otherwise None. While
         it is set, it checks each frame before the frame is decoded."""
         self.timed: TimedCall | None = None

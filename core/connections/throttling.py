@@ -95,7 +95,7 @@ class Allowance:
         return paid
 
 
-class Account:
+class QuotaState:
     """The quota allowances of a connection. They are valid for one client id and one version of the quota rules."""
 
     __slots__ = ("allowances", "changes", "client_id", "fetch_delay", "fetch_max_bytes")
@@ -166,18 +166,18 @@ class Throttler:
         session, now = call.session, call.received
         meter, exempt = declared
         if exempt is not None or call.is_node_traffic:
-            session.account = None
+            session.quota_state = None
             return
-        account = session.account
-        if account is None or account.client_id != call.client_id or account.changes != self._rules.changes:
-            account = session.account = self._account(session, call.client_id, now, out)
-        produce, fetch, time = account.allowances
+        quota_state = session.quota_state
+        if quota_state is None or quota_state.client_id != call.client_id or quota_state.changes != self._rules.changes:
+            quota_state = session.quota_state = self._new_quota_state(session, call.client_id, now, out)
+        produce, fetch, time = quota_state.allowances
         if meter is Meter.PRODUCED_BYTES:
             if produce is not None and produce.charge(size, now) > now:
                 self.delay(call, quota.PRODUCE_RATE, produce.paid_until, out)
         elif meter is Meter.FETCHED_BYTES and fetch is not None:
             saved = min(now - fetch.paid_until, fetch.burst)
-            account.fetch_max_bytes = call.body.max_bytes
+            quota_state.fetch_max_bytes = call.body.max_bytes
             call.body.max_bytes = min(call.body.max_bytes, int(max(saved, SECOND // 10) / fetch.price) + 1)
             call.response_hooks += (self._charge_fetched,)
         elif meter is Meter.CHANGED_PARTITIONS:
@@ -188,18 +188,18 @@ class Throttler:
 
     def requested_max_bytes(self, call: Call) -> int:
         """Return the `max_bytes` with which the last fetch of a connection has arrived."""
-        account = call.session.account
-        if account is not None and self._charge_fetched in call.response_hooks:
-            return account.fetch_max_bytes
+        quota_state = call.session.quota_state
+        if quota_state is not None and self._charge_fetched in call.response_hooks:
+            return quota_state.fetch_max_bytes
         return int(call.body.max_bytes)
 
-    def covers(self, call: Call, size: int, now: Instant) -> bool:
+    def charge_if_within_quota(self, call: Call, size: int, now: Instant) -> bool:
         """Charge a Produce request of `size` bytes if it stays within its client's quotas, and return whether it was
         charged. This is a fast path: after False nothing was charged, and the caller must use `charge`."""
-        account = call.session.account
-        if account is None or account.client_id != call.client_id or account.changes != self._rules.changes:
+        quota_state = call.session.quota_state
+        if quota_state is None or quota_state.client_id != call.client_id or quota_state.changes != self._rules.changes:
             return False
-        produce, _, time = account.allowances
+        produce, _, time = quota_state.allowances
         if time is not None and time.paid_until > now:
             return False
         if produce is not None:
@@ -214,7 +214,7 @@ class Throttler:
         """Charge the time that the driver has worked for a connection to its request quota."""
         if not self._rules.quotas:
             self._measure(False, out)
-        elif session is not None and session.account is not None and (time := session.account.allowances[2]):
+        elif session is not None and session.quota_state is not None and (time := session.quota_state.allowances[2]):
             time.charge(nanoseconds, now)
 
     def allowance_of_address(self, host: str, now: Instant) -> Allowance | None:
@@ -229,9 +229,9 @@ class Throttler:
         """Mute the connection of a call until the instant `until` for the quota `key`, and report the throttle time in
         the call's response."""
         delay = self._mute(call, key, until, out)
-        account = call.session.account
-        if delay is not None and account is not None and call.api_key in (ApiKey.FETCH, ApiKey.SHARE_FETCH):
-            account.fetch_delay = delay
+        quota_state = call.session.quota_state
+        if delay is not None and quota_state is not None and call.api_key in (ApiKey.FETCH, ApiKey.SHARE_FETCH):
+            quota_state.fetch_delay = delay
             call.response_hooks += (self._note_fetch_delay,)
         elif delay is not None:
             self._notes.note_request(call, delay)
@@ -249,10 +249,10 @@ class Throttler:
         delay."""
         if session.closing:
             return
-        before = session.account
+        before = session.quota_state
         if before is not None and before.changes != self._rules.changes:
-            session.account = self._account(session, before.client_id, now, out)
-            if session.account.allowances != before.allowances:
+            session.quota_state = self._new_quota_state(session, before.client_id, now, out)
+            if session.quota_state.allowances != before.allowances:
                 session.muted_until = now
         if session.muted_until > now:
             self._timers.set(Muted(self, session), min(session.muted_until, now + SECOND))
@@ -276,14 +276,16 @@ class Throttler:
         return quota.of_client(self._rules.quotas, key, session.principal.partition(":")[2], client_id or "")
 
     def _note_fetch_delay(self, call: Call, response: Any, out: Out) -> None:
-        account = call.session.account
-        if account is not None and account.fetch_delay is not None:
-            self._notes.note_fetch(call, account.fetch_delay, response)
-            account.fetch_delay = None
+        quota_state = call.session.quota_state
+        if quota_state is not None and quota_state.fetch_delay is not None:
+            self._notes.note_fetch(call, quota_state.fetch_delay, response)
+            quota_state.fetch_delay = None
 
     def _charge_fetched(self, call: Call, response: Any, out: Out) -> None:
-        account = call.session.account
-        allowance = account.allowances[1] if account is not None and account.client_id == call.client_id else None
+        quota_state = call.session.quota_state
+        allowance = (
+            quota_state.allowances[1] if quota_state is not None and quota_state.client_id == call.client_id else None
+        )
         allowance = allowance or self.allowance_of(quota.FETCH_RATE, call.session, call.client_id, call.received)
         chunks = [chunk for topic in response.responses for part in topic.partitions for chunk in part.records or ()]
         size = sum(chunk.size if isinstance(chunk, FileSlice) else len(chunk) for chunk in chunks)
@@ -299,14 +301,14 @@ class Throttler:
         if response.throttle_time_ms and (delay := self._mute(call, quota.MUTATION_RATE, until, out)):
             self._notes.note_request(call, delay)
 
-    def _account(self, session: Session, client_id: str | None, now: Instant, out: Out) -> Account:
+    def _new_quota_state(self, session: Session, client_id: str | None, now: Instant, out: Out) -> QuotaState:
         keys = (quota.PRODUCE_RATE, quota.FETCH_RATE, quota.REQUEST_PERCENTAGE)
-        account = Account(
+        quota_state = QuotaState(
             client_id, self._rules.changes, *(self.allowance_of(key, session, client_id, now) for key in keys)
         )
-        if account.allowances[2] is not None:
+        if quota_state.allowances[2] is not None:
             self._measure(True, out)
-        return account
+        return quota_state
 
     def _measure(self, wanted: bool, out: Out) -> None:
         if wanted != self._measuring:
@@ -344,8 +346,8 @@ class Throttler:
                 if allowance.paid_until > now - allowance.burst
             }
             for session in self._sessions.values():
-                if session.account is not None:
-                    session.account.changes = -1
+                if session.quota_state is not None:
+                    session.quota_state.changes = -1
         return len(self._allowances) < self._limits.quota_allowances
 
 

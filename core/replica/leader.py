@@ -26,7 +26,7 @@ from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.followers import Followers, PartitionState
 from odradek.core.replica.hand_over import Cause, copied_end
 from odradek.core.replica.labels import label
-from odradek.core.replica.progress import NEVER, Clock, Progress
+from odradek.core.replica.progress import NEVER, Progress, SessionClock
 from odradek.core.replica.throttle import Throttle
 from odradek.core.replica.view import ReadListener, check, divergence
 from odradek.core.types import NO_EPOCH, NO_PRODUCER, ConnId, Instant, NodeId, Now, Offset, TopicPartition
@@ -453,7 +453,13 @@ class Leader:
         return self.followers.admit(node, broker_epoch)
 
     def fetched(
-        self, node: NodeId, broker_epoch: int, position: FetchPartition, session: Clock | None, now: Now, out: Out
+        self,
+        node: NodeId,
+        broker_epoch: int,
+        position: FetchPartition,
+        session: SessionClock | None,
+        now: Now,
+        out: Out,
     ) -> Progress:
         """Record the progress that a replica's fetch reports, if its log agrees with this one up to the fetch offset.
         Returns the state of the follower. Raises `Refused` like `admit`, with nothing changed."""

@@ -15,12 +15,12 @@ from odradek.core.wire.schema import INT64_MAX
 NEVER: Final[Instant] = -(2**63)
 
 
-class Clock(Protocol):
+class SessionClock(Protocol):
     """A clock gives the time at which a fetch session was last used. Each fetch in a session implicitly repeats the
     position of every partition that it does not name (KIP-227)."""
 
     @property
-    def used(self) -> Instant: ...
+    def last_used_at(self) -> Instant: ...
 
 
 class Progress:
@@ -60,7 +60,7 @@ class Progress:
         """The time of the follower's last fetch that named this partition."""
         self.leader_end: Offset = -1
         """The leader's log end at the time `last_fetch_at`."""
-        self.session: Clock | None = None
+        self.session: SessionClock | None = None
         self.copying = False
         """Whether the follower is still rebuilding its log: the log was empty or lacked committed records, and has not
         reached a record of the current leader epoch since."""
@@ -74,7 +74,7 @@ class Progress:
     def is_withdrawn(self) -> bool:
         """Whether the follower has not fetched since `withdrawn_at`. It may be dead, although it lacks no record."""
         return self.withdrawn_at > self.last_fetch_at and (
-            self.session is None or self.withdrawn_at > self.session.used
+            self.session is None or self.withdrawn_at > self.session.last_used_at
         )
 
     def use_connection(self, conn: ConnId) -> bool:
@@ -111,7 +111,7 @@ class Progress:
         did not name the partition.
         """
         if self.end >= leader_end and self.session is not None:
-            self.caught_up_at = max(self.caught_up_at, self.session.used)
+            self.caught_up_at = max(self.caught_up_at, self.session.last_used_at)
 
     def lags(self, leader_end: Offset, since: Instant) -> bool:
         """Whether the follower is behind `leader_end`, and has not been caught up since the time `since`."""

@@ -61,10 +61,10 @@ from odradek.core.requests.fetch import handler as fetch
 from odradek.core.requests.produce import general as produce
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.security.rights import (
+    IfDenied,
     Need,
     NoRights,
     When,
-    Without,
     checked_by_handler,
     is_from_replica,
     on_cluster,
@@ -105,7 +105,9 @@ def _on_each_config_resource(operation: Operation) -> tuple[Need, ...]:
         ResourceType.GROUP: When("of a group", lambda _, entry: entry.resource_type == configs.GROUP),
         ResourceType.CLUSTER: When("of anything else", lambda _, entry: entry.resource_type not in own_rights),
     }
-    return tuple(Need(operation, kind, "resource_name", Without.ENTRY, when=when) for kind, when in cases.items())
+    return tuple(
+        Need(operation, kind, "resource_name", IfDenied.REFUSE_ENTRY, when=when) for kind, when in cases.items()
+    )
 
 
 def _delete_records() -> Handler:
@@ -257,7 +259,7 @@ APIS: Final = (
         rights=(on_each_topic(Operation.DESCRIBE),),
         quota=REQUEST_TIME, level=FIRST_RELEASE, work=OWN_TURNS, order=IN_ORDER, audit=READS_ONLY),
     Api(ApiKey.OFFSET_FOR_LEADER_EPOCH, offsets.offset_for_leader_epoch, Listeners.CLIENTS, THIS_NODE,
-        rights=(on_each_topic(Operation.DESCRIBE, "topic", instead=Operation.CLUSTER_ACTION),),
+        rights=(on_each_topic(Operation.DESCRIBE, "topic", or_on_cluster=Operation.CLUSTER_ACTION),),
         quota=REQUEST_TIME, level=FIRST_RELEASE, work=InSubRequests(3), order=IN_ORDER, audit=READS_ONLY),
     Api(ApiKey.DELETE_RECORDS, Lazy(_delete_records), Listeners.CLIENTS, THIS_NODE,
         rights=(on_each_topic(Operation.DELETE),),
@@ -265,7 +267,7 @@ APIS: Final = (
     Api(ApiKey.INIT_PRODUCER_ID, producers.init_producer_id, Listeners.CLIENTS, THIS_NODE,
         rights=(
             Need(Operation.WRITE, ResourceType.TRANSACTIONAL_ID, "transactional_id", when=_TRANSACTIONAL),
-            Need(Operation.WRITE, ResourceType.TOPIC, None, instead=Operation.IDEMPOTENT_WRITE, when=_IDEMPOTENT,
+            Need(Operation.WRITE, ResourceType.TOPIC, None, or_on_cluster=Operation.IDEMPOTENT_WRITE, when=_IDEMPOTENT,
                  code=ErrorCode.CLUSTER_AUTHORIZATION_FAILED),
         ),
         quota=REQUEST_TIME, level=AnyLevel("the handler checks the level for a transactional id"), work=CONSTANT_WORK,
@@ -294,9 +296,9 @@ APIS: Final = (
     Api(ApiKey.FIND_COORDINATOR, metadata.find_coordinator, Listeners.CLIENTS, THIS_NODE,
         rights=(
             Need(Operation.DESCRIBE, ResourceType.GROUP, "key", when=_OF_GROUP, versions=range(4)),
-            Need(Operation.DESCRIBE, ResourceType.GROUP, "", Without.ENTRY, when=_OF_GROUP, versions=since(4)),
+            Need(Operation.DESCRIBE, ResourceType.GROUP, "", IfDenied.REFUSE_ENTRY, when=_OF_GROUP, versions=since(4)),
             Need(Operation.DESCRIBE, ResourceType.TRANSACTIONAL_ID, "key", when=_OF_TRANSACTION, versions=range(1, 4)),
-            Need(Operation.DESCRIBE, ResourceType.TRANSACTIONAL_ID, "", Without.ENTRY, when=_OF_TRANSACTION,
+            Need(Operation.DESCRIBE, ResourceType.TRANSACTIONAL_ID, "", IfDenied.REFUSE_ENTRY, when=_OF_TRANSACTION,
                  versions=since(4)),
             Need(Operation.CLUSTER_ACTION, ResourceType.CLUSTER, when=_OF_SHARE_PARTITION, versions=since(6)),
         ),
@@ -306,15 +308,15 @@ APIS: Final = (
     # Topics and their replicas.
     Api(ApiKey.CREATE_TOPICS, topics.create_topics, Listeners.BOTH, ACTIVE_CONTROLLER,
         rights=(
-            on_each_topic(Operation.CREATE, instead=Operation.CREATE),
-            Need(Operation.DESCRIBE_CONFIGS, ResourceType.TOPIC, "name", Without.NO_SETTINGS, versions=since(5)),
+            on_each_topic(Operation.CREATE, or_on_cluster=Operation.CREATE),
+            Need(Operation.DESCRIBE_CONFIGS, ResourceType.TOPIC, "name", IfDenied.HIDE_SETTINGS, versions=since(5)),
         ),
         quota=PartitionQuota(mutations.created_by_topic, rejects_since=6), level=_LEVEL_BY_SETTING,
         work=InSubRequests(30), order=IN_ORDER, audit=Audited("also automatic creation", except_nodes=True)),
     Api(ApiKey.DELETE_TOPICS, topics.delete_topics, Listeners.BOTH, ACTIVE_CONTROLLER,
         rights=(
-            on_each_topic(Operation.DESCRIBE, instead=Operation.DELETE, when=_BY_NAME),
-            on_each_topic(Operation.DELETE, instead=Operation.DELETE),
+            on_each_topic(Operation.DESCRIBE, or_on_cluster=Operation.DELETE, when=_BY_NAME),
+            on_each_topic(Operation.DELETE, or_on_cluster=Operation.DELETE),
         ),
         quota=PartitionQuota(mutations.deleted_with_topic, rejects_since=5), level=FIRST_RELEASE,
         work=InSubRequests(30), order=IN_ORDER, audit=AUDITED),
@@ -475,7 +477,7 @@ APIS: Final = (
         rights=(on_cluster(Operation.DESCRIBE),),
         quota=REQUEST_TIME, level=STORES_NOTHING, work=_TRASH_LIMIT, order=IN_ORDER, audit=READS_ONLY),
     Api(ApiKey.RESTORE_TOPICS, Lazy(_restore_topics), Listeners.BOTH, ACTIVE_CONTROLLER,
-        rights=(on_cluster(Operation.ALTER), on_each_topic(Operation.CREATE, instead=Operation.CREATE)),
+        rights=(on_cluster(Operation.ALTER), on_each_topic(Operation.CREATE, or_on_cluster=Operation.CREATE)),
         quota=PartitionQuota(mutations.restored_with_topic, rejects_since=0),
         level=Level(level.TRASH, "Restoring a topic"), work=_PARTITION_COUNT, order=IN_ORDER, audit=AUDITED),
     Api(ApiKey.EMPTY_TRASH, Lazy(_empty_trash), Listeners.BOTH,

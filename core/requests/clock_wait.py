@@ -41,7 +41,7 @@ def hold(broker: Broker, call: Call, served: ServedApi, now: Now) -> bool:
         if call.api_key in SERVED_AT_ONCE or session.handlers is not broker.served[0]:
             return False
         session.waits_for_clock = True
-        session.expected = None  # The fast path for Produce would overtake the held calls.
+        session.expected_produce = None  # The fast path for Produce would overtake the held calls.
         broker.timers.set(ClockWait(broker, session, now), now.mono + PAUSE_MS_FIRST * MS)
     session.held[call] = HeldCall(served.handler, frozenset(ApiKey) if served.overtakes is None else served.overtakes)
     return True

@@ -33,7 +33,7 @@ FETCH: Final = int(ApiKey.FETCH)
 def receive(broker: Broker, session: Session, frame: memoryview, now: Now, out: Out) -> None:
     """Decode one request frame and pass it to its handler, or close the connection if the frame cannot be served."""
     may_wait = session.waits_for_clock or (not now.may_expire and broker.watchdog.clock.is_being_compared(now))
-    expected = session.expected
+    expected = session.expected_produce
     if type(expected) is ExpectedProduce and not may_wait and expected.serve(session, frame, now, out):
         return
     tail_fetch: TailFetch | None = session.tail_fetch

@@ -1,9 +1,10 @@
 """This module authorizes a request before its handler sees it.
 
-Each API declares the rights that it requires as a list of `Need`s.  The field `without` of a need selects what happens
-if the right is missing: the whole request is rejected, entries are removed from the request, or parts of the response
-are hidden.  Changes to the response are registered in `call.response_hooks`, and applied when the handler responds.
-The authorizer evaluates the ACLs.  Traffic between nodes (`node_traffic.py`) needs no right but CLUSTER_ACTION.
+Each API declares the rights that it requires as a list of `Need`s.  The field `if_denied` of a need selects what
+happens if the right is missing: the whole request is rejected, entries are removed from the request, or parts of the
+response are hidden.  Changes to the response are registered in `call.response_hooks`, and applied when the handler
+responds. The authorizer evaluates the ACLs.  Traffic between nodes (`node_traffic.py`) needs no right but
+CLUSTER_ACTION.
 
 Invariant: a handler gets no entry that its client may not use, and a response names no resource that the client may not
 see.
@@ -21,7 +22,7 @@ from odradek.core.requests.declaration import Api
 from odradek.core.requests.node_traffic import takes_dead_letters
 from odradek.core.requests.precedence import Precedence, once_each
 from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
-from odradek.core.security.rights import Need, Without
+from odradek.core.security.rights import IfDenied, Need
 from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_TOPIC_ID, Now
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.refusal import ListPair, add_refused, entries, lists_of, refusal
@@ -34,7 +35,7 @@ CLUSTER: Final = ResourceType.CLUSTER
 
 def guarded(api: Api, version: int, handler: Handler) -> Handler:
     """Wrap the handler of one version of an API in the checks of the rights that the API declares."""
-    needs = tuple(need for need in api.needs if version in need.versions and need.without is not Without.BY_HANDLER)
+    needs = tuple(need for need in api.needs if version in need.versions and need.if_denied is not IfDenied.BY_HANDLER)
     if not needs:
         return handler
     return _producing(needs, handler) if api.key == PRODUCE else partial(_serve, needs, handler)
@@ -89,9 +90,11 @@ def _check(needs: tuple[Need, ...], broker: Broker, call: Call, out: Out) -> Any
     for need in needs:
         if is_node_right_enough and need.operation is not Operation.CLUSTER_ACTION:
             continue
-        if need.instead is not None and broker.authorizer.allows(call.session, need.instead, CLUSTER, CLUSTER_NAME):
+        if need.or_on_cluster is not None and broker.authorizer.allows(
+            call.session, need.or_on_cluster, CLUSTER, CLUSTER_NAME
+        ):
             continue
-        response = _CHECKS[need.without](need, broker, call, out)
+        response = _CHECKS[need.if_denied](need, broker, call, out)
         if response is not None:
             return response
     return None
@@ -151,7 +154,7 @@ def _entries(need: Need, broker: Broker, call: Call, out: Out) -> Any:
         return None
     if ErrorCode.INVALID_REQUEST in entries_by_code:
         entries_by_code[ErrorCode.INVALID_REQUEST] = once_each(entries_by_code[ErrorCode.INVALID_REQUEST])
-    if need.without is Without.ALL_ENTRIES:
+    if need.if_denied is IfDenied.REFUSE_ALL_ENTRIES:
         entries_by_code[ErrorCode.OPERATION_NOT_ATTEMPTED], allowed = allowed, []
 
     if call.api_key == PRODUCE:
@@ -242,11 +245,11 @@ def _hide_offsets(need: Need, broker: Broker, call: Call, response: Any, out: Ou
         group.topics = tuple(shown)
 
 
-_CHECKS: Final[dict[Without, Callable[[Need, Broker, Call, Out], Any]]] = {
-    Without.REQUEST: _request,
-    Without.ENTRY: _entries,
-    Without.ALL_ENTRIES: _entries,
-    Without.HIDDEN: partial(_later, _hide),
-    Without.NO_SETTINGS: partial(_later, _hide_settings),
-    Without.NO_OFFSETS: partial(_later, _hide_offsets),
+_CHECKS: Final[dict[IfDenied, Callable[[Need, Broker, Call, Out], Any]]] = {
+    IfDenied.REFUSE_REQUEST: _request,
+    IfDenied.REFUSE_ENTRY: _entries,
+    IfDenied.REFUSE_ALL_ENTRIES: _entries,
+    IfDenied.HIDE_ENTRY: partial(_later, _hide),
+    IfDenied.HIDE_SETTINGS: partial(_later, _hide_settings),
+    IfDenied.HIDE_OFFSETS: partial(_later, _hide_offsets),
 }

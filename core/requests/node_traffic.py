@@ -55,7 +55,7 @@ def has_node_right(broker: Broker, session: Session) -> bool:
 def node_form(api: Api, version: int, listeners: Listeners) -> NodeForm | None:
     """Return the form in which nodes send this version of an API to one kind of listener; None if they never do."""
     for need in api.needs:
-        is_always_needed = version in need.versions and need.when is None and need.instead is None
+        is_always_needed = version in need.versions and need.when is None and need.or_on_cluster is None
         if need.operation is Operation.CLUSTER_ACTION and is_always_needed:
             return ANY_FORM
     return (AT_CONTROLLERS if listeners is Listeners.CONTROLLERS else AT_BROKERS).get(api.key)

@@ -33,16 +33,16 @@ _MESSAGES: Final = {
 """Kafka's messages for these errors, which scripts search for."""
 
 
-class Without(Enum):
+class IfDenied(Enum):
     """The way in which a request is treated when the client lacks a required permission. The values are the wording
     used in the manual."""
 
-    REQUEST = "the request is refused"
-    ENTRY = "that entry is refused"
-    ALL_ENTRIES = "that entry is refused, the others are not attempted"
-    HIDDEN = "left out"
-    NO_SETTINGS = "the response has no settings"
-    NO_OFFSETS = "that topic is refused, or left out if none was named"
+    REFUSE_REQUEST = "the request is refused"
+    REFUSE_ENTRY = "that entry is refused"
+    REFUSE_ALL_ENTRIES = "that entry is refused, the others are not attempted"
+    HIDE_ENTRY = "left out"
+    HIDE_SETTINGS = "the response has no settings"
+    HIDE_OFFSETS = "that topic is refused, or left out if none was named"
     BY_HANDLER = "that entry is refused, or left out if none was named"
     """The handler calls the authorizer itself, because the resources come from the node's state and not from the
     request."""
@@ -65,10 +65,10 @@ class Need(NamedTuple):
     resource: ResourceType
     field: str | None = ""
     """The name of the field that holds the name of the resource to authorize. It is a field of the request, or of each
-    of its entries (see `wire.refusal`); with `Without.HIDDEN` it is a dotted path in the response. It is empty if the
-    entries are names themselves. None means that the right on any one resource of the type is enough."""
-    without: Without = Without.REQUEST
-    instead: Operation | None = None
+    of its entries (see `wire.refusal`); with `IfDenied.HIDE_ENTRY` it is a dotted path in the response. It is empty if
+    the entries are names themselves. None means that the right on any one resource of the type is enough."""
+    if_denied: IfDenied = IfDenied.REFUSE_REQUEST
+    or_on_cluster: Operation | None = None
     """An operation on the cluster resource that grants access too: a client that is allowed it does not need this
     right. None if there is no such operation."""
     when: When | None = None
@@ -121,23 +121,23 @@ WAITING_MEMBER: Final = Need(Operation.READ, ResourceType.GROUP, "group_id", unt
 
 def on_each_group(operation: Operation) -> Need:
     """A right on each group of a request that is a list of group ids."""
-    return Need(operation, ResourceType.GROUP, "", Without.ENTRY)
+    return Need(operation, ResourceType.GROUP, "", IfDenied.REFUSE_ENTRY)
 
 
 def on_each_topic(
-    operation: Operation, field: str = "name", instead: Operation | None = None, when: When | None = None
+    operation: Operation, field: str = "name", or_on_cluster: Operation | None = None, when: When | None = None
 ) -> Need:
     """A right on each topic of a request.  Topics without it are refused, and the others are served."""
-    return Need(operation, ResourceType.TOPIC, field, Without.ENTRY, instead, when)
+    return Need(operation, ResourceType.TOPIC, field, IfDenied.REFUSE_ENTRY, or_on_cluster, when)
 
 
 def checked_by_handler(
-    operation: Operation, resource: ResourceType, case: str = "", instead: Operation | None = None
+    operation: Operation, resource: ResourceType, case: str = "", or_on_cluster: Operation | None = None
 ) -> Need:
     """Declare an ACL right that the API's handler checks itself, because the resources come from the node's state and
     not from the request. `case` describes these resources for the manual."""
     when = When(case, lambda request, entry: True) if case else None
-    return Need(operation, resource, "", Without.BY_HANDLER, instead, when)
+    return Need(operation, resource, "", IfDenied.BY_HANDLER, or_on_cluster, when)
 
 
 def is_from_replica(request: Any) -> bool:

@@ -40,5 +40,5 @@ class NodeRequests:
     def _check_pause(self, host: Host, pause: ef.Pause) -> None:
         """A connection may be paused because too many requests are in progress, but not for a quota."""
         session = None if host.node is None else host.node.broker.sessions.get(pause.conn)
-        if session is not None and session.peer[0] in self._nodes and session.muted_until and session.account:
+        if session is not None and session.peer[0] in self._nodes and session.muted_until and session.quota_state:
             raise Violation(NOT_THROTTLED, f"{host.name} delays {session.peer[0]} for a quota of {session.principal}")

@@ -69,7 +69,7 @@ class GuardedWorld(World):
         self.run_out()
 
         session = self.node.broker.sessions[conn]
-        assert (session.principal, session.gate is None, self.sizes()) == (ANONYMOUS, False, sizes)
+        assert (session.principal, session.pending_login is None, self.sizes()) == (ANONYMOUS, False, sizes)
         self.pass_time(draw.byte())
         self.step(ev.Closed(conn))
         self.sent.pop(conn, None)

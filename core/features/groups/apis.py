@@ -29,8 +29,8 @@ from odradek.core.requests.declaration import (
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.security.rights import (
     WAITING_MEMBER,
+    IfDenied,
     Need,
-    Without,
     checked_by_handler,
     on_each_group,
     on_each_topic,
@@ -174,8 +174,8 @@ APIS: Final = (
     Api(ApiKey.OFFSET_FETCH, Lazy(_offset_fetch), Listeners.CLIENTS, THIS_NODE,
         rights=(
             Need(Operation.DESCRIBE, ResourceType.GROUP, "group_id", versions=range(8)),
-            Need(Operation.DESCRIBE, ResourceType.GROUP, "group_id", Without.ENTRY, versions=since(8)),
-            Need(Operation.DESCRIBE, ResourceType.TOPIC, "name", Without.NO_OFFSETS),
+            Need(Operation.DESCRIBE, ResourceType.GROUP, "group_id", IfDenied.REFUSE_ENTRY, versions=since(8)),
+            Need(Operation.DESCRIBE, ResourceType.TOPIC, "name", IfDenied.HIDE_OFFSETS),
         ),
         quota=REQUEST_TIME, level=STORES_NOTHING, work=OWN_TURNS, order=IN_ORDER, audit=READS_ONLY),
     Api(ApiKey.OFFSET_DELETE, Lazy(_offset_delete), Listeners.CLIENTS, THIS_NODE,
@@ -184,7 +184,8 @@ APIS: Final = (
 
     # Groups of any type.
     Api(ApiKey.LIST_GROUPS, Lazy(_list_groups), Listeners.CLIENTS, THIS_NODE,
-        rights=(Need(Operation.DESCRIBE, ResourceType.GROUP, "groups.group_id", Without.HIDDEN, Operation.DESCRIBE),),
+        rights=(Need(Operation.DESCRIBE, ResourceType.GROUP, "groups.group_id", IfDenied.HIDE_ENTRY,
+                     or_on_cluster=Operation.DESCRIBE),),
         quota=REQUEST_TIME, level=STORES_NOTHING, work=OWN_TURNS, order=IN_ORDER, audit=READS_ONLY),
     Api(ApiKey.DELETE_GROUPS, Lazy(_delete_groups), Listeners.CLIENTS, THIS_NODE,
         rights=(on_each_group(Operation.DELETE),),
@@ -252,7 +253,7 @@ APIS: Final = (
             on_group(Operation.READ),
             checked_by_handler(Operation.DESCRIBE, ResourceType.TOPIC, "of the topology"),
             checked_by_handler(Operation.CREATE, ResourceType.TOPIC, "of the topology that is internal and missing",
-                               instead=Operation.CREATE),
+                               or_on_cluster=Operation.CREATE),
         ),
         quota=REQUEST_TIME, level=_STREAMS_LEVEL, work=_GROUP_SIZE, order=_MEMBERSHIP, audit=CLIENT_TRAFFIC),
     Api(ApiKey.STREAMS_GROUP_DESCRIBE, Lazy(_streams_group_describe), Listeners.CLIENTS, THIS_NODE,

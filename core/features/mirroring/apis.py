@@ -100,9 +100,9 @@ APIS: Final = (
     # RESET empties partitions, so a DENY of DELETE stops it.  It needs no ALLOW, which earlier mirrors were not given.
     Api(ApiKey.ALTER_MIRRORS, Lazy(_alter_mirrors), Listeners.BOTH, ACTIVE_CONTROLLER,
         rights=(
-            on_each_topic(Operation.CREATE, instead=Operation.CREATE, when=_TO_ATTACH),
-            on_each_topic(Operation.CREATE, instead=Operation.CREATE, when=_TO_RESET),
-            on_each_topic(Operation.CREATE, instead=Operation.CREATE, when=_TO_PROMOTE),
+            on_each_topic(Operation.CREATE, or_on_cluster=Operation.CREATE, when=_TO_ATTACH),
+            on_each_topic(Operation.CREATE, or_on_cluster=Operation.CREATE, when=_TO_RESET),
+            on_each_topic(Operation.CREATE, or_on_cluster=Operation.CREATE, when=_TO_PROMOTE),
             on_each_topic(Operation.ALTER),
             on_each_topic(Operation.DELETE, when=_TO_EMPTY)._replace(only_deny_counts=True),
         ),

@@ -27,8 +27,8 @@ from odradek.core.requests.declaration import (
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.security.rights import (
     WAITING_MEMBER,
+    IfDenied,
     Need,
-    Without,
     checked_by_handler,
     on_cluster,
     on_each_topic,
@@ -91,7 +91,7 @@ APIS: Final = (
     # Offsets, for operators.
     Api(ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS, Lazy(_describe_offsets), Listeners.CLIENTS, THIS_NODE,
         rights=(
-            Need(Operation.DESCRIBE, ResourceType.GROUP, "group_id", Without.ENTRY),
+            Need(Operation.DESCRIBE, ResourceType.GROUP, "group_id", IfDenied.REFUSE_ENTRY),
             checked_by_handler(Operation.DESCRIBE, ResourceType.TOPIC),
         ),
         quota=REQUEST_TIME, level=_LEVEL, work=InSubRequests(30), order=IN_ORDER, audit=READS_ONLY),

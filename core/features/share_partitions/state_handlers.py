@@ -99,7 +99,7 @@ def _is_delayed_reset(broker: Broker, call: Call, entries: list[Any]) -> bool:
     if epoch is None or call.session.conn == INTERNAL_CONN:
         return False
     sender = (INITIALIZE, blake2b(call.body.group_id.encode(), digest_size=16).digest(), epoch)
-    return not SHARE_PARTITIONS.of(broker).newest.saw(sender, call.session.conn)
+    return not SHARE_PARTITIONS.of(broker).newest.record_use(sender, call.session.conn)
 
 
 def _check(broker: Broker, key: ShareKey) -> None:

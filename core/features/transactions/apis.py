@@ -29,8 +29,8 @@ from odradek.core.requests.declaration import (
 )
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.security.rights import (
+    IfDenied,
     Need,
-    Without,
     on_each_topic,
     on_group,
     since,
@@ -99,7 +99,8 @@ APIS: Final = (
         rights=(
             Need(Operation.WRITE, ResourceType.TRANSACTIONAL_ID, "v3_and_below_transactional_id",
                  versions=range(_BROKER_VERSION)),
-            Need(Operation.WRITE, ResourceType.TOPIC, "name", Without.ALL_ENTRIES, versions=range(_BROKER_VERSION)),
+            Need(Operation.WRITE, ResourceType.TOPIC, "name", IfDenied.REFUSE_ALL_ENTRIES,
+                 versions=range(_BROKER_VERSION)),
             Need(Operation.CLUSTER_ACTION, ResourceType.CLUSTER, versions=since(_BROKER_VERSION)),
         ),
         quota=REQUEST_TIME, level=_LEVEL, work=REQUEST_SIZE,
@@ -115,20 +116,20 @@ APIS: Final = (
         quota=REQUEST_TIME, level=_LEVEL, work=BoundedBy("the partitions of the transaction"), order=IN_ORDER,
         audit=CLIENT_TRAFFIC),
     Api(ApiKey.WRITE_TXN_MARKERS, Lazy(_write_txn_markers), Listeners.CLIENTS, THIS_NODE,
-        rights=(Need(Operation.CLUSTER_ACTION, ResourceType.CLUSTER, instead=Operation.ALTER),),
+        rights=(Need(Operation.CLUSTER_ACTION, ResourceType.CLUSTER, or_on_cluster=Operation.ALTER),),
         quota=REQUEST_TIME, level=Level(level.TRANSACTIONS, "A transaction marker"),
         work=REQUEST_SIZE, order=Order(overtakes=(ApiKey.WRITE_TXN_MARKERS,)),
         audit=Audited("if it is not from a broker", except_nodes=True)),
     Api(ApiKey.DESCRIBE_TRANSACTIONS, Lazy(_describe_transactions), Listeners.CLIENTS, THIS_NODE,
         rights=(
-            Need(Operation.DESCRIBE, ResourceType.TRANSACTIONAL_ID, "", Without.ENTRY),
-            Need(Operation.DESCRIBE, ResourceType.TOPIC, "transaction_states.topics.topic", Without.HIDDEN),
+            Need(Operation.DESCRIBE, ResourceType.TRANSACTIONAL_ID, "", IfDenied.REFUSE_ENTRY),
+            Need(Operation.DESCRIBE, ResourceType.TOPIC, "transaction_states.topics.topic", IfDenied.HIDE_ENTRY),
         ),
         quota=REQUEST_TIME, level=STORES_NOTHING, work=InSubRequests(10), order=IN_ORDER, audit=READS_ONLY),
     Api(ApiKey.LIST_TRANSACTIONS, Lazy(_list_transactions), Listeners.CLIENTS, THIS_NODE,
         rights=(
             Need(Operation.DESCRIBE, ResourceType.TRANSACTIONAL_ID, "transaction_states.transactional_id",
-                 Without.HIDDEN),
+                 IfDenied.HIDE_ENTRY),
         ),
         quota=REQUEST_TIME, level=STORES_NOTHING, work=OWN_TURNS, order=IN_ORDER, audit=READS_ONLY),
 )

@@ -176,7 +176,7 @@ def _may_add(broker: Broker, call: Call, txn_id: str, producer: tuple[int, int],
     """Return whether to serve a client's request that may begin a transaction. It also records the request's
     connection, so that a later EndTxn on an older connection is treated as part of an earlier transaction."""
     newest, sender = TRANSACTIONS.of(broker).newest, sender_of(txn_id, *producer)
-    newest.saw((END, sender), call.session.conn)
+    newest.record_use((END, sender), call.session.conn)
     return newest.admits(call, sender, out)
 
 

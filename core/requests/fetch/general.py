@@ -588,7 +588,7 @@ class FetchCall:
             if updates_session:
                 included = self._must_include(cached, data)
                 if data.records != NO_RECORDS:
-                    self.session.served(key)
+                    self.session.move_to_end(key)
                 elif self._is_at_end(cached, data) and not _needs_action(data):
                     self._mark_up_to_date(key, cached)
                 if not included:

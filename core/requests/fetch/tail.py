@@ -289,7 +289,7 @@ class TailFetch(ABC):
                 result = (key[2], high_watermark, log.last_stable_offset(high_watermark), cached.start, records)
                 topics.setdefault(key[1], []).append(result)
             if records is not None:
-                session.served(key)
+                session.move_to_end(key)
                 traffic.bytes_out += records.size
                 if progress is None:  # The reader is a consumer.
                     leader.consumed(call.session.conn, call.received)

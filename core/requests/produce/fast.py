@@ -72,7 +72,7 @@ def learn_form(broker: Broker, call: Call, served: ServedApi, frame_bytes: int) 
         return
     is_short = len(body.topic_data[0].name) + len(call.client_id or "") <= NAME_CHARS_MAX
     if is_short and body.transactional_id is None and body.acks in (-1, 1):
-        session.expected = ExpectedProduce(broker, call, served, frame_bytes)
+        session.expected_produce = ExpectedProduce(broker, call, served, frame_bytes)
 
 
 def take(broker: Broker, offered: dict[ConnId, list[memoryview]], now: Now, out: Out) -> None:
@@ -84,9 +84,9 @@ def take(broker: Broker, offered: dict[ConnId, list[memoryview]], now: Now, out:
     takes_none = broker.outdated or (not now.may_expire and broker.watchdog.clock.is_being_compared(now))
     for conn, frames in offered.items():
         session = None if takes_none else broker.sessions.get(conn)
-        if session is None or session.paused or session.closing or session.gate is not None:
+        if session is None or session.paused or session.closing or session.pending_login is not None:
             counts.append(0)
-        elif type(expected := session.expected) is ExpectedProduce:
+        elif type(expected := session.expected_produce) is ExpectedProduce:
             counts.append(expected.stage(session, frames, runs, now, out))
         else:
             counts.append(0)
@@ -159,7 +159,11 @@ class ExpectedProduce:
             taken += 1
             call.pool = broker.backlog.released  # The call has no reference to its frame.
             session.begin(call, out)
-            if broker.access.quotas and served.quota and not broker.throttler.covers(call, len(frame), now.mono):
+            if (
+                broker.access.quotas
+                and served.quota
+                and not broker.throttler.charge_if_within_quota(call, len(frame), now.mono)
+            ):
                 broker.throttler.charge(call, served.quota, len(frame), out)
             served.calls_until_timed -= 1
             if not served.calls_until_timed:

@@ -88,7 +88,7 @@ class Scram(NamedTuple):
 SCRAMS: Final = {scram.name: scram for scram in (Scram(SCRAM_256, 1, "sha256", 32), Scram(SCRAM_512, 2, "sha512", 64))}
 BY_CODE: Final = {scram.code: scram for scram in SCRAMS.values()}
 
-Account = tuple[ScramKeys, AuthenticatedIdentity | None]
+KeysAndIdentity = tuple[ScramKeys, AuthenticatedIdentity | None]
 """The SCRAM keys of a user name, and the identity that a successful login proves. An unknown user name also gets keys,
 but its identity is None."""
 
@@ -99,7 +99,7 @@ class ScramVerifier:
 
     __slots__ = ("_challenge", "_find", "_first", "_nonce", "_scram")
 
-    def __init__(self, scram: Scram, nonce: str, find: Callable[[str, bool, int], Account]) -> None:
+    def __init__(self, scram: Scram, nonce: str, find: Callable[[str, bool, int], KeysAndIdentity]) -> None:
         self._scram = scram
         self._nonce = nonce
         self._find = find
@@ -123,7 +123,7 @@ class ScramVerifier:
         self._challenge = f"r={client_nonce}{self._nonce},s={b64encode(keys.salt).decode()},i={keys.iterations}"
         return self._challenge.encode(), None
 
-    def _verify(self, first: re.Match[str], text: str, account: Account) -> tuple[bytes, AuthenticatedIdentity]:
+    def _verify(self, first: re.Match[str], text: str, account: KeysAndIdentity) -> tuple[bytes, AuthenticatedIdentity]:
         header, _, bare, name, client_nonce, _ = first.groups()
         scram, user, (keys, identity) = self._scram, unescaped(name), account
         final = _CLIENT_FINAL.fullmatch(text)

@@ -98,7 +98,7 @@ def loud(session: FetchSession) -> list[int]:
 
 def test_serving_a_partition_that_was_forgotten_meanwhile_changes_nothing() -> None:
     session = opened(cache(), 0)
-    session.served(("t", ZERO, 7))
+    session.move_to_end(("t", ZERO, 7))
     assert wanted(session) == [0]
 
 

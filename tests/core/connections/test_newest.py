@@ -48,5 +48,5 @@ def test_a_delayed_marker_does_not_end_the_next_transaction() -> None:
 
 def test_the_sender_unseen_for_longest_is_forgotten() -> None:
     newest = NewestConnections(2)
-    assert all(newest.saw(sender, 5) for sender in "abac")
-    assert [newest.saw(sender, 4) for sender in "acb"] == [False, False, True]
+    assert all(newest.record_use(sender, 5) for sender in "abac")
+    assert [newest.record_use(sender, 4) for sender in "acb"] == [False, False, True]

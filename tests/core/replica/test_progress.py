@@ -8,7 +8,7 @@ from odradek.core.types import NodeId
 
 @attrs.define
 class Session:
-    used: int
+    last_used_at: int
 
 
 def progress() -> Progress:
@@ -19,10 +19,10 @@ def test_a_session_repeats_a_position_until_the_leader_goes_on() -> None:
     one = progress()
     one.session = session = Session(100)
     one.fetched(5, 0, 5, 100)
-    session.used = 900
+    session.last_used_at = 900
     one.left_behind(5)
     assert one.caught_up_at == 900
-    session.used = 1000
+    session.last_used_at = 1000
     one.left_behind(6)
     assert one.caught_up_at == 900
 

@@ -12,7 +12,7 @@ from odradek.core.requests.declaration import Level, Listeners, PartitionQuota
 from odradek.core.requests.node_traffic import ANY_FORM, node_form
 from odradek.core.requests.versions import served_range
 from odradek.core.security.acl import Permission, ResourceType
-from odradek.core.security.rights import Without, is_from_replica
+from odradek.core.security.rights import IfDenied, is_from_replica
 from odradek.core.types import MS
 from odradek.core.wire.fetch import ReplicaState
 from odradek.core.wire.keys import ApiKey
@@ -41,7 +41,7 @@ CASES = {
     "of a transaction": {"key_type": 1},
     "to create a missing topic": {"name": "new", "topic_id": bytes(16)},
 }
-IN_OTHER_TESTS = (Without.HIDDEN, Without.NO_SETTINGS)
+IN_OTHER_TESTS = (IfDenied.HIDE_ENTRY, IfDenied.HIDE_SETTINGS)
 """These need state to hide, as tokens do: see `test_guard.py` and the tests of tokens."""
 
 EVERY = [(key, False) for key in CLIENT_APIS] + [(key, True) for key in CONTROLLER_APIS]
@@ -95,8 +95,8 @@ def test_a_request_is_denied_exactly_without_its_rights(key, at_controller):
             but = [entry(*need[:2], permission=Permission.DENY), *least]
             assert denials(version, values, *but) == {need.error}, (version, need)
             assert denials(version, values, *least) == set(), (version, need)
-            if need.instead is not None:
-                assert denials(version, values, entry(need.instead, ResourceType.CLUSTER), *but) == set()
+            if need.or_on_cluster is not None:
+                assert denials(version, values, entry(need.or_on_cluster, ResourceType.CLUSTER), *but) == set()
 
 
 def is_exempt(api, request, version):

@@ -102,7 +102,7 @@ def test_frames_beyond_a_bound_are_not_taken(bound, counts):
     assert crowd.offer() == [0, 0]
 
 
-@pytest.mark.parametrize("state", ["gate", "closing"])
+@pytest.mark.parametrize("state", ["pending_login", "closing"])
 def test_nothing_is_taken_from_a_connection_that_must_log_in_or_closes(state):
     crowd = Crowd()
     crowd.send(0, 1)

@@ -6,13 +6,13 @@ from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
 from odradek.core.requests import node_traffic
 from odradek.core.security.acl import ResourceType
 from odradek.core.security.authorizer import right
-from odradek.core.security.rights import Need, Without
+from odradek.core.security.rights import IfDenied, Need
 from odradek.core.wire.registry import APIS
 from tests.docs.markdown import table
 
 RIGHTS = {key: api.needs for key, api in (CONTROLLER_APIS | CLIENT_APIS).items()}
 AT_CONTROLLERS = {key: api.needs for key, api in CONTROLLER_APIS.items()}
-MARKS = {Without.ENTRY: "¹", Without.BY_HANDLER: "²"}
+MARKS = {IfDenied.REFUSE_ENTRY: "¹", IfDenied.BY_HANDLER: "²"}
 """The frequent outcomes, which the page explains once."""
 
 
@@ -45,6 +45,6 @@ def _sentence(need: Need) -> str:
     when = ", ".join(filter(None, (versions, need.when and need.when.text)))
     text = right(*need[:2]).replace(" on ", " on any " if need.field is None else " on ")
     text = f"no DENY of {text}" if need.only_deny_counts else text
-    text += f" or {right(need.instead, ResourceType.CLUSTER)}" if need.instead else ""
-    text += "" if need.without is Without.REQUEST else MARKS.get(need.without, f" ({need.without.value})")
+    text += f" or {right(need.or_on_cluster, ResourceType.CLUSTER)}" if need.or_on_cluster else ""
+    text += "" if need.if_denied is IfDenied.REFUSE_REQUEST else MARKS.get(need.if_denied, f" ({need.if_denied.value})")
     return f"{when}: {text}" if when else text

@@ -79,7 +79,7 @@ def literal_durations(tree):
                     pairs = zip(names, [*node.defaults, *node.kw_defaults], strict=True)
                     yield from (value for name, value in pairs if is_in_ms(name.arg) and is_long(value))
                 case ast.BinOp(left=value, op=ast.Mult(), right=ast.Name(id="MS")) if is_long(value):
-                    if assigned_name(statement) not in ("SECOND", "_GAP"):
+                    if assigned_name(statement) not in ("SECOND", "_TIMED_INTERVAL"):
                         yield value
 
 

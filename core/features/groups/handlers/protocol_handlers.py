@@ -70,7 +70,7 @@ def drops_delayed(broker: Broker, call: Call, out: Out) -> bool:
     """
     body, conn = call.body, call.session.conn
     sender = (call.api_key, blake2b(f"{body.group_id}\0{body.member_id}".encode(), digest_size=16).digest())
-    if not body.member_id or (GROUPS.of(broker).newest.saw(sender, conn) and not _has_returned(broker, call)):
+    if not body.member_id or (GROUPS.of(broker).newest.record_use(sender, conn) and not _has_returned(broker, call)):
         return False
     out.note("delayed heartbeat dropped", conn=conn, key=call.api_key)
     call.session.close(out)

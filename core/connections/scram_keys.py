@@ -17,10 +17,10 @@ from odradek.core.controller.access.tokens import TokenRules
 from odradek.core.controller.state.records import RegisterBrokerRecord
 from odradek.core.security.sasl.exchange import AuthenticatedIdentity
 from odradek.core.security.sasl.records import UserRecord, UserScramCredentialRecord
-from odradek.core.security.sasl.scram import ITERATIONS_MIN, SCRAMS, Account, ChangedKeys, Scram, ScramKeys
+from odradek.core.security.sasl.scram import ITERATIONS_MIN, SCRAMS, ChangedKeys, KeysAndIdentity, Scram, ScramKeys
 
 
-class Accounts:
+class ScramKeyLookup:
     """Looks up the credentials for SCRAM logins.  `tokens` is None if delegation tokens are switched off."""
 
     def __init__(self, broker: LoginServices, tokens: TokenRules | None) -> None:
@@ -36,7 +36,7 @@ class Accounts:
 
     def find(
         self, scram: Scram, is_controller_listener: bool, serves_nodes: bool, name: str, is_token: bool, wall: int
-    ) -> Account:
+    ) -> KeysAndIdentity:
         """Return the keys of a user or token, and the identity that they prove. An unknown name gets made-up keys and
         None. `serves_nodes` is whether other nodes log in on the listener."""
         known, salt = self._broker.metadata.image.credentials, self._salt(scram, name)
