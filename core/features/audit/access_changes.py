@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from enum import IntEnum
 from typing import Any, Final
 
-from odradek.core.features.audit.changes import Change, Description, Results, newest_image
+from odradek.core.features.audit.changes import Change, ChangeReader, Results, newest_image
 from odradek.core.features.audit.lines import Value
 from odradek.core.features.audit.ports import AuditServices
 from odradek.core.features.audit.setting_changes import DEFAULT_ENTITY
@@ -130,12 +130,12 @@ def _expiry_changed(change: Change, response: Any) -> Iterator[Change]:
     yield change._replace(new={"expiry_timestamp_ms": response.expiry_timestamp_ms})
 
 
-DESCRIPTIONS: Final[dict[int, Description]] = {
-    ApiKey.CREATE_ACLS: Description(_create_acls, lambda response: _in_order(response.results)),
-    ApiKey.DELETE_ACLS: Description(_delete_acls, lambda response: _in_order(response.filter_results), _acls_deleted),
-    ApiKey.ALTER_CLIENT_QUOTAS: Description(_alter_quotas, _quota_results),
-    ApiKey.ALTER_USER_SCRAM_CREDENTIALS: Description(_alter_users, _user_results),
-    ApiKey.CREATE_DELEGATION_TOKEN: Description(_create_token, completed=_token_created),
-    ApiKey.RENEW_DELEGATION_TOKEN: Description(_change_expiry, completed=_expiry_changed),
-    ApiKey.EXPIRE_DELEGATION_TOKEN: Description(_change_expiry, completed=_expiry_changed),
+CHANGE_READERS: Final[dict[int, ChangeReader]] = {
+    ApiKey.CREATE_ACLS: ChangeReader(_create_acls, lambda response: _in_order(response.results)),
+    ApiKey.DELETE_ACLS: ChangeReader(_delete_acls, lambda response: _in_order(response.filter_results), _acls_deleted),
+    ApiKey.ALTER_CLIENT_QUOTAS: ChangeReader(_alter_quotas, _quota_results),
+    ApiKey.ALTER_USER_SCRAM_CREDENTIALS: ChangeReader(_alter_users, _user_results),
+    ApiKey.CREATE_DELEGATION_TOKEN: ChangeReader(_create_token, completed=_token_created),
+    ApiKey.RENEW_DELEGATION_TOKEN: ChangeReader(_change_expiry, completed=_expiry_changed),
+    ApiKey.EXPIRE_DELEGATION_TOKEN: ChangeReader(_change_expiry, completed=_expiry_changed),
 }

@@ -1,7 +1,7 @@
 """This module defines how an API describes its changes to the audit log, and finds the result of each in a response.
 
-A description copies the values that it logs one by one, and never a whole request.  So a password or a key cannot reach
-the log by accident.
+A `ChangeReader` copies the values that it logs one by one, and never a whole request.  So a password or a key cannot
+reach the log by accident.
 """
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
@@ -23,7 +23,7 @@ class Change(NamedTuple):
     new: Value
     """The requested value; None for a deletion."""
     key: Hashable = None
-    """Identifies the result of this change among those that `Description.results` yields."""
+    """Identifies the result of this change among those that `ChangeReader.results` yields."""
     read_new: Callable[[], Value] | None = None
     """Reads the value after the controller's decision, where the request alone does not determine it."""
     routine: bool = False
@@ -44,7 +44,7 @@ Results = Iterable[tuple[Hashable, Any]]
 """Results, each with the key of its change.  A result is a part of a response that has an `error_code`."""
 
 
-def whole_response(response: Any) -> Results:
+def response_as_result(response: Any) -> Results:
     """Return the response itself as the result of all changes, for an API that succeeds or fails as a whole."""
     return [(None, response)]
 
@@ -58,17 +58,17 @@ def by_partition(topics: Iterable[Any], name_field: str = "name") -> Results:
     ]
 
 
-class Description(NamedTuple):
+class ChangeReader(NamedTuple):
     """How the changes of one API are read from its request and its response."""
 
     changes: Callable[[AuditServices, Any], Iterable[Change]]
     """Returns the changes of a request.  It is called before the handler, so the request may be invalid."""
-    results: Callable[[Any], Results] = whole_response
+    results: Callable[[Any], Results] = response_as_result
     completed: Callable[[Change, Any], Iterable[Change]] = lambda change, result: [change]
     """Returns what a successful change has done, where only its result shows that."""
 
 
-def with_results(description: Description, changes: Sequence[Change], response: Any) -> Iterator[tuple[Change, Any]]:
+def with_results(reader: ChangeReader, changes: Sequence[Change], response: Any) -> Iterator[tuple[Change, Any]]:
     """Pair each change with its result.
 
     Changes with the same key get the results of that key in order.  If there are fewer results, the last one holds for
@@ -78,7 +78,7 @@ def with_results(description: Description, changes: Sequence[Change], response: 
         yield from ((change, response) for change in changes)
         return
     by_key: dict[Hashable, list[Any]] = {change.key: [] for change in changes}
-    for key, result in reversed(list(description.results(response))):
+    for key, result in reversed(list(reader.results(response))):
         if key in by_key:
             by_key[key].append(result)
     for change in changes:

@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from odradek.core.controller.brokers.features import IMPLICIT_LEVELS, levels
 from odradek.core.controller.state.identity import id_text
-from odradek.core.features.audit.changes import Change, Description, newest_image
+from odradek.core.features.audit.changes import Change, ChangeReader, newest_image
 from odradek.core.features.audit.lines import Value
 from odradek.core.features.audit.ports import AuditServices
 from odradek.core.wire.keys import ApiKey
@@ -68,15 +68,15 @@ def _empty_trash(node: AuditServices, request: Any) -> Iterator[Change]:
         yield Change("trash", path, {"broker": node.config.node_id}, None)
 
 
-DESCRIPTIONS: Final[dict[int, Description]] = {
-    ApiKey.UPDATE_FEATURES: Description(_update_features),
-    ApiKey.ADD_RAFT_VOTER: Description(_add_voter),
-    ApiKey.REMOVE_RAFT_VOTER: Description(_remove_voter),
-    ApiKey.UNREGISTER_BROKER: Description(_unregister_broker),
-    ApiKey.UNREGISTER_CONTROLLER: Description(_unregister_controller),
-    ApiKey.DISMISS_LOSSES: Description(_dismiss_losses),
-    ApiKey.RESTORE_TOPICS: Description(
+CHANGE_READERS: Final[dict[int, ChangeReader]] = {
+    ApiKey.UPDATE_FEATURES: ChangeReader(_update_features),
+    ApiKey.ADD_RAFT_VOTER: ChangeReader(_add_voter),
+    ApiKey.REMOVE_RAFT_VOTER: ChangeReader(_remove_voter),
+    ApiKey.UNREGISTER_BROKER: ChangeReader(_unregister_broker),
+    ApiKey.UNREGISTER_CONTROLLER: ChangeReader(_unregister_controller),
+    ApiKey.DISMISS_LOSSES: ChangeReader(_dismiss_losses),
+    ApiKey.RESTORE_TOPICS: ChangeReader(
         _restore_topics, lambda response: [(topic.name, topic) for topic in response.topics]
     ),
-    ApiKey.EMPTY_TRASH: Description(_empty_trash),
+    ApiKey.EMPTY_TRASH: ChangeReader(_empty_trash),
 }

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from odradek.core.errors import Refused
-from odradek.core.features.audit.changes import Change, Description, Results, by_partition, partition_name
+from odradek.core.features.audit.changes import Change, ChangeReader, Results, by_partition, partition_name
 from odradek.core.features.audit.lines import ITEMS_MAX
 from odradek.core.features.audit.ports import AuditServices
 from odradek.core.features.groups.key import GROUPS
@@ -100,13 +100,13 @@ def _share_topic_results(response: Any) -> Results:
     return [(result.topic_name, result) for result in response.responses]
 
 
-DESCRIPTIONS: Final[dict[int, Description]] = {
-    ApiKey.OFFSET_COMMIT: Description(_commit_offsets, _commit_results, _unless_unchanged),
-    ApiKey.OFFSET_DELETE: Description(_delete_offsets, lambda response: by_partition(response.topics)),
-    ApiKey.LEAVE_GROUP: Description(_remove_members, _member_results),
-    ApiKey.DELETE_GROUPS: Description(_delete_groups, _group_results),
-    ApiKey.ALTER_SHARE_GROUP_OFFSETS: Description(
+CHANGE_READERS: Final[dict[int, ChangeReader]] = {
+    ApiKey.OFFSET_COMMIT: ChangeReader(_commit_offsets, _commit_results, _unless_unchanged),
+    ApiKey.OFFSET_DELETE: ChangeReader(_delete_offsets, lambda response: by_partition(response.topics)),
+    ApiKey.LEAVE_GROUP: ChangeReader(_remove_members, _member_results),
+    ApiKey.DELETE_GROUPS: ChangeReader(_delete_groups, _group_results),
+    ApiKey.ALTER_SHARE_GROUP_OFFSETS: ChangeReader(
         _alter_share_offsets, lambda response: by_partition(response.responses, "topic_name")
     ),
-    ApiKey.DELETE_SHARE_GROUP_OFFSETS: Description(_delete_share_offsets, _share_topic_results),
+    ApiKey.DELETE_SHARE_GROUP_OFFSETS: ChangeReader(_delete_share_offsets, _share_topic_results),
 }

@@ -6,7 +6,7 @@ request to the active controller writes no line, and the controller writes one w
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
-from odradek.core.features.audit.descriptions import DESCRIPTIONS
+from odradek.core.features.audit.change_readers import CHANGE_READERS
 from odradek.core.features.audit.service import AuditLog
 from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.requests.declaration import Api, Audited
@@ -17,7 +17,7 @@ from odradek.core.types import Now
 def audited(log: AuditLog, api: Api) -> Handler:
     """Return a handler that serves an API, and logs the changes that each request makes."""
     assert isinstance(api.audit, Audited)
-    assert api.key in DESCRIPTIONS, f"{api.key.name} is audited, so it needs a description of its changes"
+    assert api.key in CHANGE_READERS, f"{api.key.name} is audited, so it needs a ChangeReader"
     handler = bare_handler(api)
     applies_to = api.audit.applies_to
     except_nodes = api.audit.except_nodes

@@ -17,8 +17,8 @@ from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Requester, RequestFailure
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, received_code
+from odradek.core.features.audit.change_readers import CHANGE_READERS
 from odradek.core.features.audit.changes import Change, merged, with_results
-from odradek.core.features.audit.descriptions import DESCRIPTIONS
 from odradek.core.features.audit.lines import (
     COMMIT_SOURCES_MAX,
     DENIED,
@@ -119,7 +119,7 @@ class AuditLog:
             may_delete = self.node.authorizer.allows(call.session, Operation.DELETE, resource_type, name)
             why = why if may_delete else f"needs {right(Operation.DELETE, resource_type)}"
         line = _line_of(call)._replace(outcome=DENIED, resource_type=kind, resource=name, reason=why)
-        if isinstance(call, Call) and call.api_key in DESCRIPTIONS and self._denials.admits(line):
+        if isinstance(call, Call) and call.api_key in CHANGE_READERS and self._denials.admits(line):
             line = line._replace(new=self._requested(call, kind, name))
         self._denials.write([line], call.received, out)
 
@@ -128,7 +128,7 @@ class AuditLog:
         cluster concerns all its changes.  This reads the whole request, so a summary goes without it."""
         values = (
             change.new
-            for change in DESCRIPTIONS[call.api_key].changes(self.node, call.body)
+            for change in CHANGE_READERS[call.api_key].changes(self.node, call.body)
             if resource_type == "cluster" or (change.resource_type, change.resource) == (resource_type, name)
         )
         found = [value for value in islice(values, ITEMS_MAX + 1) if value is not None]
@@ -162,10 +162,10 @@ class AuditedRequest:
         "_changes",
         "_conn",
         "_decided",
-        "_description",
         "_in_handler",
         "_log",
         "_origin",
+        "_reader",
         "_received",
         "after_close_ms",
     )
@@ -175,8 +175,8 @@ class AuditedRequest:
         self._conn = call.session.conn
         self._received = call.received
         self._origin = _line_of(call)
-        self._description = DESCRIPTIONS[call.api_key]
-        self._changes = list(self._description.changes(log.node, call.body))
+        self._reader = CHANGE_READERS[call.api_key]
+        self._changes = list(self._reader.changes(log.node, call.body))
         self._decided: dict[object, Value] = {}
         """The new values that the controller has chosen, where the request alone does not determine them.  The key is
         the `Change.read_new` function that read the value."""
@@ -197,7 +197,7 @@ class AuditedRequest:
             self._log.request_ended(self._outcomes(response, at_once), self._received, out)
 
     def _outcomes(self, response: Any, at_once: bool) -> Iterator[tuple[AuditLine, Change]]:
-        for change, result in with_results(self._description, self._changes, response):
+        for change, result in with_results(self._reader, self._changes, response):
             code = result.error_code
             # Only the handler of CreateDelegationToken checks a right itself, and that denial has its line already.
             if (at_once and code in WRONG_NODE) or code == ErrorCode.DELEGATION_TOKEN_AUTHORIZATION_FAILED:
@@ -207,7 +207,7 @@ class AuditedRequest:
                 yield line, change
                 continue
             decided = change._replace(new=self._decided.get(change.read_new, change.new))
-            for done in self._description.completed(decided, result):
+            for done in self._reader.completed(decided, result):
                 yield line, done
 
     def expire(self, now: Now, out: Out) -> None:
@@ -243,17 +243,17 @@ class AutomaticCreation:
     def __init__(self, log: AuditLog, request: CreateTopicsRequest, cause: Call | None, requester: Requester) -> None:
         self._log = log
         self._requester = requester
-        self._changes = list(DESCRIPTIONS[ApiKey.CREATE_TOPICS].changes(log.node, request))
+        self._changes = list(CHANGE_READERS[ApiKey.CREATE_TOPICS].changes(log.node, request))
         line = AuditLine(None, None, None, "") if cause is None else _line_of(cause)
         self._line = line._replace(action=APIS[ApiKey.CREATE_TOPICS].name, reason="automatic creation")
 
     def on_response(self, body: CreateTopicsResponse, now: Now, out: Out) -> None:
         """Log each topic, unless another request has created it first."""
-        description = DESCRIPTIONS[ApiKey.CREATE_TOPICS]
-        for change, result in with_results(description, self._changes, body):
+        reader = CHANGE_READERS[ApiKey.CREATE_TOPICS]
+        for change, result in with_results(reader, self._changes, body):
             line = _with_outcome(self._line, result)
             if not result.error_code:
-                (created,) = description.completed(change, result)
+                (created,) = reader.completed(change, result)
                 self._log.changed(line, created, now.mono, out)
             elif result.error_code != ErrorCode.TOPIC_ALREADY_EXISTS:
                 self._log.changed(line, change._replace(routine=True), now.mono, out)

@@ -15,7 +15,7 @@ from odradek.core.controller.state.image import BROKER_RESOURCE, CLIENT_METRICS_
 from odradek.core.controller.topics.describe import broker_setting_named
 from odradek.core.controller.topics.settings import DELETE
 from odradek.core.controller.topics.subscriptions import setting_definitions
-from odradek.core.features.audit.changes import Change, Description, Results, newest_image
+from odradek.core.features.audit.changes import Change, ChangeReader, Results, newest_image
 from odradek.core.features.audit.ports import AuditServices
 from odradek.core.requests.loggers import BROKER_LOGGER, ROOT
 from odradek.core.wire.keys import ApiKey
@@ -95,7 +95,7 @@ def _by_resource(response: Any) -> Results:
     return [((result.resource_type, result.resource_name), result) for result in response.responses]
 
 
-DESCRIPTIONS: Final[dict[int, Description]] = {
-    ApiKey.ALTER_CONFIGS: Description(_alter_configs, _by_resource),
-    ApiKey.INCREMENTAL_ALTER_CONFIGS: Description(_incremental_alter_configs, _by_resource),
+CHANGE_READERS: Final[dict[int, ChangeReader]] = {
+    ApiKey.ALTER_CONFIGS: ChangeReader(_alter_configs, _by_resource),
+    ApiKey.INCREMENTAL_ALTER_CONFIGS: ChangeReader(_incremental_alter_configs, _by_resource),
 }

@@ -1,4 +1,4 @@
-"""This module describes changes of topics and of their partitions to the audit log (see `changes.Description`)."""
+"""This module describes changes of topics and of their partitions to the audit log (see `changes.ChangeReader`)."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
@@ -8,7 +8,14 @@ from odradek.core.controller.partitions.leaders import UNCLEAN
 from odradek.core.controller.state.identity import id_text
 from odradek.core.controller.state.image import NO_LEADER, TOPIC_RESOURCE, Image, PartitionImage, TopicImage
 from odradek.core.errors import ErrorCode
-from odradek.core.features.audit.changes import Change, Description, Results, by_partition, newest_image, partition_name
+from odradek.core.features.audit.changes import (
+    Change,
+    ChangeReader,
+    Results,
+    by_partition,
+    newest_image,
+    partition_name,
+)
 from odradek.core.features.audit.lines import LINES_PER_SOURCE, Value
 from odradek.core.features.audit.ports import AuditServices
 from odradek.core.features.audit.setting_changes import Settings, without_secrets
@@ -204,17 +211,17 @@ def _marker_results(response: Any) -> Results:
     return by_partition(topic for marker in response.markers for topic in marker.topics)
 
 
-DESCRIPTIONS: Final[dict[int, Description]] = {
-    ApiKey.CREATE_TOPICS: Description(_create_topics, lambda response: _by_name(response.topics), _topic_created),
-    ApiKey.DELETE_TOPICS: Description(_delete_topics, _deletion_results),
-    ApiKey.CREATE_PARTITIONS: Description(_create_partitions, lambda response: _by_name(response.results)),
-    ApiKey.ALTER_MIRRORS: Description(_alter_mirrors, lambda response: _by_name(response.topics)),
-    ApiKey.ALTER_PARTITION_REASSIGNMENTS: Description(
+CHANGE_READERS: Final[dict[int, ChangeReader]] = {
+    ApiKey.CREATE_TOPICS: ChangeReader(_create_topics, lambda response: _by_name(response.topics), _topic_created),
+    ApiKey.DELETE_TOPICS: ChangeReader(_delete_topics, _deletion_results),
+    ApiKey.CREATE_PARTITIONS: ChangeReader(_create_partitions, lambda response: _by_name(response.results)),
+    ApiKey.ALTER_MIRRORS: ChangeReader(_alter_mirrors, lambda response: _by_name(response.topics)),
+    ApiKey.ALTER_PARTITION_REASSIGNMENTS: ChangeReader(
         _alter_reassignments, lambda response: by_partition(response.responses)
     ),
-    ApiKey.ELECT_LEADERS: Description(_elect_leaders, _election_results),
-    ApiKey.DELETE_RECORDS: Description(
+    ApiKey.ELECT_LEADERS: ChangeReader(_elect_leaders, _election_results),
+    ApiKey.DELETE_RECORDS: ChangeReader(
         _delete_records, lambda response: by_partition(response.topics), _records_deleted
     ),
-    ApiKey.WRITE_TXN_MARKERS: Description(_write_markers, _marker_results),
+    ApiKey.WRITE_TXN_MARKERS: ChangeReader(_write_markers, _marker_results),
 }

@@ -78,7 +78,7 @@ class LocalGaps:
 
         held_by = {node: difference(lacking or (), evidence.current_gaps_of(node) or ()) for node in others}
         self.holders = [node for node in others if held_by[node]]
-        self.disputed = union([piece for node in self.holders for piece in held_by[node]])
+        self.disputed = union([interval for node in self.holders for interval in held_by[node]])
         not_uploaded = between(self.disputed, 0 if log.tier is None else log.tier.end, AFTER_ALL_OFFSETS)
         if has_unreported_gaps or lacking is None:
             log.disputed_gap_from = 0  # Upload nothing until the gaps are known.
@@ -108,8 +108,8 @@ class LocalGaps:
             return lacking  # The log has no record at a gap, or it was verified before the earlier report.
         # Other replicas will replace their logs by this one, so no part of it may have damage that is not found yet.
         if self._verification is None:
-            whole_log = union([OffsetInterval(log.start, log.written)])
-            self._verification = GapScan(self._broker, log, whole_log, self._scan_advanced)
+            all_offsets = union([OffsetInterval(log.start, log.written)])
+            self._verification = GapScan(self._broker, log, all_offsets, self._scan_advanced)
         return None if self._verification.lacking is None else lacking
 
     def fill(
@@ -140,6 +140,6 @@ class LocalGaps:
             return False
         if follower.fills_gaps or self._node not in state.isr:
             return True
-        poorer = [node for node in state.isr if has_more_records(evidence, state.leader, node)]
+        with_fewer_records = [node for node in state.isr if has_more_records(evidence, state.leader, node)]
         topic = self._broker.topics_by_id[follower.partition.topic_id]
-        return poorer[:1] == [self._node] and len(state.isr) > topic.config.min_insync_replicas
+        return with_fewer_records[:1] == [self._node] and len(state.isr) > topic.config.min_insync_replicas

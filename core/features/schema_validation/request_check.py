@@ -83,14 +83,14 @@ class RequestCheck:
         try:
             queries = self._unconfirmed(topic, batch.prefixes, now, out)
         except InvalidRecords as invalid:
-            shared.note_rejected(lane, log, batch.header)
+            shared.record_rejection(lane, log, batch.header)
             out.note("batch rejected for a schema id", level="debug", topic=topic.name, why=invalid.message)
             raise
         unknown = [query for query in queries if query not in shared.lookups.registered]
         if queries and not self._failure and self._begin_wait(lane, queries, bool(unknown), now, out):
             return False
         if unknown:
-            shared.note_postponed(log, batch.header)
+            shared.record_retriable_error(log, batch.header)
             why = f"schema id {unknown[0].schema_id} cannot be checked now, because {self._failure}; try again"
             raise Refused(ErrorCode.REQUEST_TIMED_OUT, why)
         return True

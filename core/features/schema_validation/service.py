@@ -69,15 +69,15 @@ class SchemaValidation:
         elif header.base_sequence > first:
             raise Refused(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, f"sequence {header.base_sequence}, expected {first}")
 
-    def note_postponed(self, log: Log, header: Header) -> None:
-        """Note that a batch gets a retriable error."""
+    def record_retriable_error(self, log: Log, header: Header) -> None:
+        """Record that a batch gets a retriable error."""
         if header.producer_id >= 0 and header.producer_id not in log.producers.table:
             self._first_sequences[log.name, header.producer_id, header.producer_epoch] = header.base_sequence
             if len(self._first_sequences) > REMEMBERED_MAX:
                 self._first_sequences.popitem(last=False)
 
-    def note_rejected(self, connection: Hashable, log: Log, header: Header) -> None:
-        """Note that a batch gets INVALID_RECORD, so its producer will not send it again."""
+    def record_rejection(self, connection: Hashable, log: Log, header: Header) -> None:
+        """Record that a batch gets INVALID_RECORD, so its producer will not send it again."""
         self.rejected_batches += 1
         self._first_sequences.pop((log.name, header.producer_id, header.producer_epoch), None)
         self.rejected_connections[connection] = None

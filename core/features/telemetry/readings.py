@@ -59,13 +59,14 @@ class Readings:
         `SERIES_CHARS_MAX`."""
         self._timers = timers
 
-    def replace(self, client: Hashable, own: dict[str, str], points: Iterable[Point], until: Instant) -> None:
-        """Replace the series of a client.  They get the client's labels `own`, and are shown until the time `until`."""
+    def replace(self, client: Hashable, client_labels: dict[str, str], points: Iterable[Point], until: Instant) -> None:
+        """Replace the series of a client.  They get the client's labels `client_labels`, and are shown until the time
+        `until`."""
         old = self.by_client.pop(client, {})
         max_series = min(SERIES_PER_CLIENT_MAX, self._series_max - self.series + len(old))
         new: dict[tuple[str, Labels], MetricReading] = {}
         for point in points:
-            key = _series(point, own) if len(new) < max_series and isfinite(point.value) else None
+            key = _series(point, client_labels) if len(new) < max_series and isfinite(point.value) else None
             if key is None:
                 self.dropped += isfinite(point.value)  # Java pushes NaN for a metric without samples.
                 continue
@@ -78,12 +79,12 @@ class Readings:
             self._timers.set(SeriesExpiry(self, client), until)
 
 
-def _series(point: Point, own: dict[str, str]) -> tuple[str, Labels] | None:
+def _series(point: Point, client_labels: dict[str, str]) -> tuple[str, Labels] | None:
     if len(point.resource) + len(point.attributes) > LABELS_MAX:
         return None
     name = _sanitized(point.name)
     given = (*point.resource.items(), *point.attributes.items())
-    labels = {_label(key): value for key, value in given if value} | own
+    labels = {_label(key): value for key, value in given if value} | client_labels
     if len(name) + sum(map(len, (*labels, *labels.values()))) > SERIES_CHARS_MAX:
         return None
     return name if name.startswith(STANDARD) else f"client_{name}", tuple(sorted(labels.items()))

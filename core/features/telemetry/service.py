@@ -117,10 +117,14 @@ class Telemetry:
             return
 
         principal = call.session.principal
-        own = {"client_id": _cut(call.client_id), "client_instance_id": _as_text(instance.id), "principal": principal}
+        client_labels = {
+            "client_id": _cut(call.client_id),
+            "client_instance_id": _as_text(instance.id),
+            "principal": principal,
+        }
         shown_ms = max(SHOWN_MS_MIN, 0 if body.terminating else 3 * instance.interval_ms)
         self.readings.replace(
-            (principal, instance.id), own, self._points(call, instance, bytes_max), now + shown_ms * MS
+            (principal, instance.id), client_labels, self._points(call, instance, bytes_max), now + shown_ms * MS
         )
 
     def _points(self, call: Call, instance: ClientInstance, bytes_max: int) -> list[Point]:

@@ -4,7 +4,7 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE
-from odradek.core.features.audit.descriptions import DESCRIPTIONS
+from odradek.core.features.audit.change_readers import CHANGE_READERS
 from odradek.core.features.audit.lines import LINES_PER_SOURCE
 from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
 from odradek.core.security.sasl.exchange import LoginFailed
@@ -207,7 +207,7 @@ def test_every_audited_api_can_be_denied_by_a_node_that_has_only_one_role():
     cluster = LabCluster(2, {1: "controller", 2: "broker"}, **SETTINGS, **AUDITING)
     assert cluster.run(20_000, lambda: cluster.ready)
     for node, served in ((1, CONTROLLER_APIS), (2, CLIENT_APIS)):
-        for key in sorted(DESCRIPTIONS.keys() & served.keys()):
+        for key in sorted(CHANGE_READERS.keys() & served.keys()):
             app = as_user(cluster.client(node, among_nodes=node == 1))
             app.send(filled(APIS[key].request, APIS[key].highest))
             assert cluster.run(5000, app.responses_waiting), key

@@ -8,7 +8,7 @@ from odradek.core.config.authentication import AUTHENTICATION
 from odradek.core.config.broker import BROKER
 from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE
 from odradek.core.controller.topics.settings import APPEND
-from odradek.core.features.audit.descriptions import DESCRIPTIONS
+from odradek.core.features.audit.change_readers import CHANGE_READERS
 from odradek.core.features.installed import ALL_APIS
 from odradek.core.requests.declaration import Audited
 from odradek.core.requests.versions import served_range
@@ -32,8 +32,8 @@ def request_of(key, **values):
     return filled(APIS[key].request, APIS[key].highest, lambda field: "t", **values)
 
 
-def test_exactly_the_audited_apis_have_descriptions():
-    assert sorted(DESCRIPTIONS) == sorted(AUDITED_KEYS)
+def test_exactly_the_audited_apis_have_change_readers():
+    assert sorted(CHANGE_READERS) == sorted(AUDITED_KEYS)
 
 
 def test_an_api_that_needs_a_right_to_change_something_is_audited():
