@@ -1,0 +1,1 @@
+"""The evidence from other brokers without which a node removes no committed record."""

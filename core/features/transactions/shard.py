@@ -213,7 +213,8 @@ class TxnShard:
             self._defer(DeferredRequest(txn_id, request, ticket, until), out)
         else:
             # A coordinator that was replaced must neither fence a producer nor let it write.
-            out.acts.append(Reply(ticket, response, txn_id in self.uncommitted, not response.needs_id, True))
+            after_commit = txn_id in self.uncommitted
+            out.acts.append(Reply(ticket, response, after_commit, current=not response.needs_id, tentative=True))
 
     def _fits_budget(self, txn_id: str, before: TxnEntry | None, entry: TxnEntry) -> bool:
         """Return whether the memory budget of open transactions allows this change.

@@ -1,0 +1,1 @@
+"""The part of mirroring that runs in the nodes of the target cluster."""

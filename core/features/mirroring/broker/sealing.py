@@ -47,13 +47,17 @@ class LogSeal:
         for producer_id in list(islice(still_open, ABORTS_PER_STEP)):
             producer = log.producers.get(producer_id)
             assert producer is not None, "a producer with an open transaction is not forgotten"
-            self._write(TxnMarker(producer_id, producer.epoch, False, producer.coordinator_epoch), now, out)
+            self._write(
+                TxnMarker(producer_id, producer.epoch, commit=False, coordinator_epoch=producer.coordinator_epoch),
+                now,
+                out,
+            )
             out.note("copied transaction aborted", topic=leader.name, log=log.name, producer=producer_id)
         if still_open:
             return False
         if self._shares_ids and self._forgotten_in != log.generation:
             self._forgotten_in = log.generation
-            self._write(TxnMarker(ALL_PRODUCERS, 0, False, 0), now, out)
+            self._write(TxnMarker(ALL_PRODUCERS, 0, commit=False, coordinator_epoch=0), now, out)
             out.note("copied producers forgotten", topic=leader.name, log=log.name)
         if log.durable < log.written:
             committer.dirty[log.name] = log

@@ -173,7 +173,7 @@ def _copy_anew(state: MirrorState, copy: PartitionCopy) -> None:
     text = (
         f"{copy.partition} is copied anew: the source has compacted it, and the copy is older than delete.retention.ms"
     )
-    state.notices.append(MirrorNotice(text, True))
+    state.notices.append(MirrorNotice(text, warning=True))
     state.make_idle(copy, "")
 
 

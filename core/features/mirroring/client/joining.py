@@ -144,7 +144,9 @@ def _decide_on_copy(state: MirrorState, copy: PartitionCopy, log: SourceLog | st
     elif copy.fetch_offset < log.start and (copy.is_empty or copy.out_of_range):
         if not copy.is_empty:
             lost = f"the source has deleted offsets {copy.position} to {log.start - 1} before they were copied"
-            state.notices.append(MirrorNotice(f"{copy.partition} begins anew at offset {log.start}: {lost}", True))
+            state.notices.append(
+                MirrorNotice(f"{copy.partition} begins anew at offset {log.start}: {lost}", warning=True)
+            )
         copy.reset_to = log.start
     elif copy.reset_to == NO_OFFSET:
         copy.out_of_range = False

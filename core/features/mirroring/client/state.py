@@ -112,7 +112,7 @@ class MirrorState(ScriptMachine):
     def set_warnings(self, subject: Hashable, texts: Iterable[str]) -> None:
         """Replace the current warnings about a subject. A text is added to `notices` only when it first appears."""
         before, self._warnings[subject] = self._warnings.get(subject, {}), dict.fromkeys(texts)
-        self.notices.extend(MirrorNotice(text, True) for text in self._warnings[subject] if text not in before)
+        self.notices.extend(MirrorNotice(text, warning=True) for text in self._warnings[subject] if text not in before)
 
     def problem_of(self, copy: PartitionCopy) -> str:
         """Return why the copying of a partition is stalled, or "" if it is not stalled or only briefly."""

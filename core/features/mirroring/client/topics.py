@@ -170,7 +170,7 @@ class TopicFollower:
                 self._drop(topic)
                 self._gone[name] = promoted
                 what = "was promoted" if promoted else "was taken over by another mirror"
-                state.notices.append(MirrorNotice(f"topic {name} {what}", not promoted))
+                state.notices.append(MirrorNotice(f"topic {name} {what}", warning=not promoted))
             elif topic is None and promoted and mirror.source_cluster_id == self._cluster_id and self._chosen(name):
                 self._gone[name] = True
         self._gone = {name: promoted for name, promoted in self._gone.items() if name in described}
@@ -244,7 +244,9 @@ class TopicFollower:
                 elif result.error_code == ErrorCode.INVALID_CONFIG and _is_tiered(changes[name]):
                     self._untiered.add(name)
                     why = error_text(result.error_code, result.error_message)
-                    state.notices.append(MirrorNotice(f"topic {name} is copied without tiered storage: {why}", True))
+                    state.notices.append(
+                        MirrorNotice(f"topic {name} is copied without tiered storage: {why}", warning=True)
+                    )
                     attached = True  # The next round follows at once.
                 elif result.error_code != ErrorCode.PRODUCER_FENCED:
                     why = error_text(result.error_code, result.error_message)
@@ -281,7 +283,7 @@ class TopicFollower:
             )
             if left := [key for key in settings.left_out(values) if key not in configs]:
                 state.notices.append(
-                    MirrorNotice(f"topic {name}: these settings are not copied: {', '.join(left)}", True)
+                    MirrorNotice(f"topic {name}: these settings are not copied: {', '.join(left)}", warning=True)
                 )
         return changes
 

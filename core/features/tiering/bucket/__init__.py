@@ -1,0 +1,1 @@
+"""The requests to the object store, and whether they fail."""

@@ -1,0 +1,1 @@
+"""The downloads from the bucket, and the caches that keep them."""

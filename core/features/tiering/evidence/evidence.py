@@ -392,7 +392,9 @@ class ReplicaEvidence:
             return
         for read_back in self.read_backs.values():
             if read_back.purpose is not Purpose.MOVE and read_back.is_failure_lasting and read_back.can_advance:
-                yield UnreadableRange(*topic_partition, read_back.next, read_back.wanted, read_back.failure, "", True)
+                yield UnreadableRange(
+                    *topic_partition, read_back.next, read_back.wanted, read_back.failure, name="", is_local=True
+                )
                 return
 
 

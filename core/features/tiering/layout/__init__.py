@@ -1,0 +1,1 @@
+"""The names and the encodings of the objects in the bucket."""

@@ -1,0 +1,1 @@
+"""Fetches, searches by time and producer state for the records that only the bucket has."""

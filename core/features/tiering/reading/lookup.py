@@ -102,7 +102,17 @@ class TieredLookup:
             if at is not None:
                 # Only the checksum of the whole chunk covers the base offset and the leader epoch of the batch.
                 self._batch_range = slice(positions[at], positions[at + 1])
-                return Probe(chunk.file, 0, chunk.entry.size, -1, -1, -1, -1, time, False)
+                return Probe(
+                    chunk.file,
+                    0,
+                    chunk.entry.size,
+                    base=-1,
+                    generation=-1,
+                    goal=-1,
+                    offset=-1,
+                    time=time,
+                    is_index=False,
+                )
             self._at = min(entry.next, log.start)
         return None
 

@@ -1,0 +1,1 @@
+"""The procedures that keep the cluster's metadata and the bucket in agreement."""

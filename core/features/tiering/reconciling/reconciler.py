@@ -181,7 +181,7 @@ class Reconciler:
             # A replica deletes its copy only of committed uploads, so the metadata is in doubt.
             own = folders.get(tier.generation)
             has_later_uploads = own is not None and own.end >= tier.end and own.highest_number > tier.number
-            return folder_ahead(folders, tier, True) or (own if has_later_uploads else None)
+            return folder_ahead(folders, tier, is_in_doubt=True) or (own if has_later_uploads else None)
         ahead = folder_ahead(folders, tier, inventory.marks.is_unreconciled)
         if ahead is not None and tier is None and ahead.receipt is None and not image.era.number:
             return None  # Below `level.RECEIPTS`, snapshots of the metadata do not record that a tier has ended.
@@ -225,7 +225,7 @@ class Reconciler:
             self._next_inventory = BucketInventory(
                 self._broker, self._store_requests, self._receipts, self._listed, now
             )
-            self._next_inventory.begin(False, now, out)
+            self._next_inventory.begin(is_folder_new=False, now=now, out=out)
 
     def follow_timeline(self, now: Now, out: Out) -> None:
         """Discard the inventory and begin another, if the metadata may have gone back since it was taken."""

@@ -335,7 +335,7 @@ class TierUpload:
         assert producers is not None
         if log.rebuild is not None:
             raise log.refusal()  # It does not know its aborted transactions.
-        self._close_chunk(draft, True, now, out)
+        self._close_chunk(draft, closes_part=True, now=now, out=out)
         if now.may_expire:
             producers.expire(now.wall - log.config.producer_expiration_ms)
         snapshot = producers.table.encode(draft.next) if len(producers) else b""
