@@ -348,7 +348,7 @@ class BrokerRegistration:
         self._host.joined(now, out)
 
 
-def registration(
+def registration_request(
     broker: ClusterServices, directory_id: bytes, has_all_acknowledged: bool, rng: Random
 ) -> BrokerRegistrationRequest:
     """Build the BrokerRegistration request of this process.

@@ -189,7 +189,7 @@ class NodeAdmission:
         config = self._broker.config
         if self._metadata.is_alone:
             return
-        previous = self._metadata.expected(elections=False).brokers.get(NodeId(config.node_id))
+        previous = self._metadata.image_with_uncommitted(elections=False).brokers.get(NodeId(config.node_id))
         if previous is None:
             return
         for listener in previous.endpoints:

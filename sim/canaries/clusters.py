@@ -78,7 +78,7 @@ def _cut_below_the_high_watermark() -> list[Patch]:
     Only a leader that has lost committed records causes such a truncation, and a correct quorum never elects one. So
     the patch also makes the leader sometimes report a wrong end offset. A follower that has the safeguard then halts.
     """
-    original = leading._where
+    original = leading._divergence
 
     def where(raft: Any, part: Any) -> Any:
         found = original(raft, part)
@@ -87,7 +87,7 @@ def _cut_below_the_high_watermark() -> list[Patch]:
             found.diverging_epoch = EpochEndOffset(epoch=part.last_fetched_epoch, end_offset=part.fetch_offset // 2)
         return found
 
-    return [Patch(following, "may_cut", always(True)), Patch(leading, "_where", where)]
+    return [Patch(following, "may_cut", always(True)), Patch(leading, "_divergence", where)]
 
 
 def _votes_counted_twice() -> list[Patch]:

@@ -59,7 +59,7 @@ def trash_entries(instances: Instances) -> Iterator[Total]:
             yield Total(f"the entries in the trash as {reason.name}", trash.counts[reason], len(sizes))
 
 
-@recounts("controller/state/image.partition_count", "controller/image.counts", "security/access._prefixes")
+@recounts("controller/state/image.partition_count", "controller/state/image.counts", "security/access._prefixes")
 def metadata(instances: Instances) -> Iterator[Total]:
     for image in instances.of(Image):
         replicas = [state.replicas for _, _, state in image.partitions()]

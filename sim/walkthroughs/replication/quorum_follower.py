@@ -305,7 +305,12 @@ def _snapshot_replaces_the_log(sandbox: Sandbox) -> None:
             (list(image.records()), list(image.topics_by_id)),
             ([topic], [topic.topic_id]),
         )
-        derived = (image.partition_count, image.colliding, image.replica_counts, image.preferred_leader_counts)
+        derived = (
+            image.partition_count,
+            image.topics_by_metric_name,
+            image.replica_counts,
+            image.preferred_leader_counts,
+        )
         sandbox.require(not any(derived), f"a snapshot leaves {derived} of the earlier metadata")
         sandbox.sleep(1000)
         files = [name for name, _ in follower.node.host.disk.listing() if name.endswith(".checkpoint")]

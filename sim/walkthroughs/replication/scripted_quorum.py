@@ -151,7 +151,7 @@ def batch_of(values: Sequence[bytes], offset: int, epoch: int, now_ms: int = 0) 
     return bytes(build(entries, base_offset=offset, leader_epoch=epoch))
 
 
-def metadata_batch(offset: int, epoch: int, *records: metadata.Metadata) -> bytes:
+def metadata_batch(offset: int, epoch: int, *records: metadata.MetadataRecord) -> bytes:
     return batch_of([metadata.encode(record) for record in records or (metadata.NoOpRecord(),)], offset, epoch)
 
 

@@ -34,7 +34,7 @@ NEED_NO_RECOUNT = {
         features/share_partitions/in_flight.exhausted replica/throttle._notes_left
     """,
     "it lives as long as one request, computation, download or recovery": """
-        config/pattern.steps controller/subscriptions._free features/groups/modern/consumer/assignors.quota_left
+        config/pattern.steps controller/topics/subscriptions._free features/groups/modern/consumer/assignors.quota_left
         features/groups/shard/commits.bytes requests/visible_notes._group_checks_left
         log/recovery/dropped_tails.tail_bytes_left metadata/snapshots._received records/fields.headers_left
         requests/offsets.budget requests/produce/general.work wire/otlp._left wire/reading.tag_bytes
