@@ -40,7 +40,7 @@ from odradek.core.errors import Broken, ErrorCode
 from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS, DELEGATED, INSTALLED
 from odradek.core.kernel.broker import Broker
 from odradek.core.kernel.features import Features
-from odradek.core.kernel.lifecycle import Life, Stage
+from odradek.core.kernel.lifecycle import Lifecycle, Stage
 from odradek.core.kernel.machine_settings import bounded_by
 from odradek.core.limits import Limits
 from odradek.core.log import facts as log_facts
@@ -112,14 +112,14 @@ class Node:
         self.broker.controllers = Controllers(self.broker, as_controller)
         self._isr_changes = IsrChanges(self.broker)
         self._damaged = DamagedReplicas(self.broker)
-        self.broker.served = (
+        self.broker.handlers_by_listener = (
             for_clients(self._as_served(CLIENT_APIS), config),
             for_controllers(self._as_served(CONTROLLER_APIS), config),
         )
-        self.broker.handlers = for_own_requests(CLIENT_APIS)
-        self.broker.delegates = for_delegation(DELEGATED)
-        self._acceptor = Acceptor(self.broker, *self.broker.served, self._receive_kept)
-        self.life = life = Life(self.broker, identity, rng)
+        self.broker.own_request_handlers = for_own_requests(CLIENT_APIS)
+        self.broker.feature_handlers = for_delegation(DELEGATED)
+        self._acceptor = Acceptor(self.broker, *self.broker.handlers_by_listener, self._receive_kept)
+        self.life = life = Lifecycle(self.broker, identity, rng)
         self.broker.authorizer.is_current = life.is_current
         self._events = self._event_handlers()
         self._facts: dict[type, Callable[[Any, Now, Out], None]] = {
@@ -251,14 +251,14 @@ class Node:
         if session is None:
             if conn < 0:
                 self.broker.links.received(conn, frame, now, out)
-        elif session.closing or session.is_draining or self.broker.outdated:
+        elif session.closing or session.is_draining or self.broker.refuses_requests:
             return
         elif session.pending_login is None or session.pending_login.admits(frame, now, out):
             receive(self.broker, session, frame, now, out)
 
     def _receive_kept(self, session: Session, frame: memoryview, now: Now, out: Out) -> None:
         """Serve a request that has arrived while its connection waited for a rate."""
-        if not (session.closing or session.is_draining or self.broker.outdated):
+        if not (session.closing or session.is_draining or self.broker.refuses_requests):
             receive(self.broker, session, frame, now, out)
 
     def _offered(self, event: ev.Offered, now: Now, out: Out) -> None:
@@ -359,7 +359,7 @@ class Node:
             log.quarantine(f"sending {event.file} from byte {event.at} failed: {event.why}", out)
 
     def _space_measured(self, event: ev.SpaceMeasured, now: Now, out: Out) -> None:
-        self.broker.space = event._replace(usable=self.store.committer.fullness.usable_bytes(event.usable))
+        self.broker.disk_space = event._replace(usable=self.store.committer.fullness.usable_bytes(event.usable))
         if self.broker.trash is not None:
             self.broker.trash.space_changed(now, out)
 

@@ -38,7 +38,7 @@ class DiskServices(NodeServices, Protocol):
     """This protocol lists what a state machine of the node needs in order to read and write the data directory."""
 
     store: Store
-    space: SpaceMeasured
+    disk_space: SpaceMeasured
     """The total and the usable bytes of the disk; both are -1 until the driver reports them."""
 
     def expect_read(self, reader: FileReader) -> FileToken:

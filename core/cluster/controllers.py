@@ -36,26 +36,29 @@ INTERNAL_CONN: Final = ConnId(0)
 class InternalSession(Session):
     """An internal session carries one request that this node sends to itself."""
 
-    __slots__ = ("hand_back", "requester")
+    __slots__ = ("deliver_response", "requester")
 
     def __init__(
-        self, requester: Requester, broker: PeerServices, hand_back: Callable[[Any, Any, Out], None] | None = None
+        self,
+        requester: Requester,
+        broker: PeerServices,
+        deliver_response: Callable[[Any, Any, Out], None] | None = None,
     ) -> None:
         super().__init__(INTERNAL_CONN, ("", 0), ("", 0), in_flight_max=1, backlog=broker.backlog)
         self.requester = requester
         """The sender of the request, which receives the decoded response."""
-        self.hand_back = hand_back
-        """If set, the response is passed on through this function (see `Broker.hand_back`)."""
+        self.deliver_response = deliver_response
+        """If set, the response is passed on through this function (see `Broker.deliver_response`)."""
 
     def finish(self, call: Call, response: Chunks, out: Out) -> None:
-        """Decode the response and deliver it to the requester through a `LocalResponse` fact, or through `hand_back` if
-        that is set. A direct call could enter the requester while it is still running."""
+        """Decode the response and deliver it to the requester through a `LocalResponse` fact, or through
+        `deliver_response` if that is set. A direct call could enter the requester while it is still running."""
         call.response = response
         _, body = decode_response(call.api_key, call.version, memoryview(payload(response)))
-        if self.hand_back is None:
+        if self.deliver_response is None:
             out.emit(LocalResponse(self.requester, body))
         else:
-            self.hand_back(self.requester, body, out)
+            self.deliver_response(self.requester, body, out)
 
 
 class Controllers:

@@ -42,7 +42,7 @@ class Acceptor:
         broker.sessions[event.conn] = session
         if broker.authenticator is not None:
             broker.authenticator.opened(session, event.subject, now, out)
-        broker.accepted[session.listener] = broker.accepted.get(session.listener, 0) + 1
+        broker.accepted_connections[session.listener] = broker.accepted_connections.get(session.listener, 0) + 1
         self._reserve.opened(session, now, out)
         if not self._idle_check_set:
             self._check_idle_at(now.mono + limits.idle_ms_max * MS)
@@ -79,7 +79,7 @@ class Acceptor:
         if session.handlers is self._for_nodes:
             broker.node_disconnected(event.conn, now, out)
         self._reserve.closed(session)
-        broker.closed[session.listener] = broker.closed.get(session.listener, 0) + 1
+        broker.closed_connections[session.listener] = broker.closed_connections.get(session.listener, 0) + 1
         for call in session.calls:
             parked = broker.parked.get(call)
             if parked is not None:

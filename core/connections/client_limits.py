@@ -102,7 +102,7 @@ class ClientLimits:
         if len(self._pools) >= self._node_max:
             is_ceiling = self._node_max >= self._broker.limits.connections_ceiling
             return ReachedLimit(OPEN_FILES if is_ceiling else MAX_CONNECTIONS.name, self._node_max)
-        if host not in overrides and self._broker.hosts.get(host, 0) >= self._host_max:
+        if host not in overrides and self._broker.connections_by_host.get(host, 0) >= self._host_max:
             return ReachedLimit(PER_ADDRESS, self._host_max, host=host)
         return None
 
@@ -135,7 +135,7 @@ class ClientLimits:
         _change(self._by_pool, pool, change)
         _change(self._by_pool_and_host, (pool, session.peer[0]), change)
         _change(self._by_listener, session.listener, change)
-        _change(self._broker.hosts, session.peer[0], change)
+        _change(self._broker.connections_by_host, session.peer[0], change)
 
     def _apply_settings(self) -> None:
         config = self._broker.config

@@ -159,7 +159,7 @@ class CommitPriority:
     def _offsets_stored(self) -> int:
         """Return the number of records that this node has appended to `__consumer_offsets`, as leader or follower."""
         topic = self._broker.topics.get(OFFSETS_TOPIC)
-        return 0 if topic is None else topic.traffic.records_in + topic.copied.records_in
+        return 0 if topic is None else topic.traffic.records_in + topic.replication_traffic.records_in
 
 
 def _consumers_are_behind(leader: Leader) -> bool:

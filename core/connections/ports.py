@@ -23,11 +23,11 @@ class AcceptorServices(ImageServices, Protocol):
     nodes."""
 
     sessions: dict[ConnId, Session]
-    hosts: dict[str, int]
+    connections_by_host: dict[str, int]
     """The number of open connections of clients from each peer address."""
-    accepted: dict[str, int]
+    accepted_connections: dict[str, int]
     """The number of connections that each listener has accepted."""
-    closed: dict[str, int]
+    closed_connections: dict[str, int]
     """The number of accepted connections that have been closed since, by listener."""
     connections_turned_away: int
     """How many connections that may have been those of other nodes a limit has closed."""

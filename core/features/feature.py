@@ -52,8 +52,8 @@ class Feature(FeatureHooks[State], FeatureKey[State]):
 
     delegated: tuple[tuple[ApiKey, Lazy], ...] = ()
     """Handlers for APIs that the kernel or a lower feature serves, but of which it passes some requests on to this
-    feature, such as a Produce with a transactional id (see `Broker.delegates`).  `Lazy` imports a handler at its first
-    request."""
+    feature, such as a Produce with a transactional id (see `Broker.feature_handlers`).  `Lazy` imports a handler at its
+    first request."""
 
     def __init__(self) -> None:
         super().__init__(self.name)

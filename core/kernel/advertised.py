@@ -1,6 +1,6 @@
 """The addresses that a node advertises, from its settings, the ports that it has bound, and its machine's names.
 
-The drivers look up those names, and pass them in as a `Machine`.
+The drivers look up those names, and pass them in as a `MachineNames`.
 """
 
 from collections.abc import Callable, Sequence
@@ -10,7 +10,7 @@ from odradek.core.config.node import OPEN_HERE, WILDCARD_HOSTS, Listener
 from odradek.core.config.values import BrokerConfig
 
 
-class Machine(NamedTuple):
+class MachineNames(NamedTuple):
     """The names of the machine on which a node runs. They are functions, because a look-up may take long."""
 
     host_name: Callable[[], str]
@@ -26,7 +26,7 @@ class Machine(NamedTuple):
 
 
 def with_addresses(
-    config: BrokerConfig, machine: Machine, client_ports: Sequence[int], quorum_ports: Sequence[int]
+    config: BrokerConfig, machine: MachineNames, client_ports: Sequence[int], quorum_ports: Sequence[int]
 ) -> BrokerConfig:
     """Return `config` with its listeners and advertised listeners completed from the names of its machine, and from the
     ports to which its listeners are bound.
@@ -80,7 +80,7 @@ def _is_name(host: str) -> bool:
 
 
 def _completed(
-    config: BrokerConfig, machine: Machine, advertised: Sequence[Listener], opened: Sequence[Listener]
+    config: BrokerConfig, machine: MachineNames, advertised: Sequence[Listener], opened: Sequence[Listener]
 ) -> tuple[Listener, ...]:
     """Return the advertised listeners with their blanks filled in. An empty host becomes this machine's name, and port
     0 becomes the port that the listener was bound to."""
@@ -96,7 +96,7 @@ def _completed(
 
 
 def _bound_listeners(
-    config: BrokerConfig, machine: Machine, listeners: Sequence[Listener], ports: Sequence[int]
+    config: BrokerConfig, machine: MachineNames, listeners: Sequence[Listener], ports: Sequence[int]
 ) -> tuple[Listener, ...]:
     """Return the listeners with their bound ports. No name is looked up for a listener that has an entry in
     `advertised.listeners`, because only that entry is passed on."""

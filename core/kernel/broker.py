@@ -58,7 +58,7 @@ if TYPE_CHECKING:
     from odradek.core.trash.trash import Trash
 
 RETURN_WORK: Final = 10
-"""The units of work (see `work`) that are charged for one callback that `Broker.hand_back` has deferred."""
+"""The units of work (see `work`) that are charged for one callback that `Broker.deliver_response` has deferred."""
 
 
 class WriteCompletion(NamedTuple):
@@ -97,7 +97,7 @@ class Broker:
         "_readers",
         "_tickets",
         "_without_listener",
-        "accepted",
+        "accepted_connections",
         "access",
         "advertised",
         "authenticator",
@@ -106,22 +106,22 @@ class Broker:
         "certificates",
         "client_notes",
         "clocked",
-        "closed",
+        "closed_connections",
         "cluster_id",
         "commit_priority",
         "compaction_enabled",
         "config",
+        "connections_by_host",
         "connections_turned_away",
         "controllers",
         "coordinators",
-        "copied",
-        "delegates",
         "deleted_traffic",
+        "disk_space",
         "epoch",
+        "feature_handlers",
         "features",
         "fetch_sessions",
-        "handlers",
-        "hosts",
+        "handlers_by_listener",
         "identity",
         "limits",
         "links",
@@ -130,30 +130,30 @@ class Broker:
         "log_level",
         "metadata",
         "observations",
-        "outdated",
+        "own_request_handlers",
         "pacer",
         "parked",
         "position_budget",
         "producer_ids",
         "read_ahead",
         "ready",
+        "refuses_requests",
         "releases_files",
         "replica_fetches",
         "replica_sessions",
         "replicas",
+        "replication_traffic",
         "rng",
         "scheduler",
-        "served",
         "sessions",
-        "space",
         "store",
         "throttler",
         "timers",
+        "too_few_brokers_reported",
+        "too_few_brokers_since",
         "topics",
         "topics_by_id",
         "trash",
-        "uncreated",
-        "uncreated_reported",
         "watchdog",
         "writers",
     )  # fmt: skip
@@ -168,9 +168,9 @@ class Broker:
     """Whether the driver performs the effect `HardLink`."""
     releases_files: bool
     """Whether the driver performs the effect `Release`."""
-    handlers: Mapping[int, Handler]
+    own_request_handlers: Mapping[int, Handler]
     """The handler of each API key, for requests that this node sends to itself as a broker. They skip authorization."""
-    delegates: Mapping[int, Handler]
+    feature_handlers: Mapping[int, Handler]
     """By API key, the handlers to which the node's own handlers pass the requests that belong to a feature. For
     example, a Produce with a transactional id goes to the transactions feature."""
     replicas: Replicas
@@ -183,14 +183,14 @@ class Broker:
         self.limits = limits
         self.rng = rng
         self.store = store
-        self.space = SpaceMeasured(-1, -1)
+        self.disk_space = SpaceMeasured(-1, -1)
         """The space on the disk of the data directory; -1 until the driver reports it."""
         self.loads_failing = LoadsFailing()
         """The driver's latest report of files that no longer load."""
         self.certificates: dict[str, CertificateLoaded] = {}
         self.ready = False
         """Whether this broker serves clients: it is registered, and its partitions have their roles."""
-        self.outdated = False
+        self.refuses_requests = False
         """Whether this node accepts no more requests: it is the whole cluster, and has committed metadata while
         stopping, without applying it to its topics."""
         self.watchdog = Watchdog(self)
@@ -198,14 +198,14 @@ class Broker:
         """The broker epoch of this process's registration, which is larger than any earlier one; -1 until then."""
         self.coordinators: dict[str, ShardHosts[Any]] = {}
         """The coordinators that are in use, by the name of their topic."""
-        self.uncreated: dict[str, Instant] = {}
+        self.too_few_brokers_since: dict[str, Instant] = {}
         """The time since which each coordinator topic could not be created because there are too few brokers."""
-        self.uncreated_reported: dict[str, None] = {}
-        """The topics in `uncreated` whose problem has been reported to the operator and to clients."""
+        self.too_few_brokers_reported: dict[str, None] = {}
+        """The topics in `too_few_brokers_since` whose problem has been reported to the operator and to clients."""
         self.authenticator: Authenticator | None = None
         """The machine that authenticates connections; None on a node without TLS, SASL and delegation tokens."""
         self.sessions: dict[ConnId, Session] = {}
-        self.hosts: dict[str, int] = {}
+        self.connections_by_host: dict[str, int] = {}
         """The number of open connections of clients from each peer address."""
         self.backlog = Backlog(limits.queued_request_bytes, limits.connection_request_bytes)
         self.links = Links(limits, Random(config.node_id), f"node-{config.node_id}")
@@ -234,7 +234,7 @@ class Broker:
         self.position_budget = PositionBudget(limits.fetch_session_partitions)
         self.commit_priority = CommitPriority(self)
         self.read_ahead = ReadAhead(self)
-        self.served: tuple[Handlers, ...] = ()
+        self.handlers_by_listener: tuple[Handlers, ...] = ()
         """The request handlers for the listeners of clients, and those for the listeners of controllers."""
         self.log_level = ""
         """The log level that a client has set, by Kafka's name for it; empty while `logger.level` is in force."""
@@ -247,15 +247,15 @@ class Broker:
 
     def _create_counters(self) -> None:
         """Create the totals since the start of this process, which the metrics and the watchdog read."""
-        self.accepted: dict[str, int] = {}
+        self.accepted_connections: dict[str, int] = {}
         """The number of connections that each listener has accepted since the start."""
-        self.closed: dict[str, int] = {}
+        self.closed_connections: dict[str, int] = {}
         """The number of accepted connections that have been closed, by listener."""
         self.connections_turned_away = 0
         """How many connections that may have been those of other nodes a limit has closed or delayed."""
         self.deleted_traffic = Traffic()
         """The client traffic of deleted topics, kept so that the node's totals never fall."""
-        self.copied = Traffic()
+        self.replication_traffic = Traffic()
         """The replication traffic of deleted topics."""
         self.replica_fetches: dict[int, int] = {}
         """Number of fetches by replicas so far, by the version of the API."""
@@ -404,7 +404,7 @@ class Broker:
 
     def serve_own(self, call: Call, now: Now, out: Out) -> None:
         """Serve a request that this node sends to itself as a broker."""
-        self.handlers[call.api_key](self, call, now, out)
+        self.own_request_handlers[call.api_key](self, call, now, out)
 
     def park(self, call: Call, parked: Parked, until: Instant | None) -> bool:
         """Let a call wait, at most until the instant `until`.
@@ -429,7 +429,7 @@ class Broker:
             self.timers.cancel(call)
             call.session.waited = True
 
-    def hand_back(self, requester: Any, body: Any, out: Out) -> None:
+    def deliver_response(self, requester: Any, body: Any, out: Out) -> None:
         """Pass the result `body` to `requester.on_response`, after the caller has returned.
 
         Normally that happens while the node still handles the current event, through the internal message (fact)

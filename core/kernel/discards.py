@@ -36,7 +36,7 @@ FORGOTTEN: Final = "the metadata lacks the partition of a log, which stays in th
 
 
 class Discards:
-    """The part of the catalog that disposes of logs. `image` is the committed metadata."""
+    """The part of the `BrokerPublisher` that disposes of logs. `image` is the committed metadata."""
 
     __slots__ = ("_broker", "_era", "_image", "_known_deleted", "_known_topics", "_topics_on_disk")
 
@@ -154,7 +154,7 @@ class Discards:
                 name = self._known_topics.get(topic_id, "")
                 self._report_absence(topic_id, name, deletion, now, topic_id.hex() in self._topics_on_disk)
 
-    def knew(self, topics: dict[TopicId, str], stored: Image | None = None) -> None:
+    def remember_known_topics(self, topics: dict[TopicId, str], stored: Image | None = None) -> None:
         """Remember, for the next `review`, that this node has known these topics. At a start, `stored` is the metadata
         on its disk."""
         self._known_topics |= topics

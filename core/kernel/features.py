@@ -202,9 +202,9 @@ class RoleChange:
 
 
 class ReplicaHooks:
-    """The calls that the catalog makes to a feature that changes how replicas behave.
+    """The calls that the `BrokerPublisher` makes to a feature that changes how replicas behave.
 
-    The *catalog* (`catalog.py`) is the part of the kernel that applies the cluster's metadata to this node: it opens
+    That is the part of the kernel that applies the cluster's metadata to this node: it opens
     logs, and gives each replica its role of leader or follower.  Such a feature inherits from this class as well as
     from `FeatureHooks`.
     """

@@ -1,9 +1,9 @@
-"""`Life` leads a node through its stages, from opening the data directory to the last sync of a shutdown.
+"""`Lifecycle` leads a node through its stages, from opening the data directory to the last sync of a shutdown.
 
     NEW ─▶ OPENING ─▶ LOADING ─▶ RECOVERING ─▶ JOINING ─▶ SERVING ─▶ STOPPING ─▶ HALTED
 
-Other machines do the work of each stage.  They report its end with a fact or a callback, and `Life` then begins the
-next stage.  Events that may come at any time are handled by `node`.
+Other machines do the work of each stage.  They report its end with a fact or a callback, and `Lifecycle` then begins
+the next stage.  Events that may come at any time are handled by `node`.
 
 Invariant: the node serves clients only between the note `ready` and the end of its controlled shutdown, when other
 brokers lead its partitions.  Once it has joined its cluster, only its operator or its own disk stops it.
@@ -29,7 +29,7 @@ from odradek.core.controller.state.identity import Identity
 from odradek.core.controller.state.records import MetadataRecord
 from odradek.core.effects import Halt
 from odradek.core.kernel.broker import Broker
-from odradek.core.kernel.catalog import Catalog
+from odradek.core.kernel.broker_publisher import BrokerPublisher
 from odradek.core.kernel.machine_settings import first_voters, metadata_log_config, own_voter
 from odradek.core.log import facts as log_facts
 from odradek.core.log.files.losses import LOSSES_FILE
@@ -60,7 +60,7 @@ class Stage(Enum):
     HALTED = "halted"
 
 
-class Life:
+class Lifecycle:
     """This state machine starts and stops a node.
 
     It receives the callbacks of the metadata log (as its `Publisher`) and of the broker's registration (as its
@@ -70,11 +70,11 @@ class Life:
     __slots__ = (
         "_broker",
         "_broker_registration",
-        "_catalog",
         "_controller_registration",
         "_has_joined",
         "_identity",
         "_opening_logs",
+        "_publisher",
         "_rng",
         "catch_up",
         "clean",
@@ -97,7 +97,7 @@ class Life:
         """True if no log lost records before this start.  A loss that the cluster already knows does not count."""
         self._opening_logs: dict[str, None] = {}
         """The names of the logs that are still being opened."""
-        self._catalog: Catalog
+        self._publisher: BrokerPublisher
         self._broker_registration: BrokerRegistration | None = None
         """The registration as a broker; None before the node joins, and on a node that is only a controller."""
         self._controller_registration: ControllerRegistration | None = None
@@ -161,7 +161,7 @@ class Life:
         me = own_voter(config, self._identity.directory_id)
         broker.metadata = MetadataLog(broker, log, me, self, Random(self._rng.getrandbits(64)))
         broker.clocked.append(broker.metadata)
-        self._catalog = Catalog(broker, broker.metadata.image)
+        self._publisher = BrokerPublisher(broker, broker.metadata.image)
         if log.quarantined:
             self.lost(log.quarantined, now, out)
             return
@@ -184,7 +184,7 @@ class Life:
             self.halt(STOPPED_EARLIER, out)
             return
         self.stage = Stage.RECOVERING
-        for name, config in self._catalog.expected_logs():
+        for name, config in self._publisher.expected_logs():
             self._opening_logs[name] = None
             store.open(name, config, now, out)
         if not self._opening_logs:
@@ -211,7 +211,7 @@ class Life:
         else:
             self._controller_registration = ControllerRegistration(broker, self._rng, self)
             incarnation = self._controller_registration.incarnation
-        self._catalog.discards.load(now, out)
+        self._publisher.discards.load(now, out)
         out.note(JOINING_QUORUM)
         broker.metadata.begin(NodeAdmission(broker, broker.metadata, incarnation, self), now, out)
         broker.watchdog.start(self._broker_registration, now, out)
@@ -246,7 +246,7 @@ class Life:
         if self.stage is Stage.STOPPING and not broker.ready:
             return
         broker.watchdog.find_peers(now, out)
-        self._catalog.open_all(now, out)
+        self._publisher.open_all(now, out)
         if not broker.ready:
             if not self.logs_intact:
                 broker.store.record_boot_id(out)
@@ -268,7 +268,7 @@ class Life:
         self.scrub.configure(now)
         has_level = level.reached(self._broker.metadata.image, level.RESUME_POINTS)
         self._broker.store.committer.resume_points.follow_level(has_level, now)
-        if self.cleaner is None and self._broker.compaction_enabled and self._catalog.compacts:
+        if self.cleaner is None and self._broker.compaction_enabled and self._publisher.compacts:
             from odradek.core.maintenance.compaction.cleaner import Cleaner  # noqa: PLC0415 (other nodes must not pay for it)
 
             self.cleaner = Cleaner(self._broker)
@@ -304,9 +304,9 @@ class Life:
         broker.watchdog.metadata_changed(now, out)
         self._poke_trash(now)
         if self.stage is Stage.JOINING and self._broker_registration is not None:
-            self._catalog.discards.catch_up(records, now)
+            self._publisher.discards.catch_up(records, now)
         if broker.ready and self._broker_registration is not None:
-            self._catalog.publish(records, now, out)
+            self._publisher.publish(records, now, out)
             self._configure_maintenance(now)
             own = broker.metadata.image.brokers.get(NodeId(broker.config.node_id))
             if own is None or own.fenced:
@@ -316,8 +316,8 @@ class Life:
                 self._broker_registration.report_logs(now)
         elif self.stage is Stage.STOPPING and list(broker.metadata.image.brokers) == [broker.config.node_id]:
             raft = broker.metadata.raft
-            broker.outdated = raft is not None and list(raft.voters.ids) == [broker.config.node_id]
-            if broker.outdated:
+            broker.refuses_requests = raft is not None and list(raft.voters.ids) == [broker.config.node_id]
+            if broker.refuses_requests:
                 out.note("metadata committed while stopping, no more requests are taken")
 
     def leader_disputed(self, fact: LeaderDisputed, now: Now, out: Out) -> None:
@@ -330,11 +330,11 @@ class Life:
         """Apply the whole image, because a snapshot has replaced it (see `Publisher`)."""
         self._broker.watchdog.metadata_changed(now, out)
         if self._broker.ready:
-            self._catalog.open_all(now, out)
+            self._publisher.open_all(now, out)
             self._broker.replicas.review(now, out)  # A follower that a high watermark waits for may be fenced now.
             self._configure_maintenance(now)
         elif self.stage is Stage.JOINING and self._broker_registration is not None:
-            self._catalog.discards.remember_absent_topics(now)
+            self._publisher.discards.remember_absent_topics(now)
 
     # The end -----------------------------------------------------------------------------------------------------
 

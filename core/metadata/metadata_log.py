@@ -2,8 +2,9 @@
 
 Every node has the image: the state that results from the committed records.  Records that are appended but not
 committed wait in the tail.  When Raft commits them, they are applied to the image and published to the node
-(`catalog`).  The active controller also has the draft, which is the image plus the tail, so that it can make a decision
-without waiting for the commit of the previous one.  If appended records are lost, the draft is rebuilt.
+(`kernel/broker_publisher.py`).  The active controller also has the draft, which is the image plus the tail, so that it
+can make a decision without waiting for the commit of the previous one.  If appended records are lost, the draft is
+rebuilt.
 
 The consensus protocol is in `raft`, the rules of decisions are in `controller`, and requests wait in `waiting`.
 

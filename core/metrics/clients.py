@@ -62,7 +62,7 @@ ALL_TOPICS = Table(all_topics, sums=_TOPICS)
 def copied_topics(source: Source) -> Iterator[Topic | None]:
     """Yield each topic that has replication traffic to or from this node, and None for each other topic."""
     for topic in tuple(source.node.broker.topics.values()):
-        yield topic if topic.copied.bytes_in or topic.copied.bytes_out else None
+        yield topic if topic.replication_traffic.bytes_in or topic.replication_traffic.bytes_out else None
 
 
 def all_copied(source: Source) -> Iterator[Broker | Topic | None]:
@@ -77,7 +77,12 @@ COPIED_TOPICS = Table(
     ("topic",),
     lambda topic: (topic.name,),
     each=tuple(
-        Metric(f"odradek_topic_replication_bytes_{way}_total", help, attrgetter(f"copied.bytes_{way}"), COUNTER)
+        Metric(
+            f"odradek_topic_replication_bytes_{way}_total",
+            help,
+            attrgetter(f"replication_traffic.bytes_{way}"),
+            COUNTER,
+        )
         for way, help in (("in", "Bytes of a topic copied to here."), ("out", "Bytes of a topic copied from here."))
     ),
 )
@@ -90,14 +95,14 @@ COPIED = Table(
         Metric(
             f"{TOPIC}_replicationbytesin_total",
             "Bytes that replicas here copied from others.",
-            attrgetter("copied.bytes_in"),
+            attrgetter("replication_traffic.bytes_in"),
             COUNTER,
             f"{TOPIC}_replicationbytesinpersec",
         ),
         Metric(
             f"{TOPIC}_replicationbytesout_total",
             "Bytes that replicas elsewhere copied from here.",
-            attrgetter("copied.bytes_out"),
+            attrgetter("replication_traffic.bytes_out"),
             COUNTER,
             f"{TOPIC}_replicationbytesoutpersec",
         ),
@@ -127,7 +132,7 @@ def requests(source: Source) -> Iterator[RequestCount]:
         if more:
             counts[name, version] = counts.get((name, version), 0) + more
 
-    for_clients, for_nodes = broker.served
+    for_clients, for_nodes = broker.handlers_by_listener
     for api in (*for_clients.values(), *for_nodes.values()):
         add(APIS[api.key].name, api.version, api.count)
         if api.key == FETCH and for_clients.get((FETCH, api.version)) is api:
@@ -202,8 +207,8 @@ class ListenerCount(NamedTuple):
 def listeners(source: Source) -> Iterator[ListenerCount]:
     """Every listener that has accepted a connection."""
     broker = source.node.broker
-    for name, accepted in tuple(broker.accepted.items()):
-        yield ListenerCount(name, accepted, broker.closed.get(name, 0))
+    for name, accepted in tuple(broker.accepted_connections.items()):
+        yield ListenerCount(name, accepted, broker.closed_connections.get(name, 0))
 
 
 LISTENERS = Table(

@@ -11,7 +11,7 @@ from enum import Enum
 from typing import Any, NamedTuple, Protocol
 
 from odradek.core.kernel.broker import Broker
-from odradek.core.kernel.lifecycle import Life, Stage
+from odradek.core.kernel.lifecycle import Lifecycle, Stage
 from odradek.core.log.store import Store
 
 Labels = tuple[tuple[str, str], ...]
@@ -99,7 +99,7 @@ class ObservedNode(Protocol):
 
     broker: Broker
     store: Store
-    life: Life
+    life: Lifecycle
 
     @property
     def stage(self) -> Stage: ...

@@ -74,7 +74,7 @@ MEMORY = Table(
 def of_broker(broker: Broker) -> Iterator[Total]:
     """Yield the usage of each limit on shared resources that a broker enforces."""
     connections_max = min(node_connections_max(broker), broker.config.max_connections)
-    yield Total("max.connections", sum(broker.hosts.values()), connections_max)
+    yield Total("max.connections", sum(broker.connections_by_host.values()), connections_max)
     for feature in broker.features.hooks:
         yield from feature.totals(broker)
 
@@ -113,7 +113,7 @@ ADVICE = Table(
 )
 
 SPACE = Table(
-    lambda source: () if source.node.broker.space.total < 0 else (source.node.broker.space,),
+    lambda source: () if source.node.broker.disk_space.total < 0 else (source.node.broker.disk_space,),
     each=(
         Metric("odradek_disk_bytes", "Size of the file system with the data.", attrgetter("total")),
         Metric("odradek_disk_free_bytes", "Free bytes of the file system with the data.", attrgetter("usable")),

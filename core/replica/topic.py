@@ -16,13 +16,13 @@ class Topic:
 
     __slots__ = (
         "config",
-        "copied",
         "id",
         "internal",
         "isrs",
         "leaders",
         "log_append_time",
         "name",
+        "replication_traffic",
         "rules",
         "rules_before_zstd",
         "traffic",
@@ -38,7 +38,7 @@ class Topic:
         """The last committed ISR of each replicated partition that has had a replica here, by partition index."""
         self.traffic = Traffic()
         """The traffic of producers and consumers."""
-        self.copied = Traffic()
+        self.replication_traffic = Traffic()
         """The replication traffic: what this node fetches from leaders, and what followers fetch from it."""
         self.configure(config, limits)
 

@@ -38,7 +38,7 @@ def hold(broker: Broker, call: Call, served: ServedApi, now: Now) -> bool:
     call need not wait, because of its API or because it has arrived on a controller listener."""
     session = call.session
     if not session.waits_for_clock:
-        if call.api_key in SERVED_AT_ONCE or session.handlers is not broker.served[0]:
+        if call.api_key in SERVED_AT_ONCE or session.handlers is not broker.handlers_by_listener[0]:
             return False
         session.waits_for_clock = True
         session.expected_produce = None  # The fast path for Produce would overtake the held calls.

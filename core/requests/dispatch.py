@@ -90,7 +90,7 @@ def receive(broker: Broker, session: Session, frame: memoryview, now: Now, out: 
 def _decoded_bytes_max(broker: Broker, session: Session) -> int | None:
     """Return the limit on the memory that the decoded objects of a large request may take. Controller listeners have no
     limit."""
-    if session.handlers is not broker.served[0]:
+    if session.handlers is not broker.handlers_by_listener[0]:
         return None
     limits = broker.limits
     return limits.decoded_bytes_max + limits.decoded_bytes_per_partition * broker.metadata.image.partition_count

@@ -65,7 +65,7 @@ def _topic(broker: Broker, named: dict[str, list[int]], name: str, out: Out) -> 
 
 
 def _response(broker: Broker, topics: tuple[DescribeLogDirsTopic, ...]) -> DescribeLogDirsResponse:
-    total, usable = broker.space
+    total, usable = broker.disk_space
     directory = broker.config.log_dirs[0]
     result = DescribeLogDirsResult(log_dir=directory, topics=topics, total_bytes=total, usable_bytes=usable)
     return DescribeLogDirsResponse(results=(result,))

@@ -414,7 +414,7 @@ def _explain(
     that every client treats as final.  Kafka lets them retry without end.
     """
     name, _, feature, prefix = COORDINATOR_TOPICS[call.body.key_type]
-    reported = broker.uncreated_reported
+    reported = broker.too_few_brokers_reported
     if errors.get(name) != ErrorCode.INVALID_REPLICATION_FACTOR:
         if name in reported and name in broker.topics:
             out.note(f"{feature} can be used now", level="warning")
@@ -427,7 +427,10 @@ def _explain(
             coordinator.error_message = f"{name} is created when {factor} brokers run: start those that are stopped"
         return
     why = TOO_FEW_BROKERS.format(feature, prefix)
-    if name not in reported and call.received - broker.uncreated.setdefault(name, call.received) >= TOO_FEW_MS * MS:
+    if (
+        name not in reported
+        and call.received - broker.too_few_brokers_since.setdefault(name, call.received) >= TOO_FEW_MS * MS
+    ):
         reported[name] = None
         out.note(why, level="error", factor=factor, brokers=brokers)
     for coordinator in coordinators:

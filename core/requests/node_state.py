@@ -99,7 +99,7 @@ def _state(broker: Broker, visible_name: Callable[[str], str], now: Now) -> dict
             for voter in raft.voters.voters
         ],
         "disk_full": broker.store.committer.fullness.full,
-        "disk": [broker.config.log_dirs[0], *broker.space],
+        "disk": [broker.config.log_dirs[0], *broker.disk_space],
         "quarantined": [[visible_name(replicas[key].name), key.partition] for key in damaged[:QUARANTINED_MAX]],
         "certificates": [[own.listener, own.begins, own.expires] for own in broker.certificates.values()],
         "issuers": [[own.listener, *issuer] for own in broker.certificates.values() for issuer in own.issuers],

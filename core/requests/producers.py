@@ -1,6 +1,6 @@
 """This module handles InitProducerId and DescribeProducers for idempotent producers.
 
-An InitProducerId with a transactional id is passed to the feature of transactions (`Broker.delegates`).  Retried
+An InitProducerId with a transactional id is passed to the feature of transactions (`Broker.feature_handlers`).  Retried
 batches are detected in `log.producers`.
 
 Invariant: two producers never get the same id.
@@ -53,7 +53,7 @@ def init_producer_id(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """
     body: InitProducerIdRequest = call.body
     if body.transactional_id is not None:
-        broker.delegates[call.api_key](broker, call, now, out)
+        broker.feature_handlers[call.api_key](broker, call, now, out)
         return
     broker.producer_ids.request_id(InitProducerIdCall(broker, call), now, out)
 

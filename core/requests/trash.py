@@ -37,7 +37,7 @@ from odradek.core.wire.trash import (
 def describe_trash(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle a DescribeTrash request (key 20040). The pages are in the order of the paths and the topic ids."""
     if call.body.readers_of:
-        broker.delegates[call.api_key](broker, call, now, out)
+        broker.feature_handlers[call.api_key](broker, call, now, out)
         return
     entries = broker.open_trash().entries
     topics = {topic_id.hex(): topic for topic_id, topic in broker.metadata.image.trash.items()}

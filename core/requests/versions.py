@@ -57,7 +57,7 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle an ApiVersions request (key 18)."""
     body = call.body
     handlers = call.session.handlers
-    at_controllers = handlers is not broker.served[0]
+    at_controllers = handlers is not broker.handlers_by_listener[0]
     code = _error_of(broker, call, at_controllers)
     if code:
         broker.reply(call, ApiVersionsResponse(error_code=code), out)

@@ -80,7 +80,7 @@ class Cuts:
         limit = broker.config.log_set_aside_bytes
         if copy.origin.reason is Reason.LOST:
             limit -= self._trash.sizes[Reason.LOST]
-        return limit if broker.space.usable < 0 else min(limit, broker.space.usable // 2)
+        return limit if broker.disk_space.usable < 0 else min(limit, broker.disk_space.usable // 2)
 
     def _copy(self, copy: Copy, now: Now, out: Out) -> None:
         """Start reading the next batches. If none is left, or no more can be read or stored, finish the file."""

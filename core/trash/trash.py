@@ -379,12 +379,12 @@ class Trash:
         return min(missing, _evictable(self.sizes) - self.sizes[Reason.LOST])
 
     def _missing_free_bytes(self) -> int:
-        space = self._broker.space
+        space = self._broker.disk_space
         return 0 if space.total <= 0 else min(FREE_BYTES_MIN, space.total // FREE_SHARE_DIVISOR) - space.usable
 
     def _why_too_large(self) -> str:
         """Return which bound the trash exceeds, or "". Lost records have a limit of their own (see `cuts`)."""
-        limit, disk_bytes = self._broker.config.log_trash_bytes, self._broker.space.total
+        limit, disk_bytes = self._broker.config.log_trash_bytes, self._broker.disk_space.total
         if limit == HALF_OF_THE_DISK and disk_bytes > 0:
             limit = disk_bytes // 2
         if self._bytes_to_free:

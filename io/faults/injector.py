@@ -38,7 +38,7 @@ class Injector:
         self.clogged: dict[Session, list[tuple[Handler, Call]]] = {}
         """For each connection whose incoming requests are blocked by a fault, the requests that wait."""
         self.broker = broker
-        for served in broker.served[0].values():
+        for served in broker.handlers_by_listener[0].values():
             if served.key not in HANDSHAKES:
                 served.handler = partial(self._serve, served.handler)
 

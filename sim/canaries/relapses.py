@@ -46,7 +46,7 @@ def _without(module: str, old: str, new: str, *rules: str) -> Relapse:
 def _unannounced(module: str, old: str, new: str, *rules: str) -> Relapse:
     """Return a `Relapse` that reverts a fix by replacing `old` with `new` in `module`. It also reverts a later fix that
     would hide the bug, so that followers empty their logs without waiting for the controller."""
-    edit = Edit("odradek.core.kernel.catalog", "announces_emptying = True", "announces_emptying = False")
+    edit = Edit("odradek.core.kernel.broker_publisher", "announces_emptying = True", "announces_emptying = False")
     return _without(module, old, new, *rules)._replace(later_fixes=(edit,))
 
 
@@ -290,7 +290,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "LogEqualsModel",
     )._replace(later_fixes=(ELECTS_AT_ONCE, IGNORES_LOG_ENDS)),
     "interval-of-existing-logs": _without(
-        "core.kernel.catalog",
+        "core.kernel.broker_publisher",
         "replica.log.config != config",
         "self.config_of(topic.name) != topic.config",
         "SettingsFollowTheirPrecedence",
@@ -462,7 +462,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.offline.repair", "is_metadata and not self._metadata.complete", "is_metadata and False", "AckedSurvives"
     ),
     "led-beside-its-own-files": _without(
-        "core.kernel.catalog",
+        "core.kernel.broker_publisher",
         "if partition is None or name == METADATA_LOG:",
         "if partition is None or partition.topic_id not in names:",
         "AckedSurvives",
@@ -519,7 +519,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "leader-stops-its-follower": _without(
         "core.raft.following", "raft.has_conflict = True", "raise AssertionError(to)", "AssertionError"
     ),
-    "created-while-stopping": _without("core.node", " or self.broker.outdated:", ":", "AckedTopicSurvives"),
+    "created-while-stopping": _without("core.node", " or self.broker.refuses_requests:", ":", "AckedTopicSurvives"),
     "cut-after-a-damaged-journal": _without(
         "core.log.recovery.scanner",
         "if self.directory.damaged_journal:",
@@ -823,7 +823,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.log.recovery.recovery", "later.lacks_first_frame for", "False for", "NoDoubleOwnership"
     ),
     "partition-that-the-quorum-forgot": _without(
-        "core.kernel.catalog", "while len(topic.leaders) > count:", "while False:", "IndexError"
+        "core.kernel.broker_publisher", "while len(topic.leaders) > count:", "while False:", "IndexError"
     ),
     "fenced-during-a-proxy-restart": Relapse(FENCES_WITHOUT_A_REFUSAL, ("FencedInTime", "HealthyLeaderStays")),
     "fenced-while-its-resolver-fails": _without(

@@ -19,7 +19,7 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.config.values import BrokerConfig, parse_broker
 from odradek.core.controller.state.identity import Identity
-from odradek.core.kernel.advertised import Machine, with_addresses
+from odradek.core.kernel.advertised import MachineNames, with_addresses
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.limits import Limits
 from odradek.core.log.config import SYNC
@@ -257,7 +257,7 @@ class Host:
         config = parse_broker({name: value for name, value in settings.items() if value is not None})
         if not self.plan.host_name:
             return config
-        machine = Machine(lambda: self.plan.host_name, lambda: self.plan.canonical_name or self.plan.host_name)
+        machine = MachineNames(lambda: self.plan.host_name, lambda: self.plan.canonical_name or self.plan.host_name)
         client_ports = [listener.port for listener in config.listeners]
         return with_addresses(
             config, machine, client_ports, [listener.port for listener in config.controller_listeners]

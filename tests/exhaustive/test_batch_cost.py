@@ -51,7 +51,7 @@ def test_a_small_idempotent_batch_costs_a_bounded_number_of_bytecodes(way):
     lab, admin = booted(config={"durability": "sync"})
     create(admin, "t", PARTITIONS)
     if way == "general":
-        for served in lab.node.broker.served[0].values():
+        for served in lab.node.broker.handlers_by_listener[0].values():
             served.original = None
     clients = [lab.connect() for _ in range(PRODUCERS)]
     send_round(lab, clients, 0)

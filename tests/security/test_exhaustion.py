@@ -121,7 +121,7 @@ def test_connections_that_come_and_go_leave_nothing(victim):
         victim.lab.connect("10.6.6.6").close()
 
     assert len(victim.lab.node.broker.sessions) == 1
-    assert list(victim.lab.node.broker.hosts) == ["10.0.0.1"]
+    assert list(victim.lab.node.broker.connections_by_host) == ["10.0.0.1"]
 
 
 # Row 18 ---------------------------------------------------------------------------------------------------------------
@@ -131,7 +131,14 @@ def test_a_client_id_for_each_request_leaves_nothing_behind(victim):
     """There are no quotas to evade yet; there is no table by client id to fill either."""
     client = victim.lab.connect("10.6.6.6")
     broker = victim.lab.node.broker
-    tables = (broker.parked, broker.sessions, broker.hosts, broker.timers, broker.fetch_sessions, broker.topics)
+    tables = (
+        broker.parked,
+        broker.sessions,
+        broker.connections_by_host,
+        broker.timers,
+        broker.fetch_sessions,
+        broker.topics,
+    )
     before = [len(table) for table in tables]
     for number in range(300):
         client.send(ApiVersionsRequest(client_software_name="a", client_software_version="1"), 3, f"client-{number}")

@@ -13,7 +13,7 @@ class GroupServices(CoordinatorServices, FeatureServices, Protocol):
 
     authorizer: Authorizer
 
-    def hand_back(self, requester: Any, body: Any, out: Out) -> None:
+    def deliver_response(self, requester: Any, body: Any, out: Out) -> None:
         """Pass the result `body` to `requester`, an object of this node that waits for it. The node delivers it after
         the current code has returned: while it handles the same event, or in a later round of the event loop.
         """

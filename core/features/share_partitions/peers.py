@@ -44,7 +44,7 @@ class SharePeers:
         broker, so that no API waits behind another."""
         broker, key = self.broker, type(body).__wire__.key
         if node == broker.config.node_id:
-            session = InternalSession(requester, broker, broker.hand_back)
+            session = InternalSession(requester, broker, broker.deliver_response)
             call = Call(session, key, APIS[key].settled, 0, None, body, 0, now.mono)
             broker.serve_own(call, now, out)
         else:

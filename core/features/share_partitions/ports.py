@@ -26,7 +26,7 @@ class SharePartitionServices(CoordinatorServices, ClusterServices, FeatureServic
     def serve_own(self, call: Call, now: Now, out: Out) -> None:
         """Serve a request that this node sends to itself."""
 
-    def hand_back(self, requester: Any, body: Any, out: Out) -> None:
+    def deliver_response(self, requester: Any, body: Any, out: Out) -> None:
         """Call `requester.on_response` with the result `body`. That happens while the node handles the current event
         or, if that event has caused much work already, later.
         """

@@ -41,7 +41,7 @@ class FollowerTailFetch(TailFetch):
         is_same_epoch = requested.current_leader_epoch == requested.last_fetched_epoch == leader.epoch
         if not is_same_epoch or leader.log.latest_epoch != leader.epoch:
             return None
-        replication_traffic = self.broker.topics_by_id[leader.partition.topic_id].copied
+        replication_traffic = self.broker.topics_by_id[leader.partition.topic_id].replication_traffic
         return Slot(leader, followers, progress, replication_traffic)
 
     def _is_recorded(self, leader: Leader, progress: Progress) -> bool:

@@ -127,7 +127,7 @@ class ReplicaView:
             broker.replicas.by_partition[partition].log.traffic.fetches += 1
         for partition, size in sizes.items():
             if (topic := broker.topics_by_id.get(partition.topic_id)) is not None:
-                topic.copied.bytes_out += size
+                topic.replication_traffic.bytes_out += size
             replica = broker.replicas.by_partition[partition]
             if replica.throttle is not None:
                 replica.throttle.record(size, self.fetched_at)

@@ -81,7 +81,7 @@ def take(broker: Broker, offered: dict[ConnId, list[memoryview]], now: Now, out:
     runs: OpenRuns = {}
     counts = []
     broker.scheduler.begin(now)
-    takes_none = broker.outdated or (not now.may_expire and broker.watchdog.clock.is_being_compared(now))
+    takes_none = broker.refuses_requests or (not now.may_expire and broker.watchdog.clock.is_being_compared(now))
     for conn, frames in offered.items():
         session = None if takes_none else broker.sessions.get(conn)
         if session is None or session.paused or session.closing or session.pending_login is not None:

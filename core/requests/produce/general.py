@@ -208,7 +208,7 @@ def serve(broker: Broker, call: Call, now: Now, out: Out, guard: TxnGuard | None
     `transactions/produce.py`, which calls this function with a `guard`."""
     body: ProduceRequest = call.body
     if body.transactional_id is not None and guard is None:
-        broker.delegates[call.api_key](broker, call, now, out)
+        broker.feature_handlers[call.api_key](broker, call, now, out)
         return
     if call.size >= broker.limits.bulk_request_bytes and body.acks == -1 and not broker.metadata.is_alone:
         _yield_to_commits(broker, call, now, out)

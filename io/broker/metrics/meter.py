@@ -107,7 +107,7 @@ class Meter:
                 durations.end_period()
         for syncer in (self.hub.disk.commit, self.hub.disk.behind):
             syncer.durations.end_period()
-        for handlers in self.node.broker.served:
+        for handlers in self.node.broker.handlers_by_listener:
             for api in handlers.values():
                 api.time_soon()
 

@@ -40,7 +40,9 @@ def connection_limits(instances: Instances) -> Iterator[Total]:
             yield Total("the clients by pool", limits._by_pool, tally(list(clients.values())))
             yield Total("the clients by pool and address", limits._by_pool_and_host, by_pool_and_host)
             yield Total("the clients by listener", limits._by_listener, tally([client.listener for client in clients]))
-            yield Total("the clients by address", broker.hosts, tally([client.peer[0] for client in clients]))
+            yield Total(
+                "the clients by address", broker.connections_by_host, tally([client.peer[0] for client in clients])
+            )
         newcomers = [session.newcomer for session in sessions if session.newcomer is not None]
         sizes = [len(frame) for newcomer in newcomers for frame in newcomer.frames if len(frame) > SMALL_FRAME_BYTES]
         for reserve in instances.of(Reserve):

@@ -37,7 +37,7 @@ def other(cluster: LabCluster) -> int:
 
 def served_among_nodes(cluster: LabCluster) -> Any:
     """What the controller serves to other nodes."""
-    return cluster.labs[cluster.controller].node.broker.served[1]
+    return cluster.labs[cluster.controller].node.broker.handlers_by_listener[1]
 
 
 def frame_of(body: Any, version: int, correlation_id: int = 7) -> bytes:

@@ -26,7 +26,7 @@ def lived(seed, short=True):
     lab, root, app = secured("t", limits=Limits(parked_requests=6))
     grant(root, "ALL TOPIC t")
     if not short:
-        for served in lab.node.broker.served[0].values():
+        for served in lab.node.broker.handlers_by_listener[0].values():
             served.original = None
     version, acks, sequence, topic = 7 + seed % 7, (-1, 1)[seed % 2], 0, lab.node.broker.topics["t"]
     for step in range(400):

@@ -24,7 +24,7 @@ class Crowd:
         self.broker = self.lab.node.broker
         self.topic_id = create(self.root, "t", 2, segment_bytes=str(segment_bytes))
         grant(self.root, "ALL TOPIC t")
-        for served in () if short else self.broker.served[0].values():
+        for served in () if short else self.broker.handlers_by_listener[0].values():
             served.original = None
         self.terms = terms
         self.frames = defaultdict(list)

@@ -246,7 +246,7 @@ def fetch(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle an OffsetFetch request (key 9). An unknown group is not an error: its offsets are -1. If a group has
     pending transactional offsets, the request first waits for markers that are on their way."""
     if pending_producers(broker, call):
-        broker.delegates[call.api_key](broker, call, now, out)
+        broker.feature_handlers[call.api_key](broker, call, now, out)
     else:
         fetch_at_once(broker, call, now, out)
 

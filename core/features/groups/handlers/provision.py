@@ -174,7 +174,7 @@ class Provision:
 
     def on_shard_response(self, body: HeartbeatResponse, out: Out) -> None:
         """Take the shard's notice that the records are committed, or have failed (see `ShardRequester`)."""
-        self.broker.hand_back(self, body, out)
+        self.broker.deliver_response(self, body, out)
 
     def on_response(self, body: HeartbeatResponse, now: Now, out: Out) -> None:
         """Continue the change after the group's shard has committed one of its two records, or end it if that failed.

@@ -125,7 +125,7 @@ class ChunkCache:
     def capacity(self) -> int:
         """The maximum size of the cache in bytes: `remote.log.index.file.cache.total.size.bytes`, but at most a quarter
         of the disk space that the logs leave free."""
-        most, usable = self._broker.config.remote_log_index_file_cache_total_size_bytes, self._broker.space.usable
+        most, usable = self._broker.config.remote_log_index_file_cache_total_size_bytes, self._broker.disk_space.usable
         return most if usable < 0 else min(most, (usable + self.bytes) // 4)
 
     def clear(self, out: Out) -> None:

@@ -64,13 +64,13 @@ class UploadBacklog:
     @property
     def is_behind(self) -> bool:
         """Whether an upload has been due for BEHIND_MS, or the bytes that are due exceed the free disk space."""
-        return self.waited_ms >= BEHIND_MS or 0 <= self._broker.space.usable < self.due_bytes
+        return self.waited_ms >= BEHIND_MS or 0 <= self._broker.disk_space.usable < self.due_bytes
 
     def may_yield(self, now: Now) -> bool:
         """Return whether uploads may be slowed down for the sake of clients: they are not late, and the disk has ample
         space. The space that was used up since the last measurement counts as waiting for upload too."""
         broker = self._broker
-        usable, waited_ms = broker.space.usable, self.waited_ms + (now.mono - self._measured_at) // MS
+        usable, waited_ms = broker.disk_space.usable, self.waited_ms + (now.mono - self._measured_at) // MS
         has_space = self._usable >= 0 and YIELD_SPACE_FACTOR * (self.bytes + max(0, self._usable - usable)) < usable
         return has_space and waited_ms < broker.config.remote_storage_upload_yield_ms
 
@@ -100,14 +100,14 @@ class UploadBacklog:
 
     def _measured(self, now: Now, out: Out) -> None:
         seen, self._seen = self._seen, []
-        self._measured_at, self._usable = now.mono, self._broker.space.usable
+        self._measured_at, self._usable = now.mono, self._broker.disk_space.usable
         self.bytes = sum(size for _, size, _ in seen)
         self.due_bytes = sum(size for partition, size, goal in seen if goal and goal == self._goals.get(partition))
         self._goals = {partition: goal for partition, _, goal in seen if goal is not None}
         self.waited_ms = (now.mono - min((since for since, _ in self._goals.values()), default=now.mono)) // MS
         if self.is_behind and (self._logged_at is None or now.mono - self._logged_at >= REMIND_MS * MS):
             self._logged_at = now.mono
-            free = self._broker.space.usable
+            free = self._broker.disk_space.usable
             out.note(BEHIND, level="warning", bytes=self.bytes, for_s=self.waited_ms // 1000, free_bytes=free)
         elif not self.is_behind and self._logged_at is not None:
             self._logged_at = None

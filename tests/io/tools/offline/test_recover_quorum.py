@@ -6,7 +6,7 @@ import pytest
 
 from odradek.core.config.values import parse_broker
 from odradek.core.controller.state.identity import id_text
-from odradek.core.kernel.catalog import PARTITION_FORGOTTEN
+from odradek.core.kernel.broker_publisher import PARTITION_FORGOTTEN
 from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.topics import CreatableTopic, CreatePartitionsRequest, CreatePartitionsTopic, CreateTopicsRequest

@@ -1,4 +1,4 @@
-"""The catalog applies committed metadata to this node: its topics, the roles of its replicas, logs and settings.
+"""This module applies committed metadata to this node: its topics, the roles of its replicas, logs and settings.
 
 The controller decides, and this module carries the decisions out: it creates and deletes logs, makes replicas leaders
 or followers, and passes changed settings on.  It corresponds to Kafka's `BrokerMetadataPublisher`.
@@ -68,8 +68,8 @@ OWN_SETTINGS_WORK: Final = 15
 """The extra units of work (see `work`) for reconfiguring a topic that has overrides."""
 
 
-class Catalog:
-    """The catalog keeps `broker.topics` and `broker.replicas` equal to the committed metadata image."""
+class BrokerPublisher:
+    """This class keeps `broker.topics` and `broker.replicas` equal to the committed metadata image."""
 
     __slots__ = (
         "_broker",
@@ -127,7 +127,7 @@ class Catalog:
         expected = broker.metadata.image_with_uncommitted(elections=False)
         deleted = self._image.trash | expected.trash
         names = {topic_id: topic.name for topic_id, topic in deleted.items()} | known_topics(broker.metadata)
-        self.discards.knew(names, expected)
+        self.discards.remember_known_topics(names, expected)
         configs: dict[TopicId, LogConfig] = {}
         logs = []
         for name in broker.store.directory.names:
@@ -152,7 +152,7 @@ class Catalog:
         for topic in list(self._broker.topics.values()):
             current = self._image.topics_by_id.get(topic.id)
             if current is None or current.name != topic.name:  # It may have been restored under another name.
-                self.discards.knew({topic.id: topic.name})
+                self.discards.remember_known_topics({topic.id: topic.name})
                 self._remove_topic(topic, now, out)
         for name in sorted(self._image.topics):
             self._apply_topic(self._image.topics[name], None, now, out)
@@ -336,7 +336,7 @@ class Catalog:
         if log.quarantined:
             out.emit(ReplicaDamaged(partition))
         if not isinstance(replica, Leader):
-            log.traffic = topic.copied
+            log.traffic = topic.replication_traffic
             # A controller of an earlier release marks an unclean election only with `recovering`.
             unmarked = state.recovering and state.unclean_epoch < 0
             replica.unclean_epoch = state.leader_epoch if unmarked else state.unclean_epoch
@@ -385,7 +385,7 @@ class Catalog:
         del broker.topics[topic.name]
         broker.writers.remove_topic(topic.id)
         broker.deleted_traffic.add(topic.traffic)
-        broker.copied.add(topic.copied)
+        broker.replication_traffic.add(topic.replication_traffic)
         logs = []
         for index in range(len(topic.leaders)):
             if topic.name in broker.coordinators:
