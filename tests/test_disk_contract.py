@@ -287,8 +287,8 @@ def disks(request, tmp_path, monkeypatch):
         return opened[-1]
 
     yield make
-    for one in opened:
-        one.close()
+    for file in opened:
+        file.close()
 
 
 @pytest.fixture

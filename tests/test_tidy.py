@@ -337,7 +337,7 @@ def test_the_package_under_test_is_never_the_current_directory():
 
 def test_what_the_packages_import_is_installed_with_them():
     described = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]
-    declared = {re.split(r"[^\w-]", one)[0] for one in described["dependencies"]}
+    declared = {re.split(r"[^\w-]", dependency)[0] for dependency in described["dependencies"]}
     homes = packages_distributions()
     imported = {
         name.split(".")[0]
@@ -347,7 +347,7 @@ def test_what_the_packages_import_is_installed_with_them():
     }
     foreign = imported - sys.stdlib_module_names - {"odradek", "pytest", "_pytest"}  # These only under pytest.
     extras = [packages for extra, packages in described["optional-dependencies"].items() if "test" not in extra]
-    optional = {re.split(r"[^\w-]", one)[0] for packages in extras for one in packages}
+    optional = {re.split(r"[^\w-]", package)[0] for packages in extras for package in packages}
 
     assert {homes[name][0] for name in foreign} - optional == declared
 

@@ -37,7 +37,7 @@ def main() -> None:
         began = time.process_time()
         made = plan(sites, loads, wishes)
         spent = time.process_time() - began
-        share = sum(one.copied for one in made.changes) / sum(3 * one.size for one in loads)
+        share = sum(change.copied for change in made.changes) / sum(3 * load.size for load in loads)
         before, after = made.before.misses, made.after.misses
         missed = ", ".join(f"{goal} {before[goal]:.2g} -> {miss:.2g}" for goal, miss in after.items() if miss) or "none"
         print(f"{name}: {spent:.1f} s, {share:.1%} of all bytes copied, goals missed: {missed}", flush=True)

@@ -27,8 +27,8 @@ def family(pid: int) -> list[int]:
         with contextlib.suppress(OSError), open(f"/proc/{name}/stat", "rb") as stat:
             children.setdefault(int(stat.read().rpartition(b")")[2].split()[1]), []).append(int(name))
     found = [pid]
-    for one in found:
-        found += children.get(one, [])
+    for parent in found:
+        found += children.get(parent, [])
     return found
 
 

@@ -34,7 +34,7 @@ RUN_S_MAX = 300
 
 def assigned(client: Client, name: str) -> int:
     try:
-        return sum(bool(one.assigned) for one in client.describe_group(name).members)
+        return sum(bool(member.assigned) for member in client.describe_group(name).members)
     except ServerError:
         return 0
 

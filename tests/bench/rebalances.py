@@ -71,7 +71,7 @@ class LightMember:
         check(answer.error_code, request.member_id, answer.error_message)
         self.epoch, self.beat_at = answer.member_epoch, time.monotonic() + answer.heartbeat_interval_ms / 1000
         if answer.assignment is not None:
-            owned = {number for one in answer.assignment.topic_partitions for number in one.partitions}
+            owned = {number for topic in answer.assignment.topic_partitions for number in topic.partitions}
             if owned != self.owned:
                 self.owned, self.beat_at = owned, 0.0
 
@@ -114,7 +114,7 @@ class MeasuredGroup:
         self.revoked_at |= dict.fromkeys(numbers, time.monotonic())
 
     def settled(self) -> bool:
-        shares = [len(one) for one in self.owned.values()]
+        shares = [len(partitions) for partitions in self.owned.values()]
         return sum(shares) == self.partitions and max(shares) - min(shares) <= 1
 
     def poll_until(self, done: Callable[[], bool]) -> None:
@@ -133,7 +133,7 @@ class MeasuredGroup:
                 self.client.retry(member.beat)
                 self._revoked(member, self.owned[member] - member.owned)
                 self._assigned(member, member.owned - self.owned[member])
-        elif any(not one.error() for one in member.consume(self.partitions, 0)):
+        elif any(not message.error() for message in member.consume(self.partitions, 0)):
             self.first_record_at.setdefault(member, time.monotonic())
 
     def round(self, pause_s: float) -> tuple[float, float, int]:
@@ -151,12 +151,12 @@ class MeasuredGroup:
 
     def close(self) -> None:
         self.client.close()
-        for member in [one for one in self.owned if not isinstance(one, LightMember)]:
+        for member in [member_key for member_key in self.owned if not isinstance(member_key, LightMember)]:
             self.leave(member)
 
 
 def _by_number(callback: Callable[[Consumer, set[int]], None]) -> Callable[[Consumer, list[Any]], None]:
-    return lambda member, places: callback(member, {one.partition for one in places})
+    return lambda member, places: callback(member, {partition.partition for partition in places})
 
 
 def fill(servers: str, partitions: int) -> None:
@@ -198,13 +198,13 @@ def main() -> int:
     print("|---|---|---|---|---|---|")
     with ExitStack() as stack:
         servers = {side: stack.enter_context(SIDES[side]()).bootstrap_servers for side in chosen.sides}
-        for one in servers.values():
-            fill(one, chosen.partitions)
+        for server in servers.values():
+            fill(server, chosen.partitions)
         pool = stack.enter_context(ThreadPoolExecutor(len(servers) * len(chosen.members)))
         for protocol in chosen.protocols:
             runs = {
-                (side, members): pool.submit(measure, one, protocol, members, chosen.partitions, chosen.rounds)
-                for side, one in servers.items()
+                (side, members): pool.submit(measure, address, protocol, members, chosen.partitions, chosen.rounds)
+                for side, address in servers.items()
                 for members in chosen.members
             }
             for (side, members), run in runs.items():

@@ -76,7 +76,7 @@ def compare(commands: dict[str, str], topic: str, records: int, trials: int) -> 
     found = [[measure(command, records) for command in commands.values()] for _ in range(trials)]
     line: dict[str, object] = {"format": topic, "records": records}
     for side, own in zip(commands, zip(*found, strict=True), strict=True):
-        line[side] = {name: median(one[name] for one in own) for name in own[0]}
+        line[side] = {name: median(result[name] for result in own) for name in own[0]}
     if len(commands) == 2:
         ratios = sorted(round(own["records_s"] / other["records_s"], 2) for own, other in found)
         line |= {"ratio": median(ratios), "range": [ratios[0], ratios[-1]]}

@@ -98,7 +98,7 @@ def produce_once(server: Server, kind: str, megabytes: int, tally: Tally) -> flo
             share = sum(size for _, size in parts_in(open_store(settings, 60_000))) / megabytes / gauge.MB
             tally.add(f"{kind}: uploaded when the producer ended", "of all", share)
             wait_until(
-                lambda: sum(one.end for one in remote_logs(client).values()) == figures["records"],
+                lambda: sum(remote_log.end for remote_log in remote_logs(client).values()) == figures["records"],
                 "uploads",
                 bound_s=PATIENCE_S,
             )
@@ -163,8 +163,10 @@ def fetched(broker: Broker, topic: str, records: int) -> float:
 
 def parts_in(store: ObjectStore) -> list[tuple[str, int]]:
     """Name and size of the objects with records."""
-    found = (one for folder in store.folders() for one in store.listing(f"{folder}/logs", "", 1 << 30))
-    return [one for one in found if one[0].endswith(".log")]
+    found = (
+        stored_object for folder in store.folders() for stored_object in store.listing(f"{folder}/logs", "", 1 << 30)
+    )
+    return [stored_object for stored_object in found if stored_object[0].endswith(".log")]
 
 
 def library_alone(settings: dict[str, str]) -> float:
@@ -192,10 +194,12 @@ def start(options: argparse.Namespace, tally: Tally) -> None:
             wait_until_only_remote(broker, "t")
             figures[count] = [restarted(broker, count) for _ in range(options.trials)]
     for few, many in zip(figures[100], figures[options.segments], strict=True):
-        for (name, unit), one, other in zip((("start-up", "s of processor"), ("memory", "MB")), few, many, strict=True):
-            tally.add(f"{name} with 100 remote segments", unit, one)
+        for (name, unit), first_value, other in zip(
+            (("start-up", "s of processor"), ("memory", "MB")), few, many, strict=True
+        ):
+            tally.add(f"{name} with 100 remote segments", unit, first_value)
             tally.add(f"{name} with {options.segments:,} remote segments", unit, other)
-            tally.add(f"tiered storage: {name}, many segments / few", "ratio", other / one)
+            tally.add(f"tiered storage: {name}, many segments / few", "ratio", other / first_value)
 
 
 def restarted(broker: Broker, segments: int) -> tuple[float, float]:
@@ -204,7 +208,7 @@ def restarted(broker: Broker, segments: int) -> tuple[float, float]:
     cpu_s = gauge.cpu_s(broker.pid)
     clients.run("consume", measured(broker), "--topic", "t", "--partitions", 1, "--records", 100, "--record-bytes", 600)
     with closing(Client(broker.bootstrap_servers)) as client:
-        if [one.segments for one in remote_logs(client).values()] != [segments]:
+        if [remote_log.segments for remote_log in remote_logs(client).values()] != [segments]:
             raise SystemExit(f"not {segments} segments: {remote_logs(client)}")
     return cpu_s, gauge.memory_mb(broker.pid)
 
@@ -217,7 +221,7 @@ def main() -> None:
     parser.add_argument("--segments", type=int, default=10_000, help="to compare with 100 (10000)")
     options, tally = parser.parse_args(), Tally()
     with ExitStack() as stack:
-        if measures := [one for one in (produce, read) if one.__name__ in options.only]:
+        if measures := [step for step in (produce, read) if step.__name__ in options.only]:
             port = stack.enter_context(seaweed.seaweed())
             (pid,) = gauge.family(os.getpid())[1:]
             for measure in measures:

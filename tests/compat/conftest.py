@@ -62,8 +62,8 @@ def start_worker(workers):
 
     yield start
 
-    for one in started:
-        workers.end(one)
+    for started_worker in started:
+        workers.end(started_worker)
 
 
 @pytest.fixture

@@ -172,7 +172,7 @@ class Copying:
         reader = Worker(self.library, self.servers)
         try:
             reader.subscribe(group="final", topic="copy", isolation=COMMITTED, session_ms=60_000)
-            found = [one for one in read_until(reader, END, len(KEYS)) if one[2] != END]
+            found = [record for record in read_until(reader, END, len(KEYS)) if record[2] != END]
         finally:
             reader.crash()
         self.history.append({"f": "final"})
@@ -184,7 +184,7 @@ class Copying:
 
 
 def polled(found: list[list]) -> list[list]:
-    return [["poll", {key: [one[1:] for one in found if one[0] == key] for key in KEYS}]]
+    return [["poll", {key: [record[1:] for record in found if record[0] == key] for key in KEYS}]]
 
 
 def copy_under_kills(library: Library, records: int, kills: int, seed: int) -> Copied:
@@ -200,8 +200,8 @@ def copy_under_kills(library: Library, records: int, kills: int, seed: int) -> C
                 run.kill_in_turn(kills, client)
             finally:
                 run.over.set()
-                for one in running:
-                    one.result()
+                for future in running:
+                    future.result()
         found = Counter(run.read_back())
     found.subtract(transformed(str(n)) for n in range(records))
     return Copied(judge(run.history), {value: more for value, more in found.items() if more}, run.events)

@@ -119,7 +119,7 @@ class Queue:
         assert [error for error, _ in written] == [None] * len(kinds)
         return {message.offset(): message.value() for _, message in written}
 
-    def said(self):
+    def reports(self):
         """For each first word and each offset, the last words of the workers' lines."""
         found = defaultdict(lambda: defaultdict(list))
         for path in self.home.glob("*.out"):
@@ -140,16 +140,16 @@ class Queue:
 
     def wait_for_members(self):
         def assigned():
-            return sum(bool(one.assigned) for one in self.client.describe_group(GROUP).members)
+            return sum(bool(member.assigned) for member in self.client.describe_group(GROUP).members)
 
         self.wait(assigned, lambda count: count >= len(self.workers), "workers with the partition")
 
     def wait_for_progress(self):
         """A job can spend all its deliveries on workers that never print it.  Then only its dead letter shows it."""
-        before = len(self.said()["got"])
+        before = len(self.reports()["got"])
 
         def progressed():
-            got = self.said()["got"].keys()
+            got = self.reports()["got"].keys()
             return len(got) > before or got | self.dead_letters().keys() >= self.jobs.keys()
 
         self.wait(progressed, bool, "a delivery")
@@ -173,18 +173,18 @@ class Queue:
 
     def judge(self):
         """What holds whatever was killed, and however slow the machine is.  Returns what happened, for people."""
-        said, letters = self.said(), self.dead_letters()
-        assert said["got"].keys() | letters.keys() == self.jobs.keys(), "each committed job arrives, and no other"
+        reports, letters = self.reports(), self.dead_letters()
+        assert reports["got"].keys() | letters.keys() == self.jobs.keys(), "each committed job arrives, and no other"
         for offset, value in self.jobs.items():
-            ends = [word for word in said["confirmed"][offset] if word in ("accept", "reject")]
-            about = (offset, value, {word: lines[offset] for word, lines in said.items()}, letters.get(offset))
+            ends = [word for word in reports["confirmed"][offset] if word in ("accept", "reject")]
+            about = (offset, value, {word: lines[offset] for word, lines in reports.items()}, letters.get(offset))
             assert len(ends) <= 1, f"finished twice: {about}"
-            assert all(int(count) <= LIMIT for count in said["got"][offset]), f"beyond the limit: {about}"
-            assert offset in letters or "accept" in said["sent"][offset], f"lost: {about}"
+            assert all(int(count) <= LIMIT for count in reports["got"][offset]), f"beyond the limit: {about}"
+            assert offset in letters or "accept" in reports["sent"][offset], f"lost: {about}"
             assert ends != ["accept"] or offset not in letters, f"accepted, and a dead letter: {about}"
             assert set(letters.get(offset, ())) <= {value}, f"another dead letter: {about}"
-        confirmed = Counter(word for words in said["confirmed"].values() for word in words)
-        deliveries = sum(map(len, said["got"].values()))
+        confirmed = Counter(word for words in reports["confirmed"].values() for word in words)
+        deliveries = sum(map(len, reports["got"].values()))
         return {"jobs": len(self.jobs), "deliveries": deliveries, **confirmed, "dead letters": len(letters)}
 
 

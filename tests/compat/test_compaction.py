@@ -81,4 +81,4 @@ def test_a_consumer_reads_exactly_the_newest_record_of_each_key(client, worker, 
     read = worker(client).consume("table")
 
     assert len(read) == KEYS
-    assert {one.key: (one.partition, one.offset, one.timestamp, one.value) for one in read} == table
+    assert {record.key: (record.partition, record.offset, record.timestamp, record.value) for record in read} == table

@@ -93,7 +93,7 @@ def test_a_group_migrates_up_and_down_while_records_arrive(library, classic, bro
 
     group.read_until({(partition, offset) for _, partition, offset in helper.finish_sending()["acked"]})
     assert len(set(group.seen)) == records
-    assert (mixed.type, sorted(one.upgraded for one in mixed.group.members)) == ("consumer", [False, False, True])
+    assert (mixed.type, sorted(member.upgraded for member in mixed.group.members)) == ("consumer", [False, False, True])
     assert state(broker.bootstrap_servers).type == "classic"
 
 

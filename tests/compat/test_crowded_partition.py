@@ -34,6 +34,8 @@ def test_each_record_is_where_its_acknowledgement_says(durability):
             read += consumer.consume(1000, 0.2)
         consumer.close()
 
-    told, found = ({(one.partition(), one.offset(), one.value()) for one in records} for records in (acked, read))
+    told, found = (
+        {(message.partition(), message.offset(), message.value()) for message in records} for records in (acked, read)
+    )
     assert len(told) == RECORDS * len(HABITS)
     assert found == told

@@ -26,7 +26,7 @@ def test_a_worker_accepts_releases_rejects_and_renews(library, tmp_path):
         expected = {offset: answers[kind] for offset, kind in kinds.items()}
 
         queue.start(library)
-        queue.wait(lambda: queue.said()["confirmed"], lambda found: found == expected, "all acknowledgements")
+        queue.wait(lambda: queue.reports()["confirmed"], lambda found: found == expected, "all acknowledgements")
         queue.wait_until_done()
 
         queue.judge()
@@ -42,11 +42,13 @@ def test_released_jobs_pause_while_the_others_are_finished(library, tmp_path):
         released = {offset for offset, value in queue.jobs.items() if value.startswith((b"retry", b"poison"))}
 
         queue.start(library)
-        queue.wait(lambda: queue.said()["confirmed"], lambda found: len(found) == len(queue.jobs), "first deliveries")
+        queue.wait(
+            lambda: queue.reports()["confirmed"], lambda found: len(found) == len(queue.jobs), "first deliveries"
+        )
 
         paused = [entry for entry in waiting_records(queue.client, GROUP, {PLACE: 0})[PLACE] if entry.reason == RETRY]
         assert {offset for entry in paused for offset in range(entry.first, entry.last + 1)} == released
-        assert [queue.said()["got"][offset] for offset in released] == [["1"]] * len(released)
+        assert [queue.reports()["got"][offset] for offset in released] == [["1"]] * len(released)
 
         queue.client.change_configs(GROUP_RESOURCE, GROUP, {"share.retry.backoff.ms": "50"})
         queue.wait_until_done()

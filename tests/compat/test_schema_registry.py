@@ -189,6 +189,6 @@ def test_the_client_of_kafkajs_works(schema_registry):
     breaking = jobs[0] | {"schema": avro("Money", cents="string")}
     command = [node(), WORKERS / "registry.mjs", schema_registry.url]
 
-    said = subprocess.check_output(command, input=json.dumps([*jobs, breaking]).encode(), timeout=120)
+    output = subprocess.check_output(command, input=json.dumps([*jobs, breaking]).encode(), timeout=120)
 
-    assert json.loads(said) == [*({"latest": True, "value": job["value"]} for job in jobs), {"status": 409}]
+    assert json.loads(output) == [*({"latest": True, "value": job["value"]} for job in jobs), {"status": 409}]

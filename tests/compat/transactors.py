@@ -57,7 +57,7 @@ def read_until(worker: Worker, value: str, times: int = 1) -> list[list]:
 
     def look() -> int:
         found.extend(worker.poll(count=10_000))
-        return sum(one[2] == value for one in found)
+        return sum(record[2] == value for record in found)
 
     wait_until(look, f"records with {value!r}", accept=lambda seen: seen >= times)
     return found

@@ -145,7 +145,7 @@ def test_after_all_were_killed_two_of_three_lead_all_if_they_know_that_they_lost
 def test_a_follower_that_stops_fetching_is_given_up_though_its_broker_lives(cluster: LabCluster) -> None:
     create(cluster, "t", 3)
     leader, lost = [node for node in cluster.labs if node != cluster.controller]
-    (index,) = [at for at, one in enumerate(partitions(cluster, "t")) if one.leader == leader]
+    (index,) = [at for at, partition in enumerate(partitions(cluster, "t")) if partition.leader == leader]
     cluster.cut |= {(leader, lost), (lost, leader)}
     client = cluster.client(leader)
     client.send(production("t", batch(b"a"), index, timeout_ms=60_000), 12)
@@ -333,7 +333,7 @@ def test_a_fenced_broker_is_described_only_on_request(cluster: LabCluster) -> No
     assert cluster.run(4 * SESSION_MS, lambda: 3 not in cluster.labs[1].node.broker.metadata.image.live_brokers())
     assert [broker.broker_id for broker in cluster.request(1, DescribeClusterRequest()).brokers] == [1, 2]
     found = cluster.request(1, DescribeClusterRequest(include_fenced_brokers=True)).brokers
-    assert [(one.broker_id, one.is_fenced) for one in found] == [(1, False), (2, False), (3, True)]
+    assert [(broker.broker_id, broker.is_fenced) for broker in found] == [(1, False), (2, False), (3, True)]
 
 
 def test_any_node_describes_the_quorum(cluster: LabCluster) -> None:
@@ -384,7 +384,7 @@ def test_controllers_and_brokers_may_be_different_nodes() -> None:
     assert [broker.node_id for broker in answer.brokers] == [2, 3, 4]
     assert answer.controller_id in (2, 3, 4)
     known = cluster.labs[3].node.broker.metadata.image.controllers
-    assert [(one.node_id, one.endpoints[0].port) for one in known.values()] == [(1, 9191)]
+    assert [(broker.node_id, broker.endpoints[0].port) for broker in known.values()] == [(1, 9191)]
 
 
 def voter(cluster: LabCluster, node: int) -> tuple[int, bytes]:
@@ -484,7 +484,7 @@ def test_a_damaged_log_is_replicated_again(cluster: LabCluster, which: str, need
     create(cluster, "t", min_insync_replicas=needed)
     write(cluster, "t", b"a")
     known = state(cluster, "t")
-    node = known.leader if which == "leader" else next(one for one in known.isr if one != known.leader)
+    node = known.leader if which == "leader" else next(node_id for node_id in known.isr if node_id != known.leader)
     lab = cluster.labs[node]
     log = next(log for name, log in lab.node.broker.store.logs.items() if not name.startswith("00"))
     lab.feed(ev.Unreadable(log.active.file, 0, "EIO"))

@@ -5,7 +5,7 @@ from odradek.core.errors import Broken, ErrorCode, Refused
 
 
 def named_by_kio() -> list[tuple[str, int]]:
-    return [(one.name.upper(), one.value) for one in Theirs]
+    return [(error.name.upper(), error.value) for error in Theirs]
 
 
 @pytest.mark.parametrize(("name", "number"), named_by_kio())

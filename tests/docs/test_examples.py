@@ -19,7 +19,7 @@ def scenarios(name):
     """The functions in the module for the folder of this page."""
     module = f"tests.docs.scenarios.{Path(name).parent.name or 'top'}"
     found = inspect.getmembers(import_module(module), inspect.isfunction) if find_spec(module) else []
-    return {word: one for word, one in found if one.__module__ == module and not word.startswith("_")}
+    return {word: value for word, value in found if value.__module__ == module and not word.startswith("_")}
 
 
 def scenario_of(name):
@@ -37,7 +37,7 @@ def test_the_examples_of_a_page_work(name, request):
 
 
 def test_every_scenario_has_a_page_with_examples():
-    written = {one for name in NAMES for one in scenarios(name).values()}
+    written = {scenario for name in NAMES for scenario in scenarios(name).values()}
 
     assert len(written) > 10
     assert written - {scenario_of(name) for name in WITH_EXAMPLES} == set()

@@ -91,7 +91,7 @@ def eligible_for_ever(patch: Patch) -> None:
     def kept(old: Any, wanted: Any, min_insync: int, *rest: Any) -> Any:
         new = derive_state(old, wanted, min_insync, *rest)
         return new._replace(
-            elr=tuple([one for one in old.elr if one not in new.isr and one in new.replicas]) or new.elr
+            elr=tuple([node_id for node_id in old.elr if node_id not in new.isr and node_id in new.replicas]) or new.elr
         )
 
     patch.setattr(partitions, "derive_state", kept)

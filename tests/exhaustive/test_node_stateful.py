@@ -190,9 +190,9 @@ class Node(RuleBasedStateMachine):
         part = self.partition(name, index)
         found = [listed(self.client, name, when, index) for when in (EARLIEST, LATEST)]
         if part is None:
-            assert [one.error_code for one in found] == [UNKNOWN, UNKNOWN]
+            assert [result.error_code for result in found] == [UNKNOWN, UNKNOWN]
         else:
-            assert [(one.error_code, one.offset) for one in found] == [(0, part.start), (0, part.end)]
+            assert [(result.error_code, result.offset) for result in found] == [(0, part.start), (0, part.end)]
 
     @rule(name=NAME, index=INDEX, near=NEAR)
     def the_reader_seeks(self, name: str, index: int, near: tuple[str, int]) -> None:

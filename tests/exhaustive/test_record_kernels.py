@@ -33,7 +33,9 @@ def drawn(rng, count):
             sizes = [rng.choice((None, 0, 3, 3, 63, 64, 200)) for _ in range(2 + rng.choice((0, 0, 1, 2)))]
             step = rng.choice((0, 1, 1, -1, 100, 1 << 20, -(1 << 30)))
         key, value, *others = (None if size is None else rng.randbytes(size) for size in sizes)
-        found.append(Record(index, now, key, value, tuple((f"é{n}".encode(), one) for n, one in enumerate(others))))
+        found.append(
+            Record(index, now, key, value, tuple((f"é{n}".encode(), record) for n, record in enumerate(others)))
+        )
         now += step
     return found
 

@@ -24,7 +24,7 @@ Patch = pytest.MonkeyPatch
 
 def as_among_nodes(name: str) -> Callable[[Patch], None]:
     """The bug that is planted in whole nodes, too."""
-    (canary,) = [one for one in CLUSTER_CANARIES if one.id == name]
+    (canary,) = [planted for planted in CLUSTER_CANARIES if planted.id == name]
 
     def plant(patch: Patch) -> None:
         for owner, attribute, value in canary.plant():

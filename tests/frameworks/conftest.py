@@ -55,6 +55,6 @@ def app(tmp_path, frameworks_python):
 
     yield start
 
-    for one in started:
-        one.kill()
-        print(one.output.read_text("utf-8", "replace")[-4000:])  # shown when the test fails
+    for program in started:
+        program.kill()
+        print(program.output.read_text("utf-8", "replace")[-4000:])  # shown when the test fails

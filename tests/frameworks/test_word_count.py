@@ -41,7 +41,7 @@ def test_a_word_count_goes_on_after_kill_9_in_another_state_directory(program, b
     def write_and_await_counts(running):
         if program.startswith("faust"):
             # Of the input that it fetches before the seek that ends its recovery, faust drops some and repeats some.
-            wait_until(running.output.read_bytes, "the recovery", accept=lambda said: b"Worker ready" in said)
+            wait_until(running.output.read_bytes, "the recovery", accept=lambda output: b"Worker ready" in output)
         for word in WORDS + rng.choices(WORDS, k=1000):
             producer.produce("words", key=word, value=word)
             written[word] += 1
@@ -50,10 +50,10 @@ def test_a_word_count_goes_on_after_kill_9_in_another_state_directory(program, b
 
     def counts(running):
         assert running.process.poll() is None
-        return {bytes.fromhex(one.key): int(bytes.fromhex(one.value)) for one in reader.consume("counts")}
+        return {bytes.fromhex(record.key): int(bytes.fromhex(record.value)) for record in reader.consume("counts")}
 
     def changelog():
-        return sorted(int(bytes.fromhex(one.value)) for one in reader.consume(CHANGELOGS[program]))
+        return sorted(int(bytes.fromhex(record.value)) for record in reader.consume(CHANGELOGS[program]))
 
     def committed():
         return sum(reader.committed(group="counting", topic="words").values())

@@ -27,7 +27,7 @@ SIGNED_WRONG = "eyJhbGciOiJFUzI1NiIsImtpZCI6Im9uZSJ9.e30." + "A" * 86
 FIRST_MESSAGES = {
     "PLAIN": ("\0alice\0guess", "alice\0bob\0guess"),
     "SCRAM": ("n,,n=alice,r=x", "n,a=alice,n=alice,r=x,tokenauth=true"),
-    "OAUTH": tuple(f"n,,\1auth=Bearer {one}\1\1" for one in (SIGNED_WRONG, unsigned_token("alice", 2 * 10**12))),
+    "OAUTH": tuple(f"n,,\1auth=Bearer {token}\1\1" for token in (SIGNED_WRONG, unsigned_token("alice", 2 * 10**12))),
 }
 
 

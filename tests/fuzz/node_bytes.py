@@ -95,7 +95,7 @@ def random_visits(seconds, seed):
         except BaseException:
             Path("crash-random").write_bytes(data)
             raise
-    print(f"{sum(one.visits for one in WORLDS)} visits of random bytes, seed {seed}: nothing found")
+    print(f"{sum(world.visits for world in WORLDS)} visits of random bytes, seed {seed}: nothing found")
 
 
 def guided_visits(seconds, seed, corpus):

@@ -121,7 +121,7 @@ class World:
         configs = tuple(CreatableTopicConfig(name=name, value=value) for name, value in NO_SURPRISES)
         self.create(CreatableTopic(name=ITS_OWN, num_partitions=1, replication_factor=1, configs=configs))
         self.ask_as_bystander(FIND_COORDINATOR, 4, FindCoordinatorRequest(coordinator_keys=("g",)))
-        self.said = 0
+        self.records_written = 0
 
     def begin(self):
         """A new process on the files there are, and the bystander connects."""
@@ -243,18 +243,18 @@ class World:
 
     def check_bystander(self):
         """It writes one record, and reads that record and no other."""
-        value = b"said %d" % self.said
+        value = b"said %d" % self.records_written
         batch = bytes(build([Record(0, 1_700_000_000_000, b"k", value)]))
         part = PartitionProduceData(index=0, records=batch)
         data = (TopicProduceData(name=ITS_OWN, partition_data=(part,)),)
         told = self.ask_as_bystander(PRODUCE, 9, ProduceRequest(acks=-1, timeout_ms=1000, topic_data=data))
         written = told.responses[0].partition_responses[0]
-        assert (written.error_code, written.base_offset) == (0, self.said), written
-        wanted = FetchPartition(partition=0, fetch_offset=self.said, partition_max_bytes=MIB)
+        assert (written.error_code, written.base_offset) == (0, self.records_written), written
+        wanted = FetchPartition(partition=0, fetch_offset=self.records_written, partition_max_bytes=MIB)
         topics = (FetchTopic(topic=ITS_OWN, partitions=(wanted,)),)
         found = self.ask_as_bystander(FETCH, 12, FetchRequest(max_bytes=MIB, topics=topics)).responses[0].partitions[0]
         assert [record.value for record in records(found.records)] == [value]
-        self.said += 1
+        self.records_written += 1
 
     def check_bounds(self):
         node, broker = self.node, self.node.broker

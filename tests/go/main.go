@@ -68,10 +68,10 @@ func main() {
 	}
 }
 
-func answer(program any, command Command) (said map[string]any) {
+func answer(program any, command Command) (result map[string]any) {
 	defer func() {
 		if failure := recover(); failure != nil {
-			said = map[string]any{"failed": fmt.Sprint(failure)}
+			result = map[string]any{"failed": fmt.Sprint(failure)}
 		}
 	}()
 	name := ""

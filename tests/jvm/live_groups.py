@@ -25,7 +25,9 @@ def live_groups(kafka, topic, home):
 
     def settled():
         groups = Monitor(seconds=False).poll(client).groups
-        return names <= {name for name, one in groups.items() if one.partitions and one.worst.owner and not one.lag}
+        return names <= {
+            name for name, group in groups.items() if group.partitions and group.worst.owner and not group.lag
+        }
 
     with Client(kafka.bootstrap_servers) as client:
         scene.topic(client, topic, [scene.record(b"value", b"key", [(b"h", b"1")])] * 3)

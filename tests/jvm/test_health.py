@@ -14,7 +14,7 @@ def test_kafka_is_judged_by_what_it_tells_and_the_rest_is_named(kafka):
     evidence = examine(Client(kafka.bootstrap_servers), 60)
     health = judge(evidence)
 
-    assert {one.kind for one in health.findings} <= {DISK_NEARLY_FULL}
+    assert {finding.kind for finding in health.findings} <= {DISK_NEARLY_FULL}
     assert [gap for gap in health.gaps if gap.essential] == []
     assert "quarantined logs" in health.gaps[0].what
     (node,) = health.nodes
@@ -36,4 +36,6 @@ def test_a_kafka_broker_without_its_controller():
 
 
 def found(client, seconds):
-    return [one.kind for one in judge(examine(client, seconds)).findings if one.kind is not DISK_NEARLY_FULL]
+    return [
+        finding.kind for finding in judge(examine(client, seconds)).findings if finding.kind is not DISK_NEARLY_FULL
+    ]

@@ -24,7 +24,10 @@ def definitions() -> dict[str, Any]:
     (jar,) = Path(jars()).parent.glob("kafka-clients-*[0-9].jar")
     with ZipFile(jar) as archive:
         texts = [archive.read(name).decode() for name in archive.namelist() if re.match(r"common/message/.*json", name)]
-    return {one["name"]: one for one in (json.loads(re.sub(r"(?m)^\s*//.*$", "", text)) for text in texts)}
+    return {
+        definition["name"]: definition
+        for definition in (json.loads(re.sub(r"(?m)^\s*//.*$", "", text)) for text in texts)
+    }
 
 
 def has(versions: str, version: int) -> bool:
@@ -57,8 +60,12 @@ def ours(cls: type, version: int) -> Iterator[Any]:
 
 
 def test_every_api_is_declared_up_to_its_newest_version(definitions: dict[str, Any]) -> None:
-    requests = [one for one in definitions.values() if one["type"] == "request" and one["validVersions"] != "none"]
-    newest = {one["apiKey"]: int(one["validVersions"].rpartition("-")[2]) for one in requests}
+    requests = [
+        definition
+        for definition in definitions.values()
+        if definition["type"] == "request" and definition["validVersions"] != "none"
+    ]
+    newest = {definition["apiKey"]: int(definition["validVersions"].rpartition("-")[2]) for definition in requests}
     assert {key: api.highest for key, api in APIS.items() if key not in STREAMS and key < OWN_KEYS} == {
         key: version for key, version in newest.items() if key not in STREAMS
     }
@@ -69,7 +76,7 @@ def test_each_version_has_the_fields_of_its_definition(key: int, definitions: di
     api = APIS[key]
     for cls in (api.request, api.response):
         defined = definitions[cls.__name__]
-        shared = {one["name"]: one["fields"] for one in defined.get("commonStructs", ())}
+        shared = {struct["name"]: struct["fields"] for struct in defined.get("commonStructs", ())}
         for version in range(max(api.lowest, int(defined["validVersions"].partition("-")[0])), api.highest + 1):
             assert list(ours(cls, version)) == list(theirs(defined["fields"], version, shared)), (cls.__name__, version)
             assert api.is_flexible(version) == has(defined["flexibleVersions"], version)

@@ -73,7 +73,7 @@ def test_groups_of_all_types_have_members_and_lag(kafka, behind):
     assert [(row["group"], row["lag"], bool(row["consumer_id"])) for row in rows] == [(name, 2, True) for name in NAMES]
     with Client(kafka.bootstrap_servers) as client:
         assert [client.group_state(name).type for name in NAMES] == TYPES
-        assert [one.total for one in client.group_lags(NAMES).checked().values()] == [2] * 4
+        assert [group.total for group in client.group_lags(NAMES).checked().values()] == [2] * 4
 
 
 def test_a_backup_has_the_offsets_of_all_groups(kafka, behind, tmp_path):
@@ -83,12 +83,14 @@ def test_a_backup_has_the_offsets_of_all_groups(kafka, behind, tmp_path):
     with Client(kafka.bootstrap_servers) as client:
         for name, kind in zip(NAMES, TYPES, strict=True):
             old, new = (client.group_state(prefix + name) for prefix in ("", "copy."))
-            assert [one.offset for one in new.positions.values()] == [one.offset for one in old.positions.values()]
+            assert [position.offset for position in new.positions.values()] == [
+                position.offset for position in old.positions.values()
+            ]
             assert new.type == ("share" if kind == "share" else "classic")
 
         def settings():
             found = client.read_configs(GROUP, ["copy.own-share"]).checked()["copy.own-share"]
-            return {one.name: one.value for one in found if one.own}
+            return {config.name: config.value for config in found if config.own}
 
         wait_until(lambda: settings() == {"share.auto.offset.reset": "earliest"}, "the settings at the broker")
 
@@ -150,7 +152,7 @@ def test_the_lag_monitor_reports_groups_of_all_types(kafka, behind):
             statuses = [json.loads(get(port, f"/v3/kafka/local/consumer/{name}/lag")[1])["status"] for name in NAMES]
         finally:
             monitor.kill()
-    assert [one["totallag"] for one in statuses] == [2] * 4
+    assert [status["totallag"] for status in statuses] == [2] * 4
     assert [metrics[f"kafka_consumergroup_lag_sum{{consumergroup={name},topic={TOPIC}}}"] for name in NAMES] == [2] * 4
 
 
@@ -184,7 +186,7 @@ def test_the_registry_and_every_page_of_the_console(kafka, behind):
         absent = ("connectors", "connector", "change-connector", "restore-topic")  # It has no Connect, and no trash.
         answers = {path: page(path, group="own-consumer") for path in PAGES if "{" not in path and path not in absent}
         assert "Only Odradek has a trash" in answers["trash"].text
-        assert {path: one.text[-300:] for path, one in answers.items() if one.status >= 400} == {}
+        assert {path: response.text[-300:] for path, response in answers.items() if response.status >= 400} == {}
         assert "own-value" in answers["schemas"].text
         assert "5 messages" in answers["messages"].text
         assert [name for name in NAMES if name in answers["groups"].text] == NAMES

@@ -62,9 +62,11 @@ def test_the_command_line_shows_types_members_and_lag(run):
 def test_explain_names_the_member_that_joined_and_its_partition(run, kind):
     (found,) = objects(run(f"group explain own-{kind} -o json"))
 
-    (member,) = [one["member"] for one in found["events"] if one["event"] == "member joined"]
+    (member,) = [event["member"] for event in found["events"] if event["event"] == "member joined"]
     assert found["type"] == kind
-    assert [(one["topic"], one["owner"], one["still_ms"]) for one in found["partitions"]] == [("own", member, None)]
+    assert [
+        (standstill["topic"], standstill["owner"], standstill["still_ms"]) for standstill in found["partitions"]
+    ] == [("own", member, None)]
     assert member in run(f"group explain own-{kind}")
 
 
@@ -105,19 +107,19 @@ def test_a_backup_has_the_offsets_of_the_groups(run, tmp_path):
     run(f"backup {tmp_path / 'b'} --topic own")
     with Broker() as other, Client(other.bootstrap_servers) as client:
         run(f"restore {tmp_path / 'b'}", other)
-        assert [one.total for one in client.group_lags(NAMES).checked().values()] == [2] * 4
+        assert [group.total for group in client.group_lags(NAMES).checked().values()] == [2] * 4
 
 
 def test_groups_that_their_members_left_are_explained_reset_and_deleted(run, tmp_path):
     with Broker(config={"group.initial.rebalance.delay.ms": "0"}) as other, Client(other.bootstrap_servers) as client:
         with live_groups(other, "own", tmp_path) as members:
             members.communicate(b"\n", timeout=120)
-        wait_until(lambda: {one.state for one in list_groups(client)} == {"Empty"}, "groups without members")
+        wait_until(lambda: {group.state for group in list_groups(client)} == {"Empty"}, "groups without members")
 
         for name in NAMES:
             stopped = [(it.owner, it.cause) for it in explain_group(client, name).partitions]
             assert stopped == ([] if name == "own-share" else [(None, "member left")])
             run(f"group reset-offsets {name} --to earliest --topic own --execute", other)
-        assert [one.total for one in client.group_lags(NAMES).checked().values()] == [3] * 4
+        assert [group.total for group in client.group_lags(NAMES).checked().values()] == [3] * 4
         run(f"group delete {' '.join(NAMES)}", other)
         assert list_groups(client) == []

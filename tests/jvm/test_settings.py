@@ -77,42 +77,44 @@ def only_read_at_the_start(name):
 
 
 def test_every_setting_has_kafkas_type_and_is_listed_as_in_kafka(definitions):
-    assert [one.name for one in definitions if one.row.type.name != one.type] == []
-    assert [one.name for one in definitions if one.internal and one.row.listed] == []
-    assert UNIMPLEMENTED.keys() <= {one.name for one in definitions}
-    assert ACCEPTED.keys() - {one.name for one in definitions if one.resource == "topic"} == set(
+    assert [definition.name for definition in definitions if definition.row.type.name != definition.type] == []
+    assert [definition.name for definition in definitions if definition.internal and definition.row.listed] == []
+    assert UNIMPLEMENTED.keys() <= {definition.name for definition in definitions}
+    assert ACCEPTED.keys() - {definition.name for definition in definitions if definition.resource == "topic"} == set(
         filter(is_odradek_only, ACCEPTED)
     )
 
 
 def test_a_broker_setting_has_kafkas_default_and_mode(definitions):
-    of_brokers = [one for one in definitions if one.resource == "broker"]
+    of_brokers = [definition for definition in definitions if definition.resource == "broker"]
     assert {
-        one.name for one in of_brokers if one.default != ("null" if one.row.default is None else one.row.default)
+        definition.name
+        for definition in of_brokers
+        if definition.default != ("null" if definition.row.default is None else definition.row.default)
     } == OTHER_DEFAULTS
-    for one in of_brokers:
-        mode = "per-broker" if one.row.per_broker else "cluster-wide" if one.row.dynamic else "read-only"
-        assert mode == ("read-only" if only_read_at_the_start(one.name) else one.last), one.name
+    for definition in of_brokers:
+        mode = "per-broker" if definition.row.per_broker else "cluster-wide" if definition.row.dynamic else "read-only"
+        assert mode == ("read-only" if only_read_at_the_start(definition.name) else definition.last), definition.name
 
 
 def test_a_topic_setting_has_kafkas_broker_setting_behind_it(definitions):
-    for one in definitions:
-        if one.resource == "topic":
-            assert "".join(name for name, _ in one.row.synonyms) == one.last
+    for definition in definitions:
+        if definition.resource == "topic":
+            assert "".join(name for name, _ in definition.row.synonyms) == definition.last
 
 
 def test_both_ends_of_every_range_are_taken(definitions):
     refused = set()
-    for one in definitions:
-        if ends := re.fullmatch(r"\[(-?\d+),\.\.\.(?:,(\d+))?\]", one.range):
-            top = {"SHORT": 2**15, "INT": 2**31}.get(one.type, 2**63) - 1
+    for definition in definitions:
+        if ends := re.fullmatch(r"\[(-?\d+),\.\.\.(?:,(\d+))?\]", definition.range):
+            top = {"SHORT": 2**15, "INT": 2**31}.get(definition.type, 2**63) - 1
             try:
                 for text in (ends[1], ends[2] or str(top)):
-                    read(one.row, text)
+                    read(definition.row, text)
             except ConfigError:
-                refused.add(one.name)
-            if one.name in UNIMPLEMENTED:
-                assert (one.row.minimum, one.row.maximum) == (int(ends[1]), ends[2] and int(ends[2]))
+                refused.add(definition.name)
+            if definition.name in UNIMPLEMENTED:
+                assert (definition.row.minimum, definition.row.maximum) == (int(ends[1]), ends[2] and int(ends[2]))
     assert refused == NARROWER
 
 
@@ -147,13 +149,13 @@ def described(admin, kind, name):
     (answer,) = admin.describe_configs([ConfigResource(kind, name)]).values()
     return {
         name: (
-            one.value,
-            one.source,
-            one.is_sensitive,
-            one.is_read_only or only_read_at_the_start(name),
-            [(other.name, other.value, other.source) for other in one.synonyms.values()],
+            config.value,
+            config.source,
+            config.is_sensitive,
+            config.is_read_only or only_read_at_the_start(name),
+            [(other.name, other.value, other.source) for other in config.synonyms.values()],
         )
-        for name, one in answer.result(30).items()
+        for name, config in answer.result(30).items()
     }
 
 
@@ -185,9 +187,9 @@ def test_settings_are_changed_and_shown_as_by_kafka(definitions, kafka):
     for shown in (*ours[1:], *theirs[1:]):
         del shown["min.insync.replicas"]  # Kafka stores it for the cluster at once, Odradek with the second broker.
     assert ours[0] == theirs[0]
-    assert {name: one for name, one in ours[1].items() if not is_odradek_only(name)} == theirs[1]
+    assert {name: config for name, config in ours[1].items() if not is_odradek_only(name)} == theirs[1]
     assert theirs[2].keys() <= ours[2].keys()
-    assert not (ours[2].keys() - theirs[2].keys()) & {one.name for one in definitions}
+    assert not (ours[2].keys() - theirs[2].keys()) & {definition.name for definition in definitions}
     other_defaults = OTHER_DEFAULTS | SINGLE_NODE_DEFAULTS.keys()
     hidden = {"allow.everyone.if.no.acl.found"}  # Kafka hides the settings of its authorizer like passwords.
     for name in theirs[2].keys() - NODE_SPECIFIC - hidden - (other_defaults - same.keys()):

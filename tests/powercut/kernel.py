@@ -163,4 +163,4 @@ def unknown(_node: int, _body: bytes) -> bytes:
 
 
 def names(body: bytes) -> list[str]:
-    return [os.fsdecode(one) for one in body.split(b"\0")]
+    return [os.fsdecode(argument) for argument in body.split(b"\0")]

@@ -56,7 +56,9 @@ def fill(servers: str, replicas: int) -> None:
     admin.delete_topics(["gone"])["gone"].result(ANSWER_S)
     for group, upto in GROUPS.items():
         member = reader(servers, group)
-        offsets = [TopicPartition("orders", one, upto + one, metadata=f"note {one}") for one in range(PARTITIONS)]
+        offsets = [
+            TopicPartition("orders", index, upto + index, metadata=f"note {index}") for index in range(PARTITIONS)
+        ]
         member.commit(offsets=offsets, asynchronous=False)
         member.close()
 
@@ -84,7 +86,10 @@ def found(servers: str) -> Found:
     topics: Found = {}
     for name, topic in sorted(admin.list_topics(timeout=ANSWER_S).topics.items()):
         if not name.startswith("__"):
-            topics[name] = {str(one): partition(servers, TopicPartition(name, one)) for one in sorted(topic.partitions)}
+            topics[name] = {
+                str(request_partition): partition(servers, TopicPartition(name, request_partition))
+                for request_partition in sorted(topic.partitions)
+            }
             resource = ConfigResource(ConfigResource.Type.TOPIC, name)
             settings = admin.describe_configs([resource])[resource].result(ANSWER_S)
             topics[name]["config"] = {key: settings[key].value for key in SETTINGS}
@@ -127,9 +132,9 @@ def messages(consumer: Consumer) -> Iterator[Message]:
 def committed(servers: str, group: str) -> list[list[Any]]:
     """Offset and metadata of each partition of `orders`."""
     member = reader(servers, group)
-    offsets = member.committed([TopicPartition("orders", one) for one in range(PARTITIONS)], timeout=ANSWER_S)
+    offsets = member.committed([TopicPartition("orders", index) for index in range(PARTITIONS)], timeout=ANSWER_S)
     member.close()
-    return [[one.offset, one.metadata] for one in offsets]
+    return [[offset.offset, offset.metadata] for offset in offsets]
 
 
 def reader(servers: str, group: str, more: dict[str, str] | None = None) -> Consumer:

@@ -113,7 +113,7 @@ def found(servers: str) -> Found:
         for acl in admin.describe_acls(every).result(ANSWER_S)
     )
     result["users"] = {
-        name: [one.mechanism.name for one in user.scram_credential_infos]
+        name: [credential.mechanism.name for credential in user.scram_credential_infos]
         for name, user in admin.describe_user_scram_credentials().result(ANSWER_S).items()
     }
     result["quota"] = "1048576" in command(servers, "quota", "list")

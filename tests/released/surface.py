@@ -43,18 +43,24 @@ def commands(*words: str) -> dict[str, list[str]]:
 def arguments(function: Any) -> dict[str, bool]:
     """What a call may name, and whether it must."""
     parameters = inspect.signature(function).parameters.values()
-    return {one.name: one.default is inspect.Parameter.empty for one in parameters if one.name != "self"}
+    return {
+        parameter.name: parameter.default is inspect.Parameter.empty
+        for parameter in parameters
+        if parameter.name != "self"
+    }
 
 
 def tuples(module: Any) -> dict[str, dict[str, bool]]:
     """The named tuples that a module defines, each as the call that makes one."""
-    found = {name: one for name, one in vars(module).items() if inspect.isclass(one) and hasattr(one, "_fields")}
-    return {name: arguments(one) for name, one in found.items() if one.__module__ == module.__name__}
+    found = {
+        name: value for name, value in vars(module).items() if inspect.isclass(value) and hasattr(value, "_fields")
+    }
+    return {name: arguments(value) for name, value in found.items() if value.__module__ == module.__name__}
 
 
 def members(*classes: type) -> list[str]:
     """Methods and properties."""
-    return sorted(f"{one.__name__}.{name}" for one in classes for name in vars(one) if not name.startswith("_"))
+    return sorted(f"{cls.__name__}.{name}" for cls in classes for name in vars(cls) if not name.startswith("_"))
 
 
 def accepted(name: str, value: str | None) -> str | None:

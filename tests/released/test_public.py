@@ -59,10 +59,10 @@ def test_a_public_path_that_has_moved_has_a_stub_for_type_checkers(module):
 
 def test_a_released_name_gives_the_present_module_and_no_copy():
     modules = {name: import_module(name) for name in released_modules()}
-    moved = {name: one for name, one in modules.items() if present_name(name) and not hasattr(one, "__path__")}
+    moved = {name: module for name, module in modules.items() if present_name(name) and not hasattr(module, "__path__")}
 
     assert len(moved) > 100
-    assert [name for name, one in moved.items() if one is not sys.modules[present_name(name)]] == []
+    assert [name for name, module in moved.items() if module is not sys.modules[present_name(name)]] == []
 
 
 @pytest.mark.parametrize("name", ["odradek.io.client_nothing", "odradek.io.registry.nothing", "odradek.io.nothing"])

@@ -44,8 +44,8 @@ def asked_for_everything(reached: int) -> list[MetadataRecord]:
     cluster = Cluster(0, limits=Limits(level_max=reached))
     cluster.commit(cluster.controller.bootstrap(cluster.registration(0, features=(OWN,))))
     features = tuple(
-        BrokerRegistrationRequestFeature(name=name, min_supported_version=0, max_supported_version=one)
-        for name, one in cluster.image.features.items()
+        BrokerRegistrationRequestFeature(name=name, min_supported_version=0, max_supported_version=feature)
+        for name, feature in cluster.image.features.items()
         if name != level.FEATURE
     )
     for node in range(3):

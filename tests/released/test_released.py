@@ -170,7 +170,7 @@ def test_the_earlier_release_refuses_data_of_a_newer_level(folder: Path, tmp_pat
 
 def test_every_release_before_the_newest_level_has_left_its_data() -> None:
     assert [folder.name for folder in FORMATS][: level.NEWEST - 1] == [
-        f"format-{one}" for one in range(level.FIRST, level.NEWEST)
+        f"format-{number}" for number in range(level.FIRST, level.NEWEST)
     ]
 
 

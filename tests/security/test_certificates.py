@@ -42,7 +42,7 @@ def test_pem_may_be_in_any_order_with_text_around_it_as_an_editor_saves_it(ca, e
 
 @pytest.mark.parametrize("line_end", ["", " "])
 def test_pem_may_be_in_the_settings_without_its_line_ends(ca, line_end):
-    own, trust = (Path(one).read_text().replace("\n", line_end) for one in (ca.issue("n"), ca.file))
+    own, trust = (Path(file).read_text().replace("\n", line_end) for file in (ca.issue("n"), ca.file))
     assert loaded(
         {"ssl.keystore.key": own, "ssl.keystore.certificate.chain": own, "ssl.truststore.certificates": trust}
     )
@@ -74,7 +74,7 @@ def test_stores_may_be_pkcs12(ca):
 
 def trusted_names(path):
     settings = ListenerSettings({TRUST: path, "ssl.truststore.password": "secret"})
-    return sorted({one.subject.rfc4514_string() for one in trusted(settings)})
+    return sorted({certificate.subject.rfc4514_string() for certificate in trusted(settings)})
 
 
 def key_store(ca, *others, cipher=pkcs12.PBES.PBESv2SHA256AndAES256CBC):
@@ -164,7 +164,7 @@ def test_a_certificate_with_the_subject_of_its_issuer_works_with_each_remedy_of_
 def test_cipher_suites_have_their_standard_names(ca):
     suites = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256"
     server = loaded(ca.settings("n") | {"ssl.cipher.suites": suites}).server
-    names = [one["name"] for one in server.get_ciphers() if one["protocol"] == "TLSv1.2"]
+    names = [cipher["name"] for cipher in server.get_ciphers() if cipher["protocol"] == "TLSv1.2"]
     assert names == ["ECDHE-ECDSA-AES128-GCM-SHA256", "ECDHE-RSA-CHACHA20-POLY1305"]
     assert server.maximum_version == ssl.TLSVersion.TLSv1_2
     assert server.options & ssl.OP_NO_RENEGOTIATION

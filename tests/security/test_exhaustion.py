@@ -424,7 +424,7 @@ def test_fetch_sessions_stop_at_their_slots(victim):
     ids = [client.request(tail_fetch(0, session_epoch=0), 12).session_id for _ in range(50)]
 
     assert len(victim.lab.node.broker.fetch_sessions) == 3
-    assert sum(1 for one in ids if one) == 3, "beyond the cap a fetch is served without a session"
+    assert sum(1 for identifier in ids if identifier) == 3, "beyond the cap a fetch is served without a session"
 
 
 def test_partitions_in_fetch_sessions_stop_at_their_cap(victim):
@@ -462,9 +462,9 @@ def test_a_fetch_that_must_look_at_a_file_is_answered_though_there_is_no_room_to
     for _ in range(300):
         victim.produce(build([Record(0, victim.lab.wall, b"k", bytes(500))]), client=victim.bystander)
     waiting = [victim.lab.connect("10.6.6.6") for _ in range(2)]
-    for one in waiting:
+    for connection in waiting:
         for _ in range(3):
-            one.send(fetch_of(partition=1, offset=0), 12)
+            connection.send(fetch_of(partition=1, offset=0), 12)
     assert len(victim.lab.node.broker.parked) == SMALL.parked_requests
     reads = []
     victim.lab.hold = lambda effect: reads.append(effect) if isinstance(effect, Read) else False

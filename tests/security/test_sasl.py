@@ -233,7 +233,9 @@ def test_nodes_log_in_to_one_another_with_tokens_of_the_provider(provider):
 
 def test_a_node_warns_that_it_expects_no_issuer_and_no_audience(broker):
     for claim in ("issuer", "audience"):
-        (line,) = [one for one in broker.log().splitlines() if f"set=sasl.oauthbearer.expected.{claim}" in one]
+        (line,) = [
+            log_line for log_line in broker.log().splitlines() if f"set=sasl.oauthbearer.expected.{claim}" in log_line
+        ]
         assert "WARNING INSECURE" in line
 
 
@@ -243,7 +245,7 @@ def test_the_secret_is_encoded_as_the_setting_says_and_else_as_the_provider_take
     Page.asked.clear()
     with suppress(ConfigError):
         TokenSource(ListenerSettings(of_alice(provider) | {"sasl.jaas.config": jaas, URLENCODE: value})).token()
-    assert [login for _, login in Page.asked] == [basic(f"bob:{one}") for one in sent]
+    assert [login for _, login in Page.asked] == [basic(f"bob:{secret}") for secret in sent]
 
 
 def test_a_signed_assertion_replaces_the_secret_or_is_the_grant(provider, tmp_path):

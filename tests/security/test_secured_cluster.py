@@ -27,7 +27,7 @@ def traffic(topic, settings):
     outcomes, read, done = [], [], threading.Event()
 
     def take():
-        read.extend(one.error() or int(one.value()) for one in consumer.consume(1000, 0))
+        read.extend(message.error() or int(message.value()) for message in consumer.consume(1000, 0))
         return len(read) >= len(outcomes)
 
     def work():

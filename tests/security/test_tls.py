@@ -58,11 +58,11 @@ def test_batches_of_any_size_are_written_and_read_with_many_requests_in_flight(b
     with Client(broker.bootstrap_servers, security=ca.settings("c") | {"ssl.enabled.protocols": version}) as client:
         link = client.any()
         link.ask(creation(version, retention_ms="-1"))
-        tickets = [link.send(production(version, batch(one), timeout_ms=60_000), highest=12) for one in written]
-        assert [produced(link.receive(one)).base_offset for one in tickets] == list(range(100))
+        tickets = [link.send(production(version, batch(value), timeout_ms=60_000), highest=12) for value in written]
+        assert [produced(link.receive(ticket)).base_offset for ticket in tickets] == list(range(100))
         whole = fetching(version, (0, 0), max_bytes=50 * MIB, part_bytes=50 * MIB)
         tickets = [link.send(fetching(version, (0, n), part_bytes=1), highest=12) for n in range(100)]
-        assert [values(fetched(link.receive(one)))[0] for one in tickets] == written
+        assert [values(fetched(link.receive(ticket)))[0] for ticket in tickets] == written
         found = values(fetched(link.ask(whole, highest=12)))
         assert found == written[: max(2, len(found))]
         assert link._socket.version() == version

@@ -21,7 +21,7 @@ class Victim:
         self.topic_id = self.create("t").topic_id
         self.create("safe", partitions=1)
         self.bystander.request(FindCoordinatorRequest(coordinator_keys=("g",)))
-        self.said = 0
+        self.records_written = 0
 
     def create(self, name, partitions=2, **configs):
         topic = CreatableTopic(
@@ -60,12 +60,12 @@ class Victim:
 
     def unharmed(self):
         """The bystander writes, and reads what it wrote; the attacker holds no resources."""
-        value = b"said %d" % self.said
+        value = b"said %d" % self.records_written
         batch = build([Record(0, self.lab.wall, b"k", value)])
         told = self.produce(batch, "safe", self.bystander)
-        assert (told.error_code, told.base_offset) == (0, self.said)
-        found = self.fetch("safe", self.said)
+        assert (told.error_code, told.base_offset) == (0, self.records_written)
+        found = self.fetch("safe", self.records_written)
         assert [record.value for record in records(found.records)] == [value]
         assert self.lab.halted is None
-        self.said += 1
+        self.records_written += 1
         return True

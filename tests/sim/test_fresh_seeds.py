@@ -43,7 +43,9 @@ def parent():
     """The commit that the code under test is a change of; '' where there is no history."""
     asked = [["git", "-C", str(ROOT), *words] for words in (["status", "--porcelain"], ["rev-parse", "HEAD", "HEAD^"])]
     try:
-        changed, commits = (subprocess.run(one, capture_output=True, text=True, check=True).stdout for one in asked)
+        changed, commits = (
+            subprocess.run(command, capture_output=True, text=True, check=True).stdout for command in asked
+        )
     except (OSError, subprocess.CalledProcessError):
         return ""
     return commits.split()[0 if changed else 1]

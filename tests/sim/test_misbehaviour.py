@@ -28,16 +28,16 @@ def test_the_table_of_needs_names_only_apis():
 def test_every_served_api_is_refused_to_each_principal_that_lacks_one_of_its_rights(direct, served):
     plan = quiet(("access", "trespass"), nodes=3 if direct else 1)
     plan = trespass.with_trespassers(
-        attrs.evolve(plan, clients=()), [(one, direct, 1) for one in ("", *trespass.NEEDS)]
+        attrs.evolve(plan, clients=()), [(need, direct, 1) for need in ("", *trespass.NEEDS)]
     )
     grantor, *others = plan.clients
-    others = [attrs.evolve(one, ops=len(trespass.forbidden(one)), gap_ms=1, start_ms=5000) for one in others]
+    others = [attrs.evolve(other, ops=len(trespass.forbidden(other)), gap_ms=1, start_ms=5000) for other in others]
 
     outcome = perform(attrs.evolve(plan, clients=(grantor, *others), tied=False, safety_ms=40_000), hashed=False)
 
     assert outcome.what == ""
     assert {some[0].api.name for some in trespass.forbidden(others[0])} >= {APIS[key].name for key in served} - OPEN
-    assert outcome.tallies[trespass.REFUSED] >= 0.9 * sum(one.ops for one in others)
+    assert outcome.tallies[trespass.REFUSED] >= 0.9 * sum(other.ops for other in others)
 
 
 @pytest.mark.parametrize(
@@ -54,7 +54,7 @@ def test_a_correct_node_refuses_what_it_must(names, tallies):
     outcome = perform(quiet(names), hashed=False)
 
     assert outcome.what == ""
-    assert all(outcome.tallies[one] for one in tallies)
+    assert all(outcome.tallies[tally] for tally in tallies)
 
 
 def test_every_malformed_heartbeat_gets_its_error(monkeypatch):

@@ -20,7 +20,7 @@ CANARIES = {canary.id: canary for canary in CONSUMER_GROUP_CANARIES}
 
 def members_alone(seed, nodes=1):
     plan = draw_plan(str(seed), within=True, nodes=nodes, workloads=("mixed",))
-    first, *others = (one for one in plan.clients if one.kind == KIND)
+    first, *others = (client for client in plan.clients if client.kind == KIND)
     static = attrs.evolve(first, options=first.options | {"instance": "restless", "stops": 0.15})
     return attrs.evolve(plan, clients=(static, *others), tied=True)
 
@@ -28,12 +28,12 @@ def members_alone(seed, nodes=1):
 def test_a_few_seeds_take_every_action_meet_every_mishap_and_converge():
     outcomes = [perform(members_alone(seed), hashed=False) for seed in range(3, 9)]
 
-    assert [(one.rule, one.what) for one in outcomes if one.code != OK] == []
-    tallies = sum((Counter(one.tallies) for one in outcomes), Counter())
+    assert [(outcome.rule, outcome.what) for outcome in outcomes if outcome.code != OK] == []
+    tallies = sum((Counter(outcome.tallies) for outcome in outcomes), Counter())
     assert tallies[CONVERGED] == len(outcomes)
     assert [name for name in ACTIONS if not tallies[f"spec GroupConsumer.{name}"]] == []
     assert all(tallies[what] for what in (HANDED_OVER, LOST_RESPONSES, REFUSED_COMMITS, SLOW_REVOCATIONS))
-    assert any(one.notes.get(events.CONVERTED) for one in outcomes)
+    assert any(outcome.notes.get(events.CONVERTED) for outcome in outcomes)
 
 
 def test_the_group_of_a_cluster_is_tied_and_converges():
@@ -44,11 +44,11 @@ def test_the_group_of_a_cluster_is_tied_and_converges():
     assert outcome.tallies["spec GroupConsumer.Reconcile"]
 
 
-@pytest.mark.parametrize(("bug", "said"), [("G1", "the specification says"), ("G5", "Commit(")])
-def test_the_tie_refuses_the_step_of_a_planted_bug(bug, said):
+@pytest.mark.parametrize(("bug", "error_text"), [("G1", "the specification says"), ("G5", "Commit(")])
+def test_the_tie_refuses_the_step_of_a_planted_bug(bug, error_text):
     with planted(CANARIES[bug]):
         outcomes = (perform(CANARIES[bug].shape(members_alone(seed)), hashed=False) for seed in range(2, 10))
-        found = next(one for one in outcomes if one.code != OK)
+        found = next(outcome for outcome in outcomes if outcome.code != OK)
 
     assert found.rule == "StepAllowed"
-    assert said in found.what
+    assert error_text in found.what

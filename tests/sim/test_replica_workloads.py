@@ -43,7 +43,7 @@ def test_a_correct_cluster_plays_every_scene(workload, tallies):
     outcome = run(workload, "1")
 
     assert outcome.what == ""
-    assert all(outcome.tallies[one] for one in tallies)
+    assert all(outcome.tallies[tally] for tally in tallies)
     assert ABANDONED not in outcome.tallies
 
 

@@ -22,7 +22,7 @@ SEEDS = ("s3", "s4", "s6", "s7")
 def rotting(seed, nodes):
     """Bits flip, and no client reads until the end."""
     plan = draw_plan(seed, safety_ms=10_000, within=True, nodes=nodes)
-    writers = tuple(one for one in plan.clients if one.kind in ("plain", "idempotent"))
+    writers = tuple(client for client in plan.clients if client.kind in ("plain", "idempotent"))
     return extended(attrs.evolve(plan, beyond=True, tied=False, faults=(), dead=(), clients=writers), ["scrub"])
 
 

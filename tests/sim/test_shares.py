@@ -35,8 +35,8 @@ def test_a_few_seeds_take_every_action_and_finish_every_record():
 
     outcomes = [perform(sharing(seed, nodes), hashed=False) for seed, nodes in zip(seeds, (1, 1, 1, 3), strict=False)]
 
-    assert [(one.rule, one.what) for one in outcomes if one.code != OK] == []
-    tallies = sum((Counter(one.tallies) for one in outcomes), Counter())
+    assert [(outcome.rule, outcome.what) for outcome in outcomes if outcome.code != OK] == []
+    tallies = sum((Counter(outcome.tallies) for outcome in outcomes), Counter())
     assert tallies[DRAINED] == len(outcomes)
     assert [name for name in ACTIONS if not tallies[f"spec SharePartition.{name}"]] == []
     assert tallies[REDELIVERED]

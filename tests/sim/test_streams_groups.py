@@ -18,7 +18,7 @@ ACTIONS = ("Join", "Replace", "Pause", "Remove", "BeginEpoch", "Assign", "Reconc
 
 def members_alone(seed, nodes=1, workloads=("streams",), tied=True):
     plan = draw_plan(str(seed), within=True, nodes=nodes, workloads=workloads)
-    *others, last = (one for one in plan.clients if one.kind in (mixed.KIND, streams.KIND))
+    *others, last = (client for client in plan.clients if client.kind in (mixed.KIND, streams.KIND))
     static = attrs.evolve(last, options=last.options | {"instance": "restless", "stops": 0.15})
     return attrs.evolve(plan, clients=(*others, static), tied=tied)
 
@@ -26,8 +26,8 @@ def members_alone(seed, nodes=1, workloads=("streams",), tied=True):
 def test_a_few_seeds_take_every_action_meet_every_mishap_and_converge():
     outcomes = [perform(members_alone(seed), hashed=False) for seed in range(1, 6)]
 
-    assert [(one.rule, one.what) for one in outcomes if one.code != OK] == []
-    tallies = sum((Counter(one.tallies) for one in outcomes), Counter())
+    assert [(outcome.rule, outcome.what) for outcome in outcomes if outcome.code != OK] == []
+    tallies = sum((Counter(outcome.tallies) for outcome in outcomes), Counter())
     assert tallies[CONVERGED] == len(outcomes)
     assert [name for name in ACTIONS if not tallies[f"spec GroupConsumer.{name}"]] == []
     mishaps = (HANDED_OVER, LOST_RESPONSES, REFUSED_COMMITS, SLOW_REVOCATIONS, PROMOTED)
@@ -48,4 +48,4 @@ def test_a_task_that_moves_before_it_is_revoked_is_found(monkeypatch, tied, rule
 
     outcomes = (perform(members_alone(seed, tied=tied), hashed=False) for seed in range(2, 7))
 
-    assert next(one for one in outcomes if one.code != OK).rule == rule
+    assert next(outcome for outcome in outcomes if outcome.code != OK).rule == rule

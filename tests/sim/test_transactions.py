@@ -65,7 +65,7 @@ def test_the_output_of_a_pipeline_is_exactly_its_input(seed, nodes):
 
 
 def test_runs_take_every_action_and_branch_and_meet_every_situation():
-    tallies = total([outcome_of(*one).tallies for one in SEEDS])
+    tallies = total([outcome_of(*first_seed).tallies for first_seed in SEEDS])
     for seed in range(12):
         outcome = quickly(hurried(str(seed)))
         assert outcome.code == OK, f"{seed}: {outcome.rule}: {outcome.what}"
@@ -78,8 +78,8 @@ def test_runs_take_every_action_and_branch_and_meet_every_situation():
 
 def test_the_last_copier_finishes_although_its_id_expires_while_it_skips_aborted_input():
     plan = focused(draw_plan("1", 10_000, within=True, workloads=WORKLOADS), tied=False, aborts=1.0)
-    sources = tuple(one for one in plan.clients if one.kind == "source")
-    topics = tuple(attrs.evolve(one, config=one.config | {"segment.bytes": "1024"}) for one in plan.topics)
+    sources = tuple(client for client in plan.clients if client.kind == "source")
+    topics = tuple(attrs.evolve(topic, config=topic.config | {"segment.bytes": "1024"}) for topic in plan.topics)
     plan = attrs.evolve(plan, clients=sources, topics=topics, faults=())
 
     outcome = perform(configured(plan, {"transactional.id.expiration.ms": "300"}, {}))
@@ -92,8 +92,8 @@ def test_the_last_copier_finishes_although_its_id_expires_while_it_skips_aborted
 def test_a_final_reading_may_take_as_long_as_it_gets_further(monkeypatch):
     monkeypatch.setattr(run, "FINAL_MS", 3000)
     plan = focused(draw_plan("1", 10_000, within=True, workloads=WORKLOADS), tied=False)
-    sources = tuple(one for one in plan.clients if one.kind == "source")
-    topics = tuple(attrs.evolve(one, config=one.config | {"segment.bytes": "1024"}) for one in plan.topics)
+    sources = tuple(client for client in plan.clients if client.kind == "source")
+    topics = tuple(attrs.evolve(topic, config=topic.config | {"segment.bytes": "1024"}) for topic in plan.topics)
     net = {"delay_us_min": 20_000, "delay_us_max": 30_000, "cuts": False}
     plan = attrs.evolve(plan, clients=sources, topics=topics, faults=(), net=net)
 
@@ -123,7 +123,7 @@ def test_version_1_commits_a_late_batch_of_an_aborted_transaction():
 @pytest.mark.parametrize("cure", [{"dialect": "v2"}, {"careless": False}], ids=str)
 def test_a_new_epoch_after_the_abort_fences_the_late_batch(cure):
     plan = from_json(OPEN.read_text())
-    clients = tuple(attrs.evolve(one, options=one.options | cure) for one in plan.clients)
+    clients = tuple(attrs.evolve(client, options=client.options | cure) for client in plan.clients)
 
     outcome = perform(attrs.evolve(plan, clients=clients))
 
@@ -134,7 +134,7 @@ def test_a_new_epoch_after_the_abort_fences_the_late_batch(cure):
 @pytest.mark.parametrize("module", TXN_MODULES)
 def test_a_trace_is_accepted_and_a_line_without_its_change_is_not(module, tmp_path):
     plan = hurried("1")
-    clients = tuple(attrs.evolve(one, ops=6) for one in plan.clients)
+    clients = tuple(attrs.evolve(client, ops=6) for client in plan.clients)
     good, bad = tmp_path / "good", tmp_path / "bad"
     assert walked(attrs.evolve(plan, clients=clients), module, good).code == OK
     lines = good.read_text().splitlines()

@@ -160,7 +160,7 @@ def summary(orders: Orders, outcome: Outcome, seconds: float) -> str:
         "history": orders.history,
     }
     text = "\n".join(f"{name:17} {row}" for name, row in rows.items())
-    return "\n".join([text, *(f"COMPLAINT: {one}" for one in outcome.complaints), outcome.verdict.text()])
+    return "\n".join([text, *(f"COMPLAINT: {complaint}" for complaint in outcome.complaints), outcome.verdict.text()])
 
 
 if __name__ == "__main__":

@@ -108,10 +108,10 @@ class Aiokafka:
                     sent.append(await self.producer.send(topic, value, key, **where))
                 except KafkaError as error:
                     sent.append(error)
-            waiting = [one for one in sent if not isinstance(one, KafkaError)]
+            waiting = [result for result in sent if not isinstance(result, KafkaError)]
             if waiting:
                 await asyncio.wait(waiting, timeout=within_s)
-            return [told(one) for one in sent]
+            return [told(result) for result in sent]
 
         try:
             return self._run(go(), within_s + GRACE_S)  # type: ignore[no-any-return]

@@ -63,23 +63,23 @@ def upgrade(cluster: WiredCluster, chance: Random) -> None:
     for release in (PRESENT,) if earlier == PRESENT else (PRESENT, earlier, PRESENT):
         for node in chance.sample(cluster.nodes, len(cluster.nodes)):
             wait_until_in_sync(cluster)
-            if any(one.command != PRESENT for one in cluster.nodes):
+            if any(world_node.command != PRESENT for world_node in cluster.nodes):
                 assert_level_refused(cluster)
             node.command = release
             node.stop()
             started(node)
     wait_until_in_sync(cluster)
-    code, said = odradek("cluster", "upgrade", "-b", cluster.bootstrap_servers)
-    if code != 0 or (earlier != PRESENT and level.FEATURE not in said):
-        raise BrokerFailed(f"'odradek cluster upgrade' raised nothing, and ended with {code}: {said}")
+    code, output = odradek("cluster", "upgrade", "-b", cluster.bootstrap_servers)
+    if code != 0 or (earlier != PRESENT and level.FEATURE not in output):
+        raise BrokerFailed(f"'odradek cluster upgrade' raised nothing, and ended with {code}: {output}")
 
 
 def assert_level_refused(cluster: WiredCluster) -> None:
     """The newest level cannot be had yet, whichever node is asked.  Raises BrokerFailed."""
     newest = f"{level.FEATURE}={level.NEWEST}"
-    code, said = odradek("cluster", "upgrade", newest, "-b", cluster.bootstrap_servers)
-    if code != 1 or "INVALID_UPDATE_VERSION" not in said:
-        raise BrokerFailed(f"{newest} was not refused while a node did not know it, but ended with {code}: {said}")
+    code, output = odradek("cluster", "upgrade", newest, "-b", cluster.bootstrap_servers)
+    if code != 1 or "INVALID_UPDATE_VERSION" not in output:
+        raise BrokerFailed(f"{newest} was not refused while a node did not know it, but ended with {code}: {output}")
 
 
 def odradek(*arguments: str) -> tuple[int, str]:
@@ -98,13 +98,13 @@ def slow(cluster: WiredCluster, chance: Random) -> Orders:
 def cut(cluster: WiredCluster, chance: Random) -> Orders:
     """A node loses one other, or all, and they lose it."""
     lost = a_few_around(cluster, chance)
-    return disturb(cluster, chance, [(*pair, "cut") for one in lost for pair in (one, one[::-1])])
+    return disturb(cluster, chance, [(*pair, "cut") for fault in lost for pair in (fault, fault[::-1])])
 
 
 def one_way(cluster: WiredCluster, chance: Random) -> Orders:
     """What a node says to one other, or to all, does not arrive; or what it is told does not."""
     step = chance.choice([1, -1])
-    return disturb(cluster, chance, [(*one[::step], "hold") for one in a_few_around(cluster, chance)])
+    return disturb(cluster, chance, [(*fault[::step], "hold") for fault in a_few_around(cluster, chance)])
 
 
 def a_few_around(cluster: WiredCluster, chance: Random) -> list[tuple[int, int]]:

@@ -114,7 +114,7 @@ def run(orders: Orders) -> Outcome:
         if orders.patient:
             complaints += [f"{count} times failed: {what}" for what, count in sorted(scribe.failures.items())]
     scribe.close()
-    struck = sorted((one for nemesis in nemeses for one in nemesis.struck), key=lambda one: one.began)
+    struck = sorted((fault for nemesis in nemeses for fault in nemesis.struck), key=lambda fault: fault.began)
     finished = all(worker.read_all for worker in workers)
     # Clients that are still closing, or that the garbage collector destroys now, can hang this process too.
     with watched(bound_s):
@@ -124,7 +124,7 @@ def run(orders: Orders) -> Outcome:
         entries=scribe.entries,
         counts=dict(sorted(scribe.counts.items())),
         main_s=main_s,
-        faults={name: sum(one.name == name for one in struck) for name in orders.faults},
+        faults={name: sum(fault.name == name for fault in struck) for name in orders.faults},
         slowest_return_s=slowest_return(struck, scribe.acks),
         metrics=metrics,
         finished=finished,
@@ -255,10 +255,10 @@ BAD = re.compile(r"Traceback \(most recent call last\)|^\S+Z ERROR ", re.MULTILI
 def slowest_return(struck: Sequence[Struck], acks: Sequence[int]) -> float | None:
     """The longest time from a kill to the first ack after the broker was back, in seconds."""
     waits: list[Any] = []
-    for one in struck:
-        after = next((ack for ack in acks if ack > one.healed), None)
-        if one.name in KILLS and after is not None:
-            waits.append((after - one.began) / 1e9)
+    for fault in struck:
+        after = next((ack for ack in acks if ack > fault.healed), None)
+        if fault.name in KILLS and after is not None:
+            waits.append((after - fault.began) / 1e9)
     return max(waits, default=None)
 
 

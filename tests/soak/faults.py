@@ -142,7 +142,7 @@ class Nemesis:
     @property
     def rounds(self) -> int:
         """How often every fault was struck and healed."""
-        healed = Counter(one.name for one in self.struck if one.healed > one.began)
+        healed = Counter(fault.name for fault in self.struck if fault.healed > fault.began)
         return min((healed[name] for name in self.names), default=0)
 
     def run(self, stop: threading.Event) -> None:

@@ -109,7 +109,7 @@ class KafkaPython:
             except KafkaError as error:
                 sent.append(error)
         deadline = time.monotonic() + within_s
-        return [self._told(one, deadline) for one in sent]
+        return [self._told(result, deadline) for result in sent]
 
     def _told(self, sent: Any, deadline: float) -> Told:
         if isinstance(sent, KafkaError):

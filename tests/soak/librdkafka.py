@@ -148,14 +148,14 @@ class Librdkafka:
     def committed(self, places: Sequence[Key]) -> dict[Key, int | None]:
         def ask() -> list[TopicPartition]:
             found: list[TopicPartition] = self.consumer.committed(wanted, timeout=self.request_s)
-            for one in found:
-                if one.error is not None:
-                    raise KafkaException(one.error)
+            for message in found:
+                if message.error is not None:
+                    raise KafkaException(message.error)
             return found
 
         wanted = [TopicPartition(*place) for place in places]
         told = self._asked(lambda: self._insisted(ask))
-        return {Key(one.topic, one.partition): one.offset if one.offset >= 0 else None for one in told}
+        return {Key(offset.topic, offset.partition): offset.offset if offset.offset >= 0 else None for offset in told}
 
     def ends(self, places: Sequence[Key]) -> dict[Key, int]:
         found = {}

@@ -82,7 +82,7 @@ class Scribe:
             self.file.close()
 
     def _write(self, entry: dict[str, Any]) -> None:
-        line = json.dumps({name: said for name, said in entry.items() if said is not None})
+        line = json.dumps({name: value for name, value in entry.items() if value is not None})
         with self.lock:
             if self.file.closed:
                 return  # a thread that outlived its run: its operation stays unfinished

@@ -230,11 +230,11 @@ class Worker:
         self.scribe.invoke(self.process, "send", value)
         told = client.send(records, self.work.patience.delivery_s[-1] + 5)
         done = [
-            ["send", record.place.name, [one.offset, text_of(record)]]
-            for record, one in zip(records, told, strict=True)
+            ["send", record.place.name, [result.offset, text_of(record)]]
+            for record, result in zip(records, told, strict=True)
         ]
-        for record, one in zip(records, told, strict=True):
-            self.unseen.was_sent(record.place, one.offset)
+        for record, result in zip(records, told, strict=True):
+            self.unseen.was_sent(record.place, result.offset)
         self._complete(type_of(told), "send", done, error=error_of(told))
 
     def _record(self) -> Record:
@@ -267,7 +267,7 @@ class Worker:
         if self.subscribed:
             if ends:
                 more["offsets"] = self._committed(client, ends)
-            log = [self._entry(one) for one in client.rebalances()]
+            log = [self._entry(rebalance) for rebalance in client.rebalances()]
             more |= {"rebalance_log": log} if log else {}
         else:
             self.positions.update(ends)
@@ -346,10 +346,10 @@ def fields_of(record: Record) -> dict[str, Any]:
 
 def type_of(told: Sequence[Told]) -> str:
     """One type for several sends: ok or fail only if all were."""
-    types = {"info" if one == Told(None, None) else outcome(one.error) for one in told}
+    types = {"info" if result == Told(None, None) else outcome(result.error) for result in told}
     return types.pop() if len(types) == 1 else "info"
 
 
 def error_of(told: Sequence[Told]) -> str | None:
     """The first error; no word at all is an error too."""
-    return next((one.error or "no answer" for one in told if one.offset is None), None)
+    return next((result.error or "no answer" for result in told if result.offset is None), None)

@@ -342,9 +342,9 @@ def test_the_later_initial_states_of_the_large_configuration_are_reachable(recor
 def test_without_this_guard_of_the_cluster_something_breaks(module, action, text, config, breaks):
     parsed = parse_file(HOME / f"{module}.tla")
     guard = next(
-        one
-        for one in mutate.guards(spec_of(config, parsed))
-        if (one.operator.definition.name, one.text) == (action, text)
+        each_guard
+        for each_guard in mutate.guards(spec_of(config, parsed))
+        if (each_guard.operator.definition.name, each_guard.text) == (action, text)
     )
     result = bfs.check(spec_of(config, mutate.deleted(parsed, guard)), None)
 
@@ -364,12 +364,12 @@ def test_a_hand_over_loses_records_without_any_of_its_guards():
 
 
 def test_a_guard_of_kraft_is_needed_or_says_why_it_is_there():
-    found = [one for one in mutate.guards(spec_of("KRaft")) if not one.defensive]
+    found = [guard for guard in mutate.guards(spec_of("KRaft")) if not guard.defensive]
     bugs = {read_config(HOME / f"{config}.cfg").constants["Bug"] for config in PLANTED if config.startswith("KRaft/")}
-    planted = {one.text for one in found if bugs.intersection(mutate.PLANTED.findall(one.text))}
+    planted = {guard.text for guard in found if bugs.intersection(mutate.PLANTED.findall(guard.text))}
     listed = {(action, text) for module, action, text, _, _ in GUARDS if module == "KRaft"}
 
-    assert {(one.operator.definition.name, one.text) for one in found if one.text not in planted} == listed
+    assert {(guard.operator.definition.name, guard.text) for guard in found if guard.text not in planted} == listed
 
 
 @pytest.mark.parametrize(("sync", "leaders"), [(True, {1}), (False, {1, 2})])

@@ -45,7 +45,9 @@ def test_a_guard_is_needed_unless_it_is_marked_as_defensive():
 
     found = [bfs.check(Spec(mutate.deleted(module, guard), (HOME,), config), 3000).found for guard in guards]
 
-    assert [guard.text for guard, one in zip(guards, found, strict=True) if (one is None) != guard.defensive] == []
+    assert [
+        guard.text for guard, outcome in zip(guards, found, strict=True) if (outcome is None) != guard.defensive
+    ] == []
 
 
 def test_the_trace_module_accepts_a_run_and_stops_at_a_pass_that_changes_nothing(tmp_path):

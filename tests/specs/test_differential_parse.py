@@ -104,7 +104,12 @@ def own_structure(node):
         case ours.Lambda(params=params, body=body):
             return ("lambda", params, own(body))
         case ours.Let(definitions=definitions, body=body):
-            return ("let", tuple([one.name for one in definitions]), *[own(one.body) for one in definitions], own(body))
+            return (
+                "let",
+                tuple([definition.name for definition in definitions]),
+                *[own(definition.body) for definition in definitions],
+                own(body),
+            )
     raise AssertionError(node)
 
 
@@ -126,13 +131,13 @@ def named(node):
 def bounds_of(declarations):
     """`a, b \\in S` is there as two declarations of which the first has no set."""
     done, names = [], []
-    for one in declarations:
-        if kind(one) == "OperatorApplication" and one.operator == "\\in":
-            names.append(named(one.arguments[0]))
-            done.append(("in", tuple(names), other(one.arguments[1])))
+    for declaration in declarations:
+        if kind(declaration) == "OperatorApplication" and declaration.operator == "\\in":
+            names.append(named(declaration.arguments[0]))
+            done.append(("in", tuple(names), other(declaration.arguments[1])))
             names = []
         else:
-            names.append(named(one))
+            names.append(named(declaration))
     assert not names
     return done
 
@@ -188,14 +193,14 @@ def field_of(one):
 
 
 def cases(node):
-    arms = [(other(one.predicate), other(one.expression)) for one in node.cases]
+    arms = [(other(case.predicate), other(case.expression)) for case in node.cases]
     return ("case", *arms, other(node.other) if node.other is not None else None)
 
 
 def let(node):
-    found = [one for one in node.definitions if kind(one) != "RecursiveOperators"]
-    bodies = [function_body(one) for one in found]
-    return ("let", tuple([one.name for one in found]), *bodies, other(node.expression))
+    found = [definition for definition in node.definitions if kind(definition) != "RecursiveOperators"]
+    bodies = [function_body(definition) for definition in found]
+    return ("let", tuple([definition.name for definition in found]), *bodies, other(node.expression))
 
 
 def function_body(definition):
@@ -233,12 +238,13 @@ THEIRS = {
     "Except": lambda node: (
         "except",
         other(node.function),
-        *[(*map(step_of, one.item), other(one.expression)) for one in node.changes],
+        *[(*map(step_of, change.item), other(change.expression)) for change in node.changes],
     ),
     "Lambda": lambda node: ("lambda", tuple(map(named, node.parameters)), other(node.expression)),
     "Let": let,
     "VerticalList": lambda node: junction(
-        "and" if node.operator in ("/\\", "\\land", "AND", "and") else "or", [one.expression for one in node.arguments]
+        "and" if node.operator in ("/\\", "\\land", "AND", "and") else "or",
+        [argument.expression for argument in node.arguments],
     ),
     "SubscriptedAction": lambda node: ("temporal",),
     "Fairness": lambda node: ("temporal",),
@@ -258,7 +264,7 @@ def test_two_parsers_read_the_same_definitions(path):
         if kind(unit) == "OperatorDefinition" and kind(unit.definiens) not in ("Instance", "WithInstantiation")
     }
 
-    assert [name for name, _ in mine.extends] == [named(one) for one in yours.extendees or ()]
-    assert [one.name for one in mine.definitions] == list(definitions)
-    for one in mine.definitions:
-        assert own(one.body) == function_body(definitions[one.name]), one.name
+    assert [name for name, _ in mine.extends] == [named(extendee) for extendee in yours.extendees or ()]
+    assert [definition.name for definition in mine.definitions] == list(definitions)
+    for definition in mine.definitions:
+        assert own(definition.body) == function_body(definitions[definition.name]), definition.name

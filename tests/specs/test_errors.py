@@ -30,11 +30,11 @@ REFUSED = {
 }
 
 
-@pytest.mark.parametrize(("body", "said"), REFUSED.items(), ids=list(REFUSED))
-def test_a_mistake_is_refused_where_it_stands(spec_of, body, said):
+@pytest.mark.parametrize(("body", "error_text"), REFUSED.items(), ids=list(REFUSED))
+def test_a_mistake_is_refused_where_it_stands(spec_of, body, error_text):
     with pytest.raises(SpecError) as error:
         spec_of(body, ["x"]).evaluate("A", (0,))
-    assert str(error.value).removeprefix("Test.tla:").startswith(said)
+    assert str(error.value).removeprefix("Test.tla:").startswith(error_text)
 
 
 def test_a_standard_operator_needs_its_module(spec_of):
@@ -79,11 +79,11 @@ CONFIGS = {
 }
 
 
-@pytest.mark.parametrize(("text", "said"), CONFIGS.items(), ids=list(CONFIGS))
-def test_a_mistake_in_a_configuration_is_refused_with_its_line(text, said):
+@pytest.mark.parametrize(("text", "error_text"), CONFIGS.items(), ids=list(CONFIGS))
+def test_a_mistake_in_a_configuration_is_refused_with_its_line(text, error_text):
     with pytest.raises(SpecError) as error:
         parse_config(text, "X.cfg")
-    assert str(error.value).startswith(f"X.cfg:{said}")
+    assert str(error.value).startswith(f"X.cfg:{error_text}")
 
 
 def test_a_configuration_that_names_what_the_module_lacks_is_refused(spec_of):

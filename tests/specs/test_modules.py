@@ -77,16 +77,16 @@ def test_without_its_guards_something_breaks(visited):
     config, mutation = visited
     entries = [entry for entry in GUARDS if entry["config"] == config]
     listed = {(entry["action"], entry["guard"]): entry["breaks"] for entry in entries}
-    named = {(one.operator.definition.name, one.text): one for one in mutation.guards}
+    named = {(guard.operator.definition.name, guard.text): guard for guard in mutation.guards}
 
     assert {name: mutation.outcome(named[name]).found for name in listed} == listed
 
 
 @pytest.mark.parametrize("module", MODULES)
 def test_a_guard_is_needed_or_says_why_it_is_there(module):
-    listed = {(one["action"], one["guard"]) for one in GUARDS if one["module"] == module}
-    found = [one for one in guards(Spec.load(HOME / f"{module}.tla")) if one.operator.home.name == module]
-    named = {(one.operator.definition.name, one.text): one.defensive for one in found}
+    listed = {(guard["action"], guard["guard"]) for guard in GUARDS if guard["module"] == module}
+    found = [guard for guard in guards(Spec.load(HOME / f"{module}.tla")) if guard.operator.home.name == module]
+    named = {(guard.operator.definition.name, guard.text): guard.defensive for guard in found}
 
     assert {name for name, defensive in named.items() if not defensive} == listed
 

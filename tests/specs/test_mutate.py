@@ -98,7 +98,7 @@ def test_a_search_that_ends_at_its_limit_says_so(tmp_path):
     (tmp_path / "Guarded.tla").write_text(MODULE.replace("x \\in 0 .. 3", "x <= 3"))
     (tmp_path / "Guarded.cfg").write_text("INIT Init\nNEXT Next\nCONSTANT Fast = TRUE\nINVARIANT Within")
     mutation = Mutation(tmp_path / "Guarded.tla", [tmp_path / "Guarded.cfg"], 20)
-    said = {guard.text: str(mutation.outcome(guard)) for guard in mutation.guards}
+    outcome_texts = {guard.text: str(mutation.outcome(guard)) for guard in mutation.guards}
 
-    assert said["x > 0"].endswith("no counterexample; not searched to the end: Guarded.cfg")
-    assert said["y # 7"].endswith("changes nothing")
+    assert outcome_texts["x > 0"].endswith("no counterexample; not searched to the end: Guarded.cfg")
+    assert outcome_texts["y # 7"].endswith("changes nothing")

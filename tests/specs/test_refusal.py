@@ -95,6 +95,6 @@ def test_a_conjunct_without_a_value_says_so(spec_of):
 
 
 def test_a_refusal_reads_as_a_sentence_with_its_place(spec_of):
-    said = str(refused(spec_of, (3, {4}), (0, 1), (3, 1)))
+    refusal_text = str(refused(spec_of, (3, {4}), (0, 1), (3, 1)))
 
-    assert said.startswith(r"Test.tla:7:8: in Take(3, {4}), n \in s is false")
+    assert refusal_text.startswith(r"Test.tla:7:8: in Take(3, {4}), n \in s is false")

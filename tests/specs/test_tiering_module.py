@@ -48,7 +48,7 @@ def test_a_guard_is_needed_unless_it_is_marked_as_defensive():
 
     found = [bfs.check(Spec(mutate.deleted(module, guard), (HOME,), config), 7000).found for guard in needed]
 
-    assert [guard.text for guard, one in zip(needed, found, strict=True) if one is None] == []
+    assert [guard.text for guard, outcome in zip(needed, found, strict=True) if outcome is None] == []
 
 
 def test_the_trace_module_accepts_a_run_and_stops_at_a_decision_that_changes_nothing(tmp_path):

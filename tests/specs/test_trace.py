@@ -94,7 +94,7 @@ MISTAKES = {
 }
 
 
-@pytest.mark.parametrize(("text", "said"), MISTAKES.items(), ids=list(MISTAKES))
-def test_a_file_that_is_no_trace_is_refused_with_its_line(models, text, said):
-    with pytest.raises(TraceError, match=said):
+@pytest.mark.parametrize(("text", "error_text"), MISTAKES.items(), ids=list(MISTAKES))
+def test_a_file_that_is_no_trace_is_refused_with_its_line(models, text, error_text):
+    with pytest.raises(TraceError, match=error_text):
         validate(text.split("\n"), models)

@@ -87,7 +87,11 @@ def test_a_line_that_was_changed_is_refused_by_its_number(written, tmp_path):
 def test_sequence_numbers_that_go_round_are_written_so_that_tlc_can_count_on(tmp_path):
     plan, path = draw_plan("1", 4_000), tmp_path / "run.ndjson"
     late = {"first_sequence": (1 << 31) - 5}
-    clients = [attrs.evolve(one, options={**one.options, **late}) for one in plan.clients if one.kind == "idempotent"]
+    clients = [
+        attrs.evolve(client, options={**client.options, **late})
+        for client in plan.clients
+        if client.kind == "idempotent"
+    ]
     assert walked(attrs.evolve(plan, clients=tuple(clients)), "IdempotentProducer", path).code == OK
     lines = path.read_text().splitlines()
     _, modulus = json.loads(lines[0])["constants"]["Sequences"]
@@ -152,7 +156,7 @@ def cluster_trace(module):
     """The lines of a short run of three nodes, of which one is killed."""
     plan = draw_deaths("1", 5_000)
     options = {"down_ms": 300, "pending": False, "lag_us": 0, "mood": 0}
-    clients = tuple(attrs.evolve(one, gap_ms=1500) for one in plan.clients)
+    clients = tuple(attrs.evolve(client, gap_ms=1500) for client in plan.clients)
     faults = (FaultPlan(at_ms=3500, kind="kill", on="n1", options=options),)
     with TemporaryDirectory() as directory:
         path = Path(directory) / "run.ndjson"

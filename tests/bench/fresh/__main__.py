@@ -77,12 +77,12 @@ def _processor_s_of_children() -> float:
 
 
 def row(language: str, broker: str, trials: list[Trial]) -> str:
-    elapsed_s = [one.elapsed_s for one in trials]
+    elapsed_s = [timed_trial.elapsed_s for timed_trial in trials]
     cells = (
         f"{median(elapsed_s):.2f} ({min(elapsed_s):.2f} to {max(elapsed_s):.2f})",
-        f"{median(one.processor_s for one in trials):.2f}",
-        f"{1000 * median(one.tests_s[0] for one in trials):,.0f}",
-        f"{1000 * median(seconds for one in trials for seconds in one.tests_s[1:]):,.0f}",
+        f"{median(timed_trial.processor_s for timed_trial in trials):.2f}",
+        f"{1000 * median(timed_trial.tests_s[0] for timed_trial in trials):,.0f}",
+        f"{1000 * median(seconds for timed_trial in trials for seconds in timed_trial.tests_s[1:]):,.0f}",
     )
     return f"| {' | '.join((language, broker, *cells))} |"
 

@@ -149,7 +149,8 @@ def wide(old: str, partitions: int) -> None:
         before = gauge.cpu_s(pid), gauge.cpu_s(broker.pid)
         time.sleep(REST_S)
         own, target = (
-            100 * (gauge.cpu_s(one) - at) / REST_S for one, at in zip((pid, broker.pid), before, strict=True)
+            100 * (gauge.cpu_s(process_id) - at) / REST_S
+            for process_id, at in zip((pid, broker.pid), before, strict=True)
         )
         print(f"at rest: {own:.1f} % of a core, the target {target:.1f} %; {gauge.memory_mb(pid, 'VmHWM'):.0f} MB")
         print(lags_ms(old, new, "wide", partitions))

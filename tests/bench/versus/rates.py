@@ -207,7 +207,9 @@ def replicated(java: JavaClient, options: Namespace) -> str:
         for nodes in (1, 3):
             trials, _ = one_run(java, options, run, {f"1k, replicas: {nodes}": row}, nodes)
             add_medians(found, trials)
-    alone, three = ({side: [one.cpu_us for one in made] for side, made in each.items()} for each in found.values())
+    alone, three = (
+        {side: [result.cpu_us for result in made] for side, made in each.items()} for each in found.values()
+    )
     lines = [table(found, options.sides, {}), "", "processor time with three replicas / with one:"]
     lines += [f"{side} {ratio_with_range(three[side], alone[side])}" for side in options.sides]
     return "\n".join(lines)
@@ -227,5 +229,5 @@ def table(found: Results, names: list[str], limits: dict[str, str]) -> str:
 
 def _ratios(own: list[Trial], other: list[Trial]) -> str:
     rates = [mine.per_s / theirs.per_s for mine, theirs in zip(own, other, strict=True)]
-    times = ratio([one.cpu_us for one in own], [one.cpu_us for one in other])
+    times = ratio([result.cpu_us for result in own], [result.cpu_us for result in other])
     return f"{median(rates):.2f}, {min(rates):.2f} to {max(rates):.2f} ({share(times)})"

@@ -67,7 +67,7 @@ def uploads(broker: Running, settings: Mapping[str, str]) -> Iterator[float]:
     before = set(bucket.rglob("*")) if bucket else set()
 
     def uploaded() -> bool:
-        return not bucket or any(one.is_file() for one in set(bucket.rglob("*")) - before)
+        return not bucket or any(path.is_file() for path in set(bucket.rglob("*")) - before)
 
     with broker.topic(1, SMALL_SEGMENTS | tiered | dict(settings)) as topic, wire.connect(broker.address) as sock:
         yield from _feeding(sock, topic, uploaded)

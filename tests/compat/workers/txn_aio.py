@@ -52,7 +52,9 @@ class Transactor:
 
     async def poll(self, count):
         found = await self.consumer.getmany(timeout_ms=100, max_records=count)
-        return [[one.partition, one.offset, one.value.decode()] for some in found.values() for one in some]
+        return [
+            [message.partition, message.offset, message.value.decode()] for some in found.values() for message in some
+        ]
 
     async def leave(self):
         await self.consumer.stop()

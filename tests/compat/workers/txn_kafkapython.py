@@ -50,7 +50,9 @@ class Transactor:
         # A join that ends between two polls leaves kafka-python 3.0 without its assignment.
         found = self.consumer.poll(100 if self.consumer.assignment() else 2000, count)
         self.membership = self.consumer.group_metadata()
-        return [[one.partition, one.offset, one.value.decode()] for some in found.values() for one in some]
+        return [
+            [message.partition, message.offset, message.value.decode()] for some in found.values() for message in some
+        ]
 
     def leave(self):
         self.consumer.close()

@@ -43,9 +43,9 @@ class Transactor:
         self.consumer.subscribe([topic])
 
     def poll(self, count):
-        found = [one for one in self.consumer.consume(count, 0.1) if not one.error()]
+        found = [message for message in self.consumer.consume(count, 0.1) if not message.error()]
         self.membership = self.consumer.consumer_group_metadata()
-        return [[one.partition(), one.offset(), one.value().decode()] for one in found]
+        return [[message.partition(), message.offset(), message.value().decode()] for message in found]
 
     def leave(self):
         self.consumer.close()

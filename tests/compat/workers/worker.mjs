@@ -16,7 +16,7 @@ export async function serve (client) {
       answer = { ok: (await client[name](command)) ?? null }
     } catch (error) {
       console.error(error)
-      answer = { failed: said(error) }
+      answer = { failed: describe(error) }
     }
     if (!process.stdout.write(JSON.stringify(answer) + '\n')) await once(process.stdout, 'drain')
   }
@@ -24,8 +24,8 @@ export async function serve (client) {
 }
 
 // What an error and all those inside it say.
-function said (error) {
-  return [`${error.name}: ${error.message}`, ...(error.errors ?? [error.cause].filter(Boolean)).map(said)].join(' < ')
+function describe (error) {
+  return [`${error.name}: ${error.message}`, ...(error.errors ?? [error.cause].filter(Boolean)).map(describe)].join(' < ')
 }
 
 // Counts records until every partition has reached the end it had when the reading began.

@@ -36,7 +36,7 @@ def headers_of(record):
 
 def membership(session_ms, heartbeat_ms):
     """The properties of a group member: those of the command line, and the timing unless the broker decides it."""
-    given = dict(one.split("=", 1) for one in sys.argv[2:])
+    given = dict(argument.split("=", 1) for argument in sys.argv[2:])
     timing = {"session.timeout.ms": session_ms, "heartbeat.interval.ms": heartbeat_ms}
     return given if given.get("group.protocol") == "consumer" else timing | given
 

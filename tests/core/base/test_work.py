@@ -41,7 +41,10 @@ def wide(batches: list[tuple[int, bytes]], acks: int = -1) -> ProduceRequest:
 
 
 def results(response: Any) -> list[tuple[int, int]]:
-    return [(one.error_code, one.base_offset) for one in response.responses[0].partition_responses]
+    return [
+        (partition_response.error_code, partition_response.base_offset)
+        for partition_response in response.responses[0].partition_responses
+    ]
 
 
 def stepping(partitions: int = 1, limits: dict[str, int] | None = None, **settings: str) -> tuple[Lab, Client]:
@@ -114,8 +117,8 @@ def test_a_response_names_a_bounded_number_of_records() -> None:
     create(client, "t", cleanup_policy="compact")
     told = client.request(wide([(0, batch(*[b"v"] * 100, key=None))] * 30), 9).responses[0].partition_responses
 
-    assert {one.error_code for one in told} == {ErrorCode.INVALID_RECORD}
-    assert sum(len(one.record_errors) for one in told) == 1000
+    assert {result.error_code for result in told} == {ErrorCode.INVALID_RECORD}
+    assert sum(len(result.record_errors) for result in told) == 1000
 
 
 @pytest.mark.parametrize(

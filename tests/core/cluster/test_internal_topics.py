@@ -67,7 +67,7 @@ def test_the_broker_that_is_asked_decides_the_topics_that_it_creates(
 
     image = cluster.labs[1].node.broker.metadata.image
     made = [image.topics[name].partitions for name in (OFFSETS, STATE, "events")]
-    assert [(len(one), len(one[0].replicas)) for one in made] == shapes
+    assert [(len(topic), len(topic[0].replicas)) for topic in made] == shapes
     assert image.settings(TOPIC_RESOURCE, STATE)["min.insync.replicas"] == min_isr
     segment_bytes = image.settings(TOPIC_RESOURCE, OFFSETS)["segment.bytes"]
     assert segment_bytes == broker.get("offsets.topic.segment.bytes", "104857600")

@@ -99,7 +99,9 @@ def test_isr_changes_of_one_moment_are_sent_together(desk: Desk) -> None:
     assert desk.takes() == [0, 1]
     part = body.topics[0].partitions[1]
     assert (part.leader_epoch, part.partition_epoch) == (wanted.leader_epoch, wanted.partition_epoch)
-    assert [(one.broker_id, one.broker_epoch) for one in part.new_isr_with_epochs] == [(ME, desk.broker.epoch)]
+    assert [(replica.broker_id, replica.broker_epoch) for replica in part.new_isr_with_epochs] == [
+        (ME, desk.broker.epoch)
+    ]
 
 
 def test_what_is_wanted_meanwhile_waits_for_the_answer(desk: Desk) -> None:

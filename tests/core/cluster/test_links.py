@@ -303,12 +303,12 @@ def test_a_late_answer_ends_the_connection_and_all_that_waited_for_it() -> None:
 
     bench.sleep(1000)
 
-    assert [one.ends for one in (slow, quick, waiting)] == [
+    assert [call.ends for call in (slow, quick, waiting)] == [
         [RequestFailure.DISCONNECTED],
         [RequestFailure.TIMED_OUT],
         [RequestFailure.UNREACHABLE],
     ]
-    assert [one.ends[0].may_have_arrived for one in (slow, quick, waiting)] == [True, True, False]
+    assert [call.ends[0].may_have_arrived for call in (slow, quick, waiting)] == [True, True, False]
     assert not bench.peers[conn].open
     bench.do("closed", conn)
     assert "another node did not answer in time" in bench.notes
@@ -325,7 +325,7 @@ def test_a_request_that_was_never_sent_ends_alone_when_its_time_is_over() -> Non
     behind = bench.ask(timeout_ms=10)
     bench.sleep(10)
     assert behind.ends == [RequestFailure.QUEUE_FULL]
-    assert bench.peers[conn].open and not any(one.ends for one in sent)
+    assert bench.peers[conn].open and not any(call.ends for call in sent)
 
 
 def test_at_most_so_many_requests_are_in_flight_and_so_many_wait() -> None:
@@ -335,17 +335,17 @@ def test_at_most_so_many_requests_are_in_flight_and_so_many_wait() -> None:
     more = [bench.ask() for _ in range(5)]
     assert len(bench.peers[conn].requests) == 2
     bench.sleep(0)
-    assert [one.ends for one in more] == [[], [], [], [], [RequestFailure.QUEUE_FULL]]
+    assert [call.ends for call in more] == [[], [], [], [], [RequestFailure.QUEUE_FULL]]
     for _ in range(5):
         bench.answer(conn)
-    assert all(len(one.ends) == 1 for one in (first, *more))
+    assert all(len(call.ends) == 1 for call in (first, *more))
 
 
 def test_only_so_many_lanes_are_opened() -> None:
     bench = Bench()
     asked = [bench.ask(port=port) for port in range(5)]
     bench.sleep(0)
-    assert [one.ends for one in asked] == [[], [], [], [], [RequestFailure.QUEUE_FULL]]
+    assert [call.ends for call in asked] == [[], [], [], [], [RequestFailure.QUEUE_FULL]]
     assert "too many lanes to other nodes" in bench.notes
 
 
@@ -359,7 +359,7 @@ def test_a_refused_connection_is_retried_after_growing_pauses_and_requests_fail_
         while len(bench.peers) == dials:
             refused.append(bench.ask())
             bench.sleep(1)
-        assert all(one.ends == [RequestFailure.UNREACHABLE] for one in refused[:-1])
+        assert all(call.ends == [RequestFailure.UNREACHABLE] for call in refused[:-1])
         pauses.append((bench.mono - since) // MS)
     assert first.ends == [RequestFailure.UNREACHABLE]
     for pause, meant in zip(pauses, [50, 100, 200, 400, 500, 500, 500], strict=True):
@@ -448,7 +448,7 @@ def test_an_answer_to_another_request_ends_the_connection() -> None:
     conn = bench.connect()
     bench.peers[conn].requests.popleft()
     bench.answer(conn)
-    assert [one.ends for one in asked] == [[RequestFailure.MALFORMED_RESPONSE], [RequestFailure.DISCONNECTED]]
+    assert [call.ends for call in asked] == [[RequestFailure.MALFORMED_RESPONSE], [RequestFailure.DISCONNECTED]]
     assert "another node sent a response that cannot be decoded" in bench.notes
 
 

@@ -50,8 +50,8 @@ def test_many_requests_that_wait_for_one_block_all_get_different_ids() -> None:
     lab, client = booted()
     clients = [lab.connect() for _ in range(5)]
     lab.hold = lambda effect: isinstance(effect, ef.Sync)
-    for one in clients:
-        one.send(REQUEST, 5)
+    for each_client in clients:
+        each_client.send(REQUEST, 5)
     assert sum(client.responses_waiting() for client in clients) == 0
     lab.hold = lambda effect: False
     lab.release()
@@ -69,7 +69,7 @@ def test_all_waiting_requests_are_refused_on_a_full_disk_and_can_be_retried() ->
     lab.hold = lambda effect: False
     assert isinstance(held, ev.Done)
     lab.feed(ev.Failed(held.then, "ENOSPC"))
-    assert all(one.take().error_code for one in (client, other))
+    assert all(each_client.take().error_code for each_client in (client, other))
     assert init_producer(client) >= 0
 
 

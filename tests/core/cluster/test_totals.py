@@ -11,7 +11,7 @@ def test_each_total_has_its_use_and_the_bound_that_is_in_force() -> None:
     )
     p.write(b"a")
     broker = lab.node.broker
-    found = {one.setting: one for one in (*of_cluster(broker.metadata.image, broker.limits), *of_broker(broker))}
+    found = {total.setting: total for total in (*of_cluster(broker.metadata.image, broker.limits), *of_broker(broker))}
     assert found["limits.partitions"][1:] == (3, 200_000)
     assert (found["limits.acls"][1:], found["max.connections"][1:]) == ((0, 7), (2, 9))
-    assert [name for name, one in found.items() if one.nearly_full] == ["limits.open.transactions.bytes"]
+    assert [name for name, total in found.items() if total.nearly_full] == ["limits.open.transactions.bytes"]

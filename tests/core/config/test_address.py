@@ -53,7 +53,7 @@ def test_any_text_is_refused_or_read_back_from_its_own_spelling():
     texts = ["".join(rng.choices([*"::[]a. /%", "1", "9092", "9" * 5000], k=rng.randrange(8))) for _ in range(5000)]
     found = [one for text in texts for port in (None, 1) if (one := parse_address(text, port))]
     assert len(found) > 300
-    assert all(isinstance(one, Address) and parse_address(str(one)) == one for one in found)
+    assert all(isinstance(address, Address) and parse_address(str(address)) == address for address in found)
 
 
 @pytest.mark.parametrize("host", ["${HOST_IP}", "$(POD_IP)", "<your-host>", "{{host}}", "*", '"kafka"', "käfka"])

@@ -176,4 +176,6 @@ def test_a_node_with_one_role_ignores_the_advertised_listener_of_the_other(role:
         "controller.quorum.voters": "0@h:2",
     }
     config = parse_broker(shared | {"process.roles": role, "node.id": node, "listeners": f"{own}://:3"})
-    assert [one.name for one in (*config.advertised_listeners, *config.advertised_controller_listeners)] == [own]
+    assert [listener.name for listener in (*config.advertised_listeners, *config.advertised_controller_listeners)] == [
+        own
+    ]

@@ -39,7 +39,7 @@ def test_a_certificate_names_the_principal_and_one_without_a_rule_is_refused():
     lab = Lab(config={"listeners": "SSL://:9092", "ssl.principal.mapping.rules": "RULE:CN=(.*)/$1/L"}).boot()
     lab.feed(*(ev.Opened(n, ADDRESS, ADDRESS, subject) for n, subject in enumerate(("CN=Alice", None, "O=x"), 1)))
     lab.feed(ev.Opened(4, ADDRESS, ("127.0.0.1", 1)))
-    assert [one.principal for one in lab.node.broker.sessions.values()] == ["User:alice", "User:ANONYMOUS"]
+    assert [session.principal for session in lab.node.broker.sessions.values()] == ["User:alice", "User:ANONYMOUS"]
 
 
 def test_nonces_come_from_the_secret_and_not_from_the_random_stream():

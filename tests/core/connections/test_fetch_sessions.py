@@ -114,7 +114,7 @@ class Leader:
         self.listeners.append(listener)
 
     def unlisten(self, listener: object) -> None:
-        self.listeners = [one for one in self.listeners if one is not listener]
+        self.listeners = [endpoint for endpoint in self.listeners if endpoint is not listener]
 
 
 class Fetch:

@@ -39,7 +39,7 @@ def answer_to(lab, mechanism, message):
 @pytest.mark.parametrize("mechanism", MECHANISMS)
 def test_a_client_that_has_logged_in_is_served_as_its_user(mechanism):
     client = guarded().connect()
-    assert {0, 17, 36} <= {one.api_key for one in client.request(HELLO, 3).api_keys}
+    assert {0, 17, 36} <= {api.api_key for api in client.request(HELLO, 3).api_keys}
     log_in(client, mechanism)
     client.lab.sleep(60_000)
     assert (principal(client), is_served(client)) == ("User:alice", True)

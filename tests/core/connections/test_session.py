@@ -23,8 +23,8 @@ def call(of: Session, number: int, size: int = 10) -> Call:
 
 def begun(of: Session, count: int, out: Out, size: int = 10) -> list[Call]:
     calls = [call(of, number, size) for number in range(count)]
-    for one in calls:
-        of.begin(one, out)
+    for outgoing in calls:
+        of.begin(outgoing, out)
     return calls
 
 

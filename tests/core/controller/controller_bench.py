@@ -89,8 +89,8 @@ class Cluster:
             "leader_epoch": state.leader_epoch,
             "partition_epoch": state.partition_epoch,
             "new_isr_with_epochs": tuple(
-                BrokerState(broker_id=one, broker_epoch=brokers[NodeId(one)].epoch if one in brokers else 1)
-                for one in isr
+                BrokerState(broker_id=node_id, broker_epoch=brokers[NodeId(node_id)].epoch if node_id in brokers else 1)
+                for node_id in isr
             ),
         }
         request = AlterPartitionRequest(
@@ -133,13 +133,13 @@ def check_sound(image: Image) -> None:
     live = image.live_brokers()
     holds: dict[int, int] = {}
     leads: dict[int, int] = {}
-    for topic, number, one in image.partitions():
-        where = (topic.name, number, one, live)
-        assert one.leader == NO_LEADER or one.leader in one.isr, where
-        assert all(node in live and node in one.replicas for node in one.isr), where
-        assert all(node not in one.isr and node in one.replicas for node in one.elr), where
-        leads[one.replicas[0]] = leads.get(one.replicas[0], 0) + 1
-        for node in one.replicas:
+    for topic, number, partition in image.partitions():
+        where = (topic.name, number, partition, live)
+        assert partition.leader == NO_LEADER or partition.leader in partition.isr, where
+        assert all(node in live and node in partition.replicas for node in partition.isr), where
+        assert all(node not in partition.isr and node in partition.replicas for node in partition.elr), where
+        leads[partition.replicas[0]] = leads.get(partition.replicas[0], 0) + 1
+        for node in partition.replicas:
             holds[node] = holds.get(node, 0) + 1
     assert (image.replica_counts, image.preferred_leader_counts) == (holds, leads)
     assert image.partition_count == sum(len(topic.partitions) for topic in image.topics.values())

@@ -111,23 +111,23 @@ class World:
     def _deeds(self) -> Iterator[tuple[str, Deed]]:
         now = self.part(0)
         brokers = self.cluster.image.brokers
-        for one in self.replicas:
-            fenced = brokers[NodeId(one.node)].fenced
-            if one.stopped:
-                yield "start", lambda one=one: self.start(one)
+        for replica in self.replicas:
+            fenced = brokers[NodeId(replica.node)].fenced
+            if replica.stopped:
+                yield "start", lambda one=replica: self.start(one)
             else:
-                yield "die", lambda one=one: self.die(one, 0)
-                if self.durability != "sync" and one.log:
-                    yield "lose", lambda one=one: self.die(one, 1)
-                yield "stop", lambda one=one: self.stop(one)
-                if one.seen != now:
-                    yield "learn", lambda one=one: self.learn(one, now)
+                yield "die", lambda one=replica: self.die(one, 0)
+                if self.durability != "sync" and replica.log:
+                    yield "lose", lambda one=replica: self.die(one, 1)
+                yield "stop", lambda one=replica: self.stop(one)
+                if replica.seen != now:
+                    yield "learn", lambda one=replica: self.learn(one, now)
                 if fenced:
-                    yield "beat", lambda one=one: self.decide("heartbeat", self.cluster.beat, one.node)
+                    yield "beat", lambda one=replica: self.decide("heartbeat", self.cluster.beat, one.node)
             if not fenced:
-                yield "fence", lambda one=one: self.decide("fence", self.cluster.fence, one.node)
-            if one.leads:
-                yield from self._deeds_of_leader(one)
+                yield "fence", lambda one=replica: self.decide("fence", self.cluster.fence, one.node)
+            if replica.leads:
+                yield from self._deeds_of_leader(replica)
         for letter in self.mail:
             yield "deliver", lambda letter=letter: self.deliver(*letter)
         yield "balance", lambda: self.decide("balance", lambda: self.commit(self.controller.balance_leaders()))
@@ -146,7 +146,10 @@ class World:
                 yield "fetch", lambda other=other: self.fetch(other, leader)
             end, _ = leader.fetched.get(other.node, (-1, 0))
             if other.node in seen.isr and not leader.asked:
-                yield "shrink", lambda other=other: self.ask(leader, [one for one in seen.isr if one != other.node])
+                yield (
+                    "shrink",
+                    lambda other=other: self.ask(leader, [node_id for node_id in seen.isr if node_id != other.node]),
+                )
             elif other.node in seen.replicas and not leader.asked and end >= max(len(self.told), leader.start):
                 yield "expand", lambda other=other: self.ask(leader, [*seen.isr, other.node])
 
@@ -230,8 +233,10 @@ class World:
         if not leader.leads or seen is None or len(seen.isr) < LEAST:
             return
         asked = () if leader.asked is None else wanted_of(leader.asked).new_isr_with_epochs
-        others = [one for one in (*seen.isr, *[one.broker_id for one in asked]) if one != leader.node]
-        high = min([len(leader.log), *(leader.fetched.get(one, (0, 0))[0] for one in others)])
+        others = [
+            node_id for node_id in (*seen.isr, *[replica.broker_id for replica in asked]) if node_id != leader.node
+        ]
+        high = min([len(leader.log), *(leader.fetched.get(node_id, (0, 0))[0] for node_id in others)])
         if high > len(self.told):
             if leader.log[: len(self.told)] != self.told:
                 raise InvariantBroken("ToldStable", told=self.told, log=leader.log)
@@ -243,9 +248,10 @@ class World:
         assert seen is not None
         states = tuple(
             BrokerState(
-                broker_id=one, broker_epoch=leader.epoch if one == leader.node else leader.fetched.get(one, (0, -1))[1]
+                broker_id=node_id,
+                broker_epoch=leader.epoch if node_id == leader.node else leader.fetched.get(node_id, (0, -1))[1],
             )
-            for one in isr
+            for node_id in isr
         )
         wanted = AlterPartitionRequestPartitionData(
             partition_index=0,
@@ -267,9 +273,9 @@ class World:
         except Refused:
             return
         now = self.part(0)
-        for one in now.isr:
-            if not self.replicas[one].stopped:
-                self.died.pop(one, None)
+        for node_id in now.isr:
+            if not self.replicas[node_id].stopped:
+                self.died.pop(node_id, None)
         if leader.leads and leader.asked is request and now.leader_epoch == wanted_of(request).leader_epoch:
             # In another epoch it waits for the metadata, and meanwhile for those it has asked for, too.
             leader.seen, leader.asked = now, None
@@ -282,12 +288,12 @@ class World:
         facts = {"after": after_what, "before": before, "now": now}
         if now.leader != -1 and now.leader not in now.isr:
             raise InvariantBroken("LeaderInIsr", **facts)
-        if any(one in now.elr for one in now.isr):
+        if any(node_id in now.elr for node_id in now.isr):
             raise InvariantBroken("IsrElrDisjoint", **facts)
         if now.elr and len(now.isr) >= LEAST:
             raise InvariantBroken("ElrOnlyBelowMinIsr", **facts)
         live = image.live_brokers()
-        if any(one not in live for one in now.isr):
+        if any(node_id not in live for node_id in now.isr):
             raise InvariantBroken("FencedNotInIsr", live=live, **facts)
         if now.leader_epoch < before.leader_epoch or now.partition_epoch < before.partition_epoch:
             raise InvariantBroken("EpochMonotone", **facts)
@@ -312,10 +318,10 @@ class World:
     def check_candidates(self, facts: dict[str, Any]) -> None:
         """Every replica that may be elected has everything that clients were told."""
         now = self.part(0)
-        for one in (*now.isr, *now.elr):
-            replica = self.replicas[one]
+        for node_id in (*now.isr, *now.elr):
+            replica = self.replicas[node_id]
             if not replica.stopped and replica.log[: len(self.told)] != self.told:
-                raise InvariantBroken("CandidateCompleteness", broker=one, log=replica.log, told=self.told, **facts)
+                raise InvariantBroken("CandidateCompleteness", broker=node_id, log=replica.log, told=self.told, **facts)
 
     def check_twin(self) -> None:
         """The image equals what the log says, and a controller makes the same decision on either."""

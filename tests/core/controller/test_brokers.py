@@ -121,7 +121,7 @@ def test_a_node_of_its_own_is_back_with_one_decision(cluster: Any) -> None:
     part = cluster.topic([0], [0])
     before = len(cluster.log)
     epoch = cluster.join(0)
-    assert [type(one).__name__ for one in cluster.log[before:]] == ["PartitionChangeRecord"] * 2 + [
+    assert [type(record).__name__ for record in cluster.log[before:]] == ["PartitionChangeRecord"] * 2 + [
         "RegisterBrokerRecord"
     ]
     assert (part(1).leader, part(1).leader_epoch, part(1).partition_epoch, part(1).isr) == (0, 1, 1, (0,))

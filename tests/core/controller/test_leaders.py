@@ -20,7 +20,9 @@ def three(cluster_of: Callable[..., Any]) -> Any:
 
 def elect(cluster: Any, kind: int, *wanted: tuple[str, int] | None) -> Any:
     """Ask for elections, of all partitions if there are none; what came of each."""
-    topics = tuple(TopicPartitions(topic=one[0], partitions=(one[1],)) for one in wanted if one is not None)
+    topics = tuple(
+        TopicPartitions(topic=partition[0], partitions=(partition[1],)) for partition in wanted if partition is not None
+    )
     request = ElectLeadersRequest(election_type=kind, topic_partitions=topics if wanted else None)
     results = cluster.commit(cluster.controller.elect_leaders(request)).replica_election_results
     return [

@@ -95,12 +95,14 @@ def partitions(draw: st.DrawFn) -> PartitionImage:
     """Any partition that the rules allow."""
     replicas = draw(NODES.filter(bool))
     roles = [draw(st.sampled_from(["isr", "elr", "out"])) for _ in replicas]
-    isr = tuple([one for one, role in zip(replicas, roles, strict=True) if role == "isr"])
-    elr = tuple([one for one, role in zip(replicas, roles, strict=True) if role == "elr"])
+    isr = tuple([node_id for node_id, role in zip(replicas, roles, strict=True) if role == "isr"])
+    elr = tuple([node_id for node_id, role in zip(replicas, roles, strict=True) if role == "elr"])
     leader = draw(st.sampled_from([-1, *isr]))
     last = (draw(st.sampled_from(replicas)),) if leader == -1 and draw(st.booleans()) else ()
-    removing = draw(NODES.map(lambda ids: tuple([one for one in ids if one in replicas])))
-    adding = draw(NODES.map(lambda ids: tuple([one for one in ids if one in replicas and one not in removing])))
+    removing = draw(NODES.map(lambda ids: tuple([node_id for node_id in ids if node_id in replicas])))
+    adding = draw(
+        NODES.map(lambda ids: tuple([node_id for node_id in ids if node_id in replicas and node_id not in removing]))
+    )
     return PartitionImage(replicas, isr, NodeId(leader), 5, 9, removing, adding, elr, last, draw(st.booleans()))
 
 
@@ -122,13 +124,13 @@ def test_the_rules_hold_whatever_is_wanted(
     least: int,
     lost: int | None,
 ) -> None:
-    isr = tuple([one for one in isr if one in replicas])
+    isr = tuple([node_id for node_id in isr if node_id in replicas])
     new = settle(old, live, election, lost, least, isr=isr, replicas=replicas)
     if new.leader != -1:
         assert new.leader in new.isr
         assert new.leader in live
         assert new.last_known_elr == ()
-    assert not [one for one in new.isr if one in new.elr]
+    assert not [node_id for node_id in new.isr if node_id in new.elr]
     assert {*new.isr, *new.elr, *new.last_known_elr} <= {*new.replicas}
     assert len(new.isr) < min(least, len(new.replicas)) or new.elr == ()
     assert lost is None or lost not in new.elr
@@ -144,7 +146,7 @@ def test_the_rules_hold_whatever_is_wanted(
 def test_the_record_makes_the_partition_that_was_decided(
     election: ElectionKind, old: PartitionImage, isr: Sequence[int], live: Sequence[int]
 ) -> None:
-    new = settle(old, live, election, isr=tuple([one for one in isr if one in old.replicas]))
+    new = settle(old, live, election, isr=tuple([node_id for node_id in isr if node_id in old.replicas]))
     assert partition_after(old, _difference(ID, 0, old, new)) == new._replace(partition_epoch=10)
 
 

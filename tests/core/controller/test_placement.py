@@ -36,8 +36,8 @@ def hold(image: Image, placed: list[PartitionImage], topic: int) -> None:
     """The image takes a new topic in."""
     topic_id = topic.to_bytes(16, "big")
     image.apply(TopicRecord(name=f"t{topic}", topic_id=topic_id))
-    for number, one in enumerate(placed):
-        image.apply(partition_record(topic_id, number, one))
+    for number, assignment in enumerate(placed):
+        image.apply(partition_record(topic_id, number, assignment))
 
 
 RACKS = st.lists(st.sampled_from([None, "a", "b", "c"]), min_size=1, max_size=6).map(tuple)
@@ -51,22 +51,22 @@ def test_replicas_are_different_brokers_on_all_racks_and_the_leader_is_up(
     factor = data.draw(st.integers(1, len(live) + len(fenced)))
     placed = Placer(image, data.draw(st.randoms(use_true_random=False))).place(count, factor)
     assert len(placed) == count
-    for one in placed:
-        assert len(dict.fromkeys(one.replicas)) == factor
-        assert one.leader == one.isr[0] == one.replicas[0]
-        assert not any(image.brokers[node].fenced for node in one.isr)
-        racks = [image.brokers[node].rack for node in one.replicas]
+    for partition in placed:
+        assert len(dict.fromkeys(partition.replicas)) == factor
+        assert partition.leader == partition.isr[0] == partition.replicas[0]
+        assert not any(image.brokers[node].fenced for node in partition.isr)
+        racks = [image.brokers[node].rack for node in partition.replicas]
         assert len(dict.fromkeys(racks)) == min(factor, len(dict.fromkeys((*live, *fenced))))
-    assert spread([one.leader for one in placed], len(live)) <= 1
+    assert spread([topic_partition.leader for topic_partition in placed], len(live)) <= 1
 
 
 @pytest.mark.parametrize("racks", [(None,) * 5, ("a", "a", "b", "b", "c", "c")])
 def test_a_topic_is_spread_evenly_and_so_is_what_a_broker_leaves_behind(racks: tuple[str | None, ...]) -> None:
     among = len(racks)
     placed = Placer(up(*racks), Random(1)).place(among * 40, 3)
-    assert spread([one.leader for one in placed], among) == 0
-    assert spread([node for one in placed for node in one.replicas], among) <= 2
-    heirs = [one.replicas[1] for one in placed if one.leader == 0]
+    assert spread([partition.leader for partition in placed], among) == 0
+    assert spread([node for partition in placed for node in partition.replicas], among) <= 2
+    heirs = [partition.replicas[1] for partition in placed if partition.leader == 0]
     assert max(heirs.count(node) for node in heirs) < len(heirs) // 2
 
 
@@ -93,7 +93,7 @@ def test_new_partitions_go_where_the_topic_is_not_yet() -> None:
     for seed in range(20):
         first = Placer(image, Random(seed)).place(1, 1)
         more = Placer(image, Random(seed + 100)).place(2, 1, first)
-        assert sorted(one.leader for one in (*first, *more)) == [0, 1, 2]
+        assert sorted(partition.leader for partition in (*first, *more)) == [0, 1, 2]
 
 
 @pytest.mark.parametrize(
@@ -157,8 +157,8 @@ def test_no_machine_has_two_replicas_of_a_partition(places: list[tuple[int | Non
     placer = Placer(on_machines(places), Random(0))
     for factor in range(1, len(set(machines)) + 1):
         placed = placer.place(12, factor)
-        assert all(len({machines[node] for node in one.replicas}) == factor for one in placed)
-        assert spread([one.leader for one in placed], len(places)) <= 1
+        assert all(len({machines[node] for node in partition.replicas}) == factor for partition in placed)
+        assert spread([partition.leader for partition in placed], len(places)) <= 1
     with pytest.raises(Refused) as refused:
         placer.place(1, len(set(machines)) + 1)
     assert refused.value.code is ErrorCode.INVALID_REPLICATION_FACTOR

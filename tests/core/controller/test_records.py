@@ -79,7 +79,7 @@ def test_a_record_comes_back_as_it_was(record: r.MetadataRecord) -> None:
 
 
 def test_every_record_has_an_example() -> None:
-    assert {type(one) for one in EXAMPLES} == {cls for cls, _ in r._TYPES.values()}
+    assert {type(record) for record in EXAMPLES} == {cls for cls, _ in r._TYPES.values()}
 
 
 def test_the_bytes_are_those_of_kafka() -> None:

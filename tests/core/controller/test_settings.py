@@ -49,7 +49,7 @@ def replacement(kind: int, name: str, **values: str | None) -> Any:
     return REPLACEMENT(
         resource_type=kind,
         resource_name=name,
-        configs=tuple(ALTERABLE(name=key.replace("_", "."), value=one) for key, one in values.items()),
+        configs=tuple(ALTERABLE(name=key.replace("_", "."), value=value) for key, value in values.items()),
     )
 
 
@@ -62,7 +62,7 @@ def cluster(cluster_of: Callable[..., Any]) -> Any:
 
 def changed(cluster: Any, *resources: Any, validate_only: bool = False) -> list[tuple[ErrorCode, str | None]]:
     reply = cluster.commit(cluster.controller.incremental_alter_configs(resources, validate_only))
-    return [(one.error_code, one.error_message) for one in reply]
+    return [(result.error_code, result.error_message) for result in reply]
 
 
 def codes(cluster: Any, *resources: Any) -> list[ErrorCode]:
@@ -398,7 +398,9 @@ def test_values_that_the_last_release_cannot_read_wait_for_the_upgrade(cluster: 
 @pytest.mark.parametrize(("kind", "name"), [(TOPIC_TYPE, "t"), (BROKER_TYPE, "0")])
 def test_a_tool_can_write_back_all_that_it_read(cluster: Any, reached: int, kind: int, name: str) -> None:
     cluster.image.features[level.FEATURE] = reached
-    entries = [one for one in shown(cluster, kind, name).values() if not one.read_only and one.value is not None]
+    entries = [
+        config for config in shown(cluster, kind, name).values() if not config.read_only and config.value is not None
+    ]
     operations = [
         op(entry.name, entry.value)
         for entry in entries

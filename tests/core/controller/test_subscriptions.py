@@ -36,8 +36,8 @@ def test_a_subscription_is_listed_and_described_after_a_restart_until_its_last_s
     ("name", "settings", "code"),
     [
         ("", {"metrics": "*"}, 42),
-        *(("s", one, 42) for one in ({"other": "1"}, {"interval.ms": "99"}, {"metrics": "x" * 9000})),
-        *(("s", {"match": one}, 40) for one in ("client_id", "user=a", "client_id=(", r"client_id=(a)\1")),
+        *(("s", configs, 42) for configs in ({"other": "1"}, {"interval.ms": "99"}, {"metrics": "x" * 9000})),
+        *(("s", {"match": pattern}, 40) for pattern in ("client_id", "user=a", "client_id=(", r"client_id=(a)\1")),
     ],
 )
 def test_an_invalid_subscription_is_refused(name, settings, code):

@@ -33,7 +33,8 @@ def topic(name: str = "t", partitions: int = -1, factor: int = -1, **configs: st
 def assignment(*replicas: tuple[int, ...], name: str = "t") -> CreatableTopic:
     made = topic(name)
     made.assignments = tuple(
-        CreatableReplicaAssignment(partition_index=number, broker_ids=one) for number, one in enumerate(replicas)
+        CreatableReplicaAssignment(partition_index=number, broker_ids=assigned)
+        for number, assigned in enumerate(replicas)
     )
     return made
 
@@ -153,7 +154,7 @@ def test_the_offsets_topic_is_compacted_durable_and_has_settings_of_its_own(clus
 
 
 def deleted(cluster: Any, *wanted: DeleteTopicState) -> list[ErrorCode]:
-    return [ErrorCode(one.error_code) for one in cluster.commit(cluster.controller.delete_topics(wanted))]
+    return [ErrorCode(result.error_code) for result in cluster.commit(cluster.controller.delete_topics(wanted))]
 
 
 def test_a_topic_is_deleted_by_name_or_by_id(cluster: Any) -> None:
@@ -191,7 +192,8 @@ def test_a_name_that_was_deleted_comes_back_with_another_id(cluster: Any) -> Non
 
 def more(cluster: Any, *wanted: CreatePartitionsTopic, validate_only: bool = False) -> list[ErrorCode]:
     return [
-        ErrorCode(one.error_code) for one in cluster.commit(cluster.controller.create_partitions(wanted, validate_only))
+        ErrorCode(result.error_code)
+        for result in cluster.commit(cluster.controller.create_partitions(wanted, validate_only))
     ]
 
 

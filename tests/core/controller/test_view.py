@@ -79,4 +79,4 @@ def test_the_specifications_allow_whatever_is_decided(durability: str) -> None:
         decisions |= world.decisions
 
     taken = ("Register", "Fence", "Unfence", "Leave", "Go", "AlterIsr", "Elect", "Reassign", "Cancel")
-    assert [one for one in taken if f"spec Controller.{one}" not in decisions] == []
+    assert [decision for decision in taken if f"spec Controller.{decision}" not in decisions] == []

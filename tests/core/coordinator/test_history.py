@@ -33,7 +33,7 @@ def bench(cleans: bool = True, **limits: int) -> tuple[Lab, Client, Log]:
 def survives_a_restart(lab: Lab) -> bool:
     again = Lab(files=lab.files, config=CONFIG, limits=lab.node.limits).boot()
     again.sleep(1_000)
-    before, after = [restated(GROUPS.of(one.node.broker).hosts[0].shard.ledger) for one in (lab, again)]
+    before, after = [restated(GROUPS.of(each_lab.node.broker).hosts[0].shard.ledger) for each_lab in (lab, again)]
     return before == after
 
 

@@ -292,7 +292,7 @@ def test_a_replaced_shard_does_not_wait_for_the_garbage_collector() -> None:
     coordinator, leader = GROUPS.of(lab.node.broker), host(lab).leader
 
     def hosts() -> int:
-        return sum(isinstance(one, ShardHost) for one in gc.get_objects())
+        return sum(isinstance(python_object, ShardHost) for python_object in gc.get_objects())
 
     gc.collect()
     gc.disable()

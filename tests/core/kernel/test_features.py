@@ -55,7 +55,11 @@ def test_each_node_has_one_state_of_a_feature_from_its_first_use_on():
     assert TRANSACTIONS.if_loaded(other) is None
 
 
-@pytest.mark.parametrize("feature", [one for one in INSTALLED if one.name != "audit"], ids=lambda feature: feature.name)
+@pytest.mark.parametrize(
+    "feature",
+    [installed_feature for installed_feature in INSTALLED if installed_feature.name != "audit"],
+    ids=lambda feature: feature.name,
+)
 def test_the_key_of_a_package_finds_the_state_that_its_feature_loads(feature):
     key = getattr(import_module(f"odradek.core.features.{feature.name}.key"), feature.name.upper())
     broker = booted()[0].node.broker

@@ -14,7 +14,7 @@ def test_if_no_record_follows_the_fetch_waits_and_then_moves_the_position() -> N
     topic.client.send(fetching("t", (0, 0), wait_ms=500), 12)
     assert not topic.wait(499).client.responses_waiting()
     data = fetched(topic.wait(1).client.take())
-    assert [(one.count, one.next_offset) for _, one in scan(bytes(data.records))] == [(0, 2)]
+    assert [(header.count, header.next_offset) for _, header in scan(bytes(data.records))] == [(0, 2)]
 
 
 def test_a_lookup_by_time_finds_records_that_are_left() -> None:

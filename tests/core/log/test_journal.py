@@ -88,7 +88,7 @@ def test_the_name_tells_number_and_salt() -> None:
 def numbered(*durables: int) -> list[bytes]:
     """Frames 1, 2, …, each of which names one of these as durable."""
     made = (journal.frame(9, number, ENTRIES, durable) for number, durable in enumerate(durables, 1))
-    return [b"".join(one.chunks) for one in made]
+    return [b"".join(entry.chunks) for entry in made]
 
 
 def test_a_broken_frame_is_damage_only_if_a_later_one_names_it_as_durable() -> None:

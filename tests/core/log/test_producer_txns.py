@@ -56,7 +56,7 @@ def test_appends_truncations_and_snapshots_agree_with_the_log(seed: int) -> None
 
         assert producers.txns.last_stable_offset(high) == read(log[:high])[0]
         assert producers.txns.aborted(first, high) == [
-            one for one in read(log)[1] if one.marker >= first and one.first < high
+            entry for entry in read(log)[1] if entry.marker >= first and entry.first < high
         ]
 
 

@@ -68,11 +68,11 @@ def test_two_reads_whose_indexes_evict_each_other_both_get_on() -> None:
 
     for _ in range(50):
         found = {name: world.log(name).read(16, 100, 60) for name in "ab"}
-        for name, one in found.items():
-            if isinstance(one, Probe):
-                world.learn(name, one)
+        for name, result in found.items():
+            if isinstance(result, Probe):
+                world.learn(name, result)
 
-    assert [(type(one), one[-1]) for one in found.values()] == [(Slice, 18)] * 2
+    assert [(type(read_result), read_result[-1]) for read_result in found.values()] == [(Slice, 18)] * 2
 
 
 def test_a_stale_probe_teaches_nothing() -> None:
@@ -134,4 +134,6 @@ def test_many_readers_that_pause_after_each_read_all_find_their_batches() -> Non
             if isinstance(probe, Probe):
                 world.learn(name, probe)
 
-    assert [(type(one), one[-1]) for one in found.values()] == [(Slice, offset // 2 * 2 + 2) for _, offset in readers]
+    assert [(type(result), result[-1]) for result in found.values()] == [
+        (Slice, offset // 2 * 2 + 2) for _, offset in readers
+    ]

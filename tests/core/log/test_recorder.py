@@ -23,7 +23,7 @@ def begun() -> Recorder:
     return recorder
 
 
-def said(out: Out, recorder: Recorder) -> list[tuple[int, str]]:
+def journal_entries(out: Out, recorder: Recorder) -> list[tuple[int, str]]:
     frames = [b"".join(effect.chunks) for effect in out.effects if isinstance(effect, Append)]
     return [(entry.kind, entry.name) for data in frames for entry in journal.parse(data, recorder.salt).entries]
 
@@ -48,11 +48,11 @@ def test_what_is_pending_goes_first_and_once() -> None:
     recorder.drop("gone", (), NOW)
     assert recorder.lazy_due == 5_000_000
     recorder.put([], 0, out, journal.encode_ranges("t", 0, [(0, 1, b"x")]))
-    assert said(out, recorder) == [(journal.DROP, "gone"), (journal.RANGE, "t")]
+    assert journal_entries(out, recorder) == [(journal.DROP, "gone"), (journal.RANGE, "t")]
     assert recorder.lazy_due is None
     again = Out()
     recorder.put([], 0, again)
-    assert said(again, recorder) == []
+    assert journal_entries(again, recorder) == []
 
 
 def test_a_refused_frame_is_said_again_without_its_bytes() -> None:
@@ -66,7 +66,7 @@ def test_a_refused_frame_is_said_again_without_its_bytes() -> None:
     assert (recorder.synced, recorder.settled) == (0, sequence)
     again = Out()
     recorder.put([], 0, again)
-    assert said(again, recorder) == [(journal.DROP, "a"), (journal.DROP, "b")]
+    assert journal_entries(again, recorder) == [(journal.DROP, "a"), (journal.DROP, "b")]
     assert ended(recorder, sequence + 1) == []
     assert recorder.all_durable
 
@@ -87,7 +87,7 @@ def test_frames_that_are_refused_together_are_said_again_once_and_in_order() -> 
     size = recorder.size
     assert not recorder.take_back_frames(FrameWritten(recorder.journal_id, second_at, second, 0), NOW)
 
-    assert said(again, recorder) == [(journal.DROP, "a"), (journal.DROP, "b"), (journal.DROP, "c")]
+    assert journal_entries(again, recorder) == [(journal.DROP, "a"), (journal.DROP, "b"), (journal.DROP, "c")]
     assert recorder.size == size > second_at
     for sequence in (first, second):
         assert recorder.frame_synced(FrameSynced(recorder.journal_id, sequence, 0)) is None
@@ -103,7 +103,9 @@ def frame_bytes_after(world: World, refused: int) -> int:
         world.rest()
     world.store.committer.recorder.schedule_frame(world.now)
     world.rest()
-    frames = [one for one in world.disk.performed if isinstance(one, Append) and type(one.then) is FrameWritten]
+    frames = [
+        effect for effect in world.disk.performed if isinstance(effect, Append) and type(effect.then) is FrameWritten
+    ]
     return sum(map(len, frames[-1].chunks))
 
 
@@ -132,7 +134,7 @@ def test_a_segment_that_is_lost_again_and_again_is_recorded_once() -> None:
 
     recorder.put([], 0, out)
 
-    assert said(out, recorder) == [*[(journal.GONE, "t")] * 3, (journal.STATE, "t")]
+    assert journal_entries(out, recorder) == [*[(journal.GONE, "t")] * 3, (journal.STATE, "t")]
 
 
 def test_the_description_and_the_synced_entries_of_a_refused_frame_are_in_the_next() -> None:
@@ -147,8 +149,8 @@ def test_the_description_and_the_synced_entries_of_a_refused_frame_are_in_the_ne
     recorder.put([], 0, again)
 
     assert len(log.segments) > 2
-    assert said(first, recorder) == [(journal.STATE, "t"), *[(journal.SYNCED, "t")] * len(log.segments)]
-    assert said(again, recorder) == said(first, recorder)
+    assert journal_entries(first, recorder) == [(journal.STATE, "t"), *[(journal.SYNCED, "t")] * len(log.segments)]
+    assert journal_entries(again, recorder) == journal_entries(first, recorder)
 
 
 def test_files_are_removed_when_their_frame_is_durable() -> None:
@@ -177,7 +179,7 @@ def test_a_cut_is_followed_by_what_the_log_is_now() -> None:
     recorder, out = world.store.committer.recorder, Out()
     recorder.cut(world.log("t"), 0, 10)
     recorder.put([], 0, out)
-    assert said(out, recorder) == [(journal.CUT, "t"), (journal.STATE, "t")]
+    assert journal_entries(out, recorder) == [(journal.CUT, "t"), (journal.STATE, "t")]
 
 
 def test_a_quarantine_does_not_wait_and_stands_for_the_log() -> None:
@@ -190,7 +192,7 @@ def test_a_quarantine_does_not_wait_and_stands_for_the_log() -> None:
     assert bytes(described(log).data) == b"rot"
     recorder, out = world.store.committer.recorder, Out()
     recorder.put([], 0, out)
-    assert said(out, recorder) == [(journal.QUARANTINED, "t")]
+    assert journal_entries(out, recorder) == [(journal.QUARANTINED, "t")]
 
 
 def test_a_log_start_is_certain_when_the_last_entry_about_it_is_durable() -> None:

@@ -24,10 +24,10 @@ SEEDS = int(os.environ.get("SWAP_SEEDS", "10"))
 def compact(world: World, revision: int, rng: Random) -> bool:
     log = world.log("t")
     inputs = list(takewhile(lambda one: one.durable.position == one.size, log.segments[:-1]))
-    inputs = [one for one in inputs if one.next > log.start]
+    inputs = [segment for segment in inputs if segment.next > log.start]
     if not inputs or not log.steady or inputs[-1].next < log.cleaned.end:
         return False
-    files = {one.file: world.disk.files[one.file].cache for one in inputs}
+    files = {segment.file: world.disk.files[segment.file].cache for segment in inputs}
     limits = {"segment_bytes": 400, "map_bytes": rng.choice((100, 9999))}
     job = job_over("t", inputs, revision, start=log.start, dirty=max(log.start, log.cleaned.end), **limits)
     result = clean(job, MemoryFiles(files))

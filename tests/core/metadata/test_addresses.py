@@ -29,7 +29,7 @@ def test_the_quorum_decides_after_each_restart(dynamic, monkeypatch):
         }
         if dynamic:
             return found | {"controller.quorum.bootstrap.servers": ",".join(quorum if "SAFE" in names else quorum[:1])}
-        return found | {"controller.quorum.voters": ",".join(f"{n}@{one}" for n, one in enumerate(quorum, 1))}
+        return found | {"controller.quorum.voters": ",".join(f"{n}@{voter}" for n, voter in enumerate(quorum, 1))}
 
     monkeypatch.setattr(clusters, "settings", settings)
     cluster = LabCluster(4, roles={4: "broker"}, dynamic=dynamic)

@@ -312,11 +312,11 @@ def test_a_log_that_is_disowned_while_the_node_stops_is_cut_by_the_next_process(
     assert cluster.run(10_000, lambda: cluster.ready)
     old = cluster.controller
     others = [node for node in cluster.labs if node != old]
-    cluster.cut |= {pair for one in others for pair in ((old, one), (one, old))}
+    cluster.cut |= {pair for other in others for pair in ((old, other), (other, old))}
     cluster.disconnect(old)
     cluster.client(old).send(creation("uncommitted"))
     log = cluster.labs[old].node.broker.metadata.log
-    assert cluster.run(10_000, lambda: any(cluster.labs[one].node.broker.metadata.controller for one in others))
+    assert cluster.run(10_000, lambda: any(cluster.labs[other].node.broker.metadata.controller for other in others))
     assert log.end > cluster.labs[old].node.broker.metadata.raft.high_watermark
 
     def heal() -> None:

@@ -42,13 +42,15 @@ class Bench:
 
     def append(self, epoch: int, *values: str) -> None:
         out = Out()
-        records = [ConfigRecord(resource_type=2, resource_name="t", name="retention.ms", value=one) for one in values]
-        batch = build([Record(at, 0, None, encode(one)) for at, one in enumerate(records)])
+        records = [
+            ConfigRecord(resource_type=2, resource_name="t", name="retention.ms", value=value) for value in values
+        ]
+        batch = build([Record(at, 0, None, encode(record)) for at, record in enumerate(records)])
         assert self.raft_log.append(batch, epoch, self.now, out) == self.raft_log.end
         self.perform(out)
 
     def tail(self) -> list[str | None]:
-        return [one.value for one in self.raft_log.tail if isinstance(one, ConfigRecord)]
+        return [record.value for record in self.raft_log.tail if isinstance(record, ConfigRecord)]
 
 
 @pytest.fixture

@@ -13,14 +13,14 @@ def setting(value: str) -> ConfigRecord:
     return ConfigRecord(resource_type=2, resource_name="t", name="retention.ms", value=value)
 
 
-def said(base: int, *records: MetadataRecord) -> bytearray:
+def metadata_batch(base: int, *records: MetadataRecord) -> bytearray:
     found = [Record(base + at, 0, None, encode(record)) for at, record in enumerate(records)]
     return build(found, base_offset=base)
 
 
 def test_a_batch_is_read_whole_and_control_records_say_nothing() -> None:
     control = build_control((SnapshotFooterRecord(),), 2, 0, 0)
-    batches = said(0, setting("1"), setting("2")) + control + said(3, setting("3"))
+    batches = metadata_batch(0, setting("1"), setting("2")) + control + metadata_batch(3, setting("3"))
 
     found = read(memoryview(batches))
 

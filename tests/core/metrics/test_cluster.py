@@ -26,6 +26,8 @@ def test_a_node_can_be_surveyed_at_any_moment_of_its_life() -> None:
 def test_the_nodes_agree_on_the_quorum(cluster: LabCluster) -> None:
     found = [readings(lab, TABLES) for lab in cluster.labs.values()]
     for name in ("current_leader", "current_epoch", "high_watermark", "log_end_offset"):
-        assert len({one[f"kafka_server_raftmetrics_{name}"] for one in found}) == 1, name
-    roles = sorted(key.partition("current_state=")[2][:-1] for one in found for key in one if "current_state=" in key)
+        assert len({sample[f"kafka_server_raftmetrics_{name}"] for sample in found}) == 1, name
+    roles = sorted(
+        key.partition("current_state=")[2][:-1] for sample in found for key in sample if "current_state=" in key
+    )
     assert roles == ["follower", "follower", "leader"]

@@ -14,7 +14,7 @@ def surveyed(source: Any, *tables: Table) -> tuple[dict[str, dict[str, Any]], in
             next(walk)
             turns += 1
         except StopIteration as stop:
-            found = {name: dict(zip(one.labels, one.values, strict=True)) for name, one in stop.value.items()}
+            found = {name: dict(zip(family.labels, family.values, strict=True)) for name, family in stop.value.items()}
             return found, turns
 
 

@@ -601,7 +601,7 @@ class World(Timed):
             if self.rng.random() < 0.4:
                 side.add(NodeId(self.rng.choice(ids)))
         else:
-            side = {NodeId(one) for one in ids if self.rng.random() < 0.5}
+            side = {NodeId(node_id) for node_id in ids if self.rng.random() < 0.5}
         one_way = self.rng.random() < 0.2
         pairs = {(a, b) for a in ids for b in ids if (a in side) != (b in side) and (not one_way or a in side)}
         self.blocked |= pairs

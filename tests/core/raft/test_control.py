@@ -22,7 +22,7 @@ def test_control_records_come_back_as_they_were():
     )
     batch = build_control(bodies, 10, 3, 0)
     assert check_crc(batch) and parse(batch).is_control and parse(batch).leader_epoch == 3
-    assert [(one.offset, one.body) for one in read_control(batch)] == list(enumerate(bodies, 10))
+    assert [(record.offset, record.body) for record in read_control(batch)] == list(enumerate(bodies, 10))
     assert control.voters_of(bodies[2]) == SET
 
 
@@ -32,4 +32,4 @@ def test_a_leader_change_is_written_in_version_0_and_still_read_in_version_1():
     assert written.value[:2] == bytes(2)
     change.voters[0].voter_directory_id = b"k" * 16
     old = build([Record(0, 0, written.key, encode_versioned(change, 1))], control=True)
-    assert [one.body for one in read_control(old)] == [change]
+    assert [record.body for record in read_control(old)] == [change]

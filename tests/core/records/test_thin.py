@@ -28,19 +28,19 @@ def test_records_that_stay_are_unchanged_whatever_the_horizon(codec: int) -> Non
         batch = build(drawn(rng), compression=codec, timestamp_type=rng.randrange(2), append_timestamp=77)
         header, before = parse(batch), list(records(batch))
         body = bytes(body_of(batch, header))
-        tombstones = [one.offset for one in before if one.key is not None and one.value is None]
-        assert record_keys(body, header.count) == ([one.key for one in before], tombstones)
+        tombstones = [record.offset for record in before if record.key is not None and record.value is None]
+        assert record_keys(body, header.count) == ([record.key for record in before], tombstones)
         stays = [rng.randrange(2) for _ in before]
         stays[rng.randrange(len(stays))] = 1
         horizon = rng.choice((None, 5, 1 << 52))
 
         new = thin.thinned(header, body, stays, horizon)
 
-        kept, after = [one for one in before if stays[one.offset]], parse(new)
+        kept, after = [record for record in before if stays[record.offset]], parse(new)
         assert check_crc(new)
         assert list(records(new)) == kept
         assert (after.delete_horizon, after.last_offset, after.compression) == (horizon, header.last_offset, codec)
-        assert after.max_timestamp == max(one.timestamp for one in kept)
+        assert after.max_timestamp == max(record.timestamp for record in kept)
         assert thin.any_thinned(batch + new) == thin.is_thinned(after) == (kept != before)
 
 
@@ -76,4 +76,4 @@ def test_a_batch_is_purged_if_it_has_a_horizon_and_no_tombstone() -> None:
         build([Record(1, 0, b"k", None)], delete_horizon=5),
         build([Record(1, 0, b"k", b"v")], delete_horizon=5),
     ]
-    assert [thin.is_purged(one, parse(one), 1 << 20) for one in shapes] == [False, True, False, True]
+    assert [thin.is_purged(shape, parse(shape), 1 << 20) for shape in shapes] == [False, True, False, True]

@@ -73,8 +73,10 @@ class Controller:
         self.brokers = {node: Registration(epoch=1, fenced=False) for node in nodes}
         self.epochs = 1
         self.partitions = {
-            one: PartitionImage(nodes[i % len(nodes) :] + nodes[: i % len(nodes)], nodes, nodes[i % len(nodes)], 1, 1)
-            for i, one in enumerate(partitions)
+            partition: PartitionImage(
+                nodes[i % len(nodes) :] + nodes[: i % len(nodes)], nodes, nodes[i % len(nodes)], 1, 1
+            )
+            for i, partition in enumerate(partitions)
         }
 
     def usable(self, node: NodeId) -> bool:
@@ -94,12 +96,12 @@ class Controller:
     def without(self, node: NodeId, even_last: bool) -> None:
         """This replica is not available: it leaves every ISR, unless it is the last one there, and leads no more."""
         for at, state in self.partitions.items():
-            left = tuple([one for one in state.isr if one != node])
+            left = tuple([node_id for node_id in state.isr if node_id != node])
             if not left and node in state.isr and not even_last:
                 left = state.isr
             leader = state.leader
             if leader in (node, NO_LEADER):
-                leader = next((one for one in left if one != node and self.usable(one)), NO_LEADER)
+                leader = next((node_id for node_id in left if node_id != node and self.usable(node_id)), NO_LEADER)
             self.set(at, left, leader)
 
     def fence(self, node: NodeId) -> None:
@@ -133,9 +135,9 @@ class Controller:
             return ErrorCode.FENCED_LEADER_EPOCH
         if not self.is_current(wanted, state):
             return ErrorCode.INVALID_UPDATE_VERSION
-        if not all(self.is_eligible(one.node, one.broker_epoch) for one in wanted.isr):
+        if not all(self.is_eligible(replica.node, replica.broker_epoch) for replica in wanted.isr):
             return ErrorCode.INELIGIBLE_REPLICA
-        isr = tuple([one.node for one in wanted.isr])
+        isr = tuple([replica.node for replica in wanted.isr])
         if by not in isr:
             # Its log is damaged.
             self.set(wanted.partition, isr, isr[0])

@@ -319,7 +319,7 @@ class Node:
                 case IsrProposed():
                     self.world.later(self.world.altering(), None, self.world.alter, self, self.life, fact)
                     known = self.world.controller.partitions[fact.partition].isr
-                    self.world.tempt([one.node for one in fact.isr if one.node not in known])
+                    self.world.tempt([broker_state.node for broker_state in fact.isr if broker_state.node not in known])
                 case LogQuarantined(name, why):
                     if why != ROT:
                         raise InvariantBroken("NoRot", node=self.id, log=name, why=why)
@@ -399,7 +399,7 @@ class Node:
 
     def _arm(self) -> None:
         due = [self.store.deadline, self.broker.timers.first, self.replicas.deadline]
-        first = min([one for one in due if one is not None], default=None)
+        first = min([due_item for due_item in due if due_item is not None], default=None)
         if first is not None and first != self.wake_at:
             self.wake_at = first
             self.world.at(max(first, self.world.mono + 1), self, self._woke, first)
@@ -548,7 +548,7 @@ class World(Timed):
 
         def write() -> None:
             for at in self.truth:
-                if not any(one.done for one in last if one.at == at):
+                if not any(last_entry.done for last_entry in last if last_entry.at == at):
                     last.extend(self.produce(at, -1))
             self.later(300, None, write)
 
@@ -558,7 +558,7 @@ class World(Timed):
             raise InvariantBroken("Converges", state=self.view(), outcomes=self.outcomes)
 
     def _converged(self, last: list[Produce]) -> bool:
-        if not all(any(one.done for one in last if one.at == at) for at in self.truth):
+        if not all(any(last_entry.done for last_entry in last if last_entry.at == at) for at in self.truth):
             return False
         for at, state in self.controller.partitions.items():
             replicas = [node.replicas.by_partition.get(at) for node in self.nodes.values()]
@@ -688,10 +688,12 @@ class World(Timed):
     def _may_lose(self, node: Node) -> bool:
         """Fewer than `min.insync.replicas` replicas may lack something that they promised."""
         whole = [all(node.id in s.isr for s in self.controller.partitions.values()) for node in self.nodes.values()]
-        for one, is_whole in zip(self.nodes.values(), whole, strict=True):
-            if one.registered and is_whole:
-                one.lossy = False
-        return sum(one.lossy for one in self.nodes.values() if one is not node) < self.plan.min_isr - 1
+        for world_node, is_whole in zip(self.nodes.values(), whole, strict=True):
+            if world_node.registered and is_whole:
+                world_node.lossy = False
+        return (
+            sum(each_node.lossy for each_node in self.nodes.values() if each_node is not node) < self.plan.min_isr - 1
+        )
 
     def _fence(self) -> None:
         """The controller gets no heartbeats from a broker for a while."""
@@ -810,13 +812,17 @@ class World(Timed):
 
     def _check_resolved(self, node: Node, leader: Leader, followers: Followers, maximal: set[NodeId]) -> None:
         """What the whole maximal ISR has is committed, unless a replica is about to join."""
-        ends = [one.end for one in followers.by_node.values() if one.node in maximal]
+        ends = [follower.end for follower in followers.by_node.values() if follower.node in maximal]
         due = min([leader.log.acked_end, *ends])
         if leader.high_watermark >= due or len(leader.isr) < min(self.plan.min_isr, len(leader.replicas)):
             return
-        for one in followers.by_node.values():
-            known = node.brokers.get(one.node)
-            if one.node not in maximal and one.end < due and known == Registration(one.broker_epoch, fenced=False):
+        for follower in followers.by_node.values():
+            known = node.brokers.get(follower.node)
+            if (
+                follower.node not in maximal
+                and follower.end < due
+                and known == Registration(follower.broker_epoch, fenced=False)
+            ):
                 return
         raise InvariantBroken("WriteResolved", node=node.id, high=leader.high_watermark, due=due, isr=maximal)
 

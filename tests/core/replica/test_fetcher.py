@@ -50,7 +50,7 @@ class Pair:
 
     def answer(self, *data: tuple[TopicPartition, PartitionData], code: int = 0, session: int = 9) -> None:
         """Also performs what follows, but for syncs that are under way."""
-        topics = tuple([FetchableTopicResponse(topic_id=at.topic_id, partitions=(one,)) for at, one in data])
+        topics = tuple([FetchableTopicResponse(topic_id=at.topic_id, partitions=(batch,)) for at, batch in data])
         body = FetchResponse(error_code=code, session_id=session, responses=topics)
         self.step(lambda requester, out: requester.on_response(body, self.world.now, out))
 

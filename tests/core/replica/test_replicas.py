@@ -77,7 +77,7 @@ def test_a_leader_with_a_damaged_log_asks_for_an_isr_without_itself() -> None:
     site.log.quarantine("rot", Out())
     out = Out()
     assert site.replicas.damaged("t", site.world.now, out) is leader
-    assert [one.node for fact in out.facts for one in fact.isr] == [SECOND]
+    assert [replica.node for fact in out.facts for replica in fact.isr] == [SECOND]
     assert site.replicas.damaged("another", site.world.now, Out()) is None
 
 

@@ -25,7 +25,7 @@ class Asked(Subscription):
 FOLLOWERS: dict[TopicPartition, SimpleNamespace] = {}
 
 
-def said(body: FetchRequest) -> tuple[list[tuple[bytes, int, int]], list[tuple[bytes, int]]]:
+def fetched_and_forgotten(body: FetchRequest) -> tuple[list[tuple[bytes, int, int]], list[tuple[bytes, int]]]:
     """(What is wanted, what is forgotten)."""
     return (
         [(t.topic_id[:1], p.partition, p.fetch_offset) for t in body.topics for p in t.partitions],
@@ -41,7 +41,7 @@ def test_without_a_session_the_partitions_that_got_records_are_named_last() -> N
     session.session_confirmed(0)
     session.want(A0, 5)
 
-    assert said(session.request(MEMBER)) == ([(b"a", 1, 1), (b"b", 0, 1), (b"a", 0, 5)], [])
+    assert fetched_and_forgotten(session.request(MEMBER)) == ([(b"a", 1, 1), (b"b", 0, 1), (b"a", 0, 5)], [])
 
 
 def test_what_is_dropped_and_wanted_again_is_not_forgotten() -> None:
@@ -52,7 +52,7 @@ def test_what_is_dropped_and_wanted_again_is_not_forgotten() -> None:
     session.drop(A0)
     session.want(A0, 2)
     session.drop(B0)
-    assert said(session.request(MEMBER)) == ([(b"a", 0, 2)], [])
+    assert fetched_and_forgotten(session.request(MEMBER)) == ([(b"a", 0, 2)], [])
 
 
 def test_a_lost_session_is_ended_by_a_new_one_that_names_everything() -> None:
@@ -62,14 +62,14 @@ def test_a_lost_session_is_ended_by_a_new_one_that_names_everything() -> None:
     session.session_confirmed(99)
     session.lost()
     again = session.request(MEMBER)
-    assert (again.session_id, again.session_epoch, said(again)[0]) == (99, 0, [(b"a", 0, 1)])
+    assert (again.session_id, again.session_epoch, fetched_and_forgotten(again)[0]) == (99, 0, [(b"a", 0, 1)])
 
 
 def test_a_leader_without_room_for_sessions_is_sent_all_partitions_each_time() -> None:
     session = Asked()
     session.want(A0, 1)
     for _ in range(2):
-        assert said(session.request(MEMBER))[0] == [(b"a", 0, 1)]
+        assert fetched_and_forgotten(session.request(MEMBER))[0] == [(b"a", 0, 1)]
         session.session_confirmed(0)
 
 
@@ -107,7 +107,7 @@ def test_a_large_session_is_built_in_portions_that_the_leader_does_not_hold() ->
         requests.append(session.request(MEMBER))
         session.session_confirmed(99)
 
-    assert [(len(said(request)[0]), request.max_wait_ms) for request in requests] == [(2, 0), (1, 500)]
+    assert [(len(fetched_and_forgotten(request)[0]), request.max_wait_ms) for request in requests] == [(2, 0), (1, 500)]
 
 
 def test_partitions_that_are_added_one_by_one_do_not_pile_up_in_held_fetches() -> None:

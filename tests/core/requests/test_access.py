@@ -32,7 +32,10 @@ def describing(**wanted):
         {"permission": -1},
         {"principal": "app"},
         {"host": "localhost"},
-        *({"host": one} for one in ("10.0.0.0/33", "::/129", "10.0.0.0/", "/8", "10.0.0.0/255.0.0.0", "*/8", "::/8/8")),
+        *(
+            {"host": host}
+            for host in ("10.0.0.0/33", "::/129", "10.0.0.0/", "/8", "10.0.0.0/255.0.0.0", "*/8", "::/8/8")
+        ),
     ],
 )
 def test_an_invalid_acl_is_refused_alone_and_a_repeated_one_is_stored_once(wrong):
@@ -48,7 +51,7 @@ def test_what_is_left_after_overlapping_deletions_is_there_after_a_restart(snaps
     limit(root, {"user": None, "client-id": "c"}, request_percentage=2.5, producer_byte_rate=7)
     grant(root, *(f"READ TOPIC t{number}" for number in range(100)))
     told = root.request(revoking(AclFilter(name="t1"), AclFilter(2, "t1", 3), AclFilter(operation=0))).filter_results
-    assert [(one.error_code, len(one.matching_acls)) for one in told] == [(0, 1), (0, 1), (42, 0)]
+    assert [(result.error_code, len(result.matching_acls)) for result in told] == [(0, 1), (0, 1), (42, 0)]
 
     access = Lab(lab.files, SETTINGS).boot().node.broker.access
     assert (access, len(access.acls), len(access.quotas)) == (lab.node.broker.access, 99, 1)
@@ -62,15 +65,23 @@ def test_the_answer_names_a_client_id_before_its_user():
 
 def test_without_an_authorizer_acls_are_refused():
     _, client = booted()
-    assert [codes(client.request(one)) for one in (describing(), granting("READ TOPIC t"), revoking())] == [{54}] * 3
+    assert [codes(client.request(request)) for request in (describing(), granting("READ TOPIC t"), revoking())] == [
+        {54}
+    ] * 3
 
 
 @pytest.mark.parametrize(
     ("entity", "values"),
     [
-        *(({"user": "a"}, {"producer_byte_rate": one}) for one in (0, -1, 1.5, float("nan"), float("inf"))),
-        *((one, {"producer_byte_rate": 1}) for one in ({}, {"user": ""}, {"topic": "t"}, {"ip": None})),
-        *((one, {"connection_creation_rate": 1}) for one in ({"user": "a"}, {"ip": "x"}, {"ip": None, "user": "a"})),
+        *(({"user": "a"}, {"producer_byte_rate": value}) for value in (0, -1, 1.5, float("nan"), float("inf"))),
+        *(
+            (quota_entity, {"producer_byte_rate": 1})
+            for quota_entity in ({}, {"user": ""}, {"topic": "t"}, {"ip": None})
+        ),
+        *(
+            (quota_entity, {"connection_creation_rate": 1})
+            for quota_entity in ({"user": "a"}, {"ip": "x"}, {"ip": None, "user": "a"})
+        ),
         ({"user": "a"}, {"producer_byte_rate": 1, "other": 1}),
     ],
 )
@@ -110,7 +121,10 @@ def test_a_setting_that_would_not_do_what_it_says_is_refused(line):
 
 def test_a_filter_selects_by_fields_what_it_finds_and_compares_only_those(monkeypatch):
     names, principals = ("a", "ab", "b", "*"), ("User:x", "User:y")
-    stored = [Acl(*one) for one in product((2, 3), names, (3, 4), principals, ("*", "127.0.0.1"), (3, 4), (2, 3))]
+    stored = [
+        Acl(*combination)
+        for combination in product((2, 3), names, (3, 4), principals, ("*", "127.0.0.1"), (3, 4), (2, 3))
+    ]
     fields = ((1, 2), (None, "ab", "*"), (1, 2, 3, 4), (None, "User:x"), (None, "*"), (1, 3), (1, 2))
     for wanted in map(AclFilter._make, product(*fields)):
         assert wanted.select(stored) == sorted(filter(wanted.finds, stored))

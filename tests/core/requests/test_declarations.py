@@ -61,7 +61,10 @@ def entry(operation, resource, **more):
     return acl(f"{operation.name} {resource.name} {'' if resource is ResourceType.CLUSTER else '*'}", **more)
 
 
-@pytest.mark.parametrize(("key", "at_controller"), [one for one in EVERY if one[0] not in (17, 36, 38, 41)])
+@pytest.mark.parametrize(
+    ("key", "at_controller"),
+    [declared_version for declared_version in EVERY if declared_version[0] not in (17, 36, 38, 41)],
+)
 def test_a_request_is_denied_exactly_without_its_rights(key, at_controller):
     cluster = LabCluster(2, roles={2: "broker"}, **SETTINGS, offsets_topic_replication_factor="1")
     assert cluster.run(20_000, lambda: cluster.ready)
@@ -87,10 +90,16 @@ def test_a_request_is_denied_exactly_without_its_rights(key, at_controller):
         return {31} if (key, version) in CODELESS and not told.results else codes(told) & DENIALS
 
     for version in versions(key):
-        needs = [one for one in (AT_CONTROLLERS if at_controller else RIGHTS)[key] if version in one.versions]
-        least = [entry(*one[:2]) for one in needs]
+        needs = [
+            declaration
+            for declaration in (AT_CONTROLLERS if at_controller else RIGHTS)[key]
+            if version in declaration.versions
+        ]
+        least = [entry(*needed[:2]) for needed in needs]
         assert denials(version, {}, *least) == set(), version
-        for need in (one for one in needs if one.without not in IN_OTHER_TESTS and (key, one) not in OF_MEMBERS):
+        for need in (
+            needed for needed in needs if needed.without not in IN_OTHER_TESTS and (key, needed) not in OF_MEMBERS
+        ):
             values = CASES.get(need.when and need.when.text, {})
             but = [entry(*need[:2], permission=Permission.DENY), *least]
             assert denials(version, values, *but) == {need.error}, (version, need)

@@ -170,7 +170,7 @@ def test_an_unknown_topic_id_is_told_in_a_session_until_it_is_forgotten() -> Non
     _, client = bench()
     answer = client.request(fetching("", (0, 0), topic_id=b"x" * 16, session=(0, 0)), 18)
     again = client.request(fetching("", session=(answer.session_id, 1)), 18)
-    assert [fetched(one).error_code for one in (answer, again)] == [ErrorCode.UNKNOWN_TOPIC_ID] * 2
+    assert [fetched(response).error_code for response in (answer, again)] == [ErrorCode.UNKNOWN_TOPIC_ID] * 2
 
 
 def test_a_deleted_topic_of_a_session_turns_into_an_error_by_id() -> None:

@@ -40,9 +40,11 @@ def test_a_hidden_topic_looks_like_an_absent_one():
         assert (told.error_code, told.partitions, told.topic_id) == (29, (), bytes(16))
         assert fetch(app, name, 0).error_code == produce(app, name, batch(b"a")).error_code == 29
     by_id = MetadataRequestTopic(name=None, topic_id=lab.node.broker.topics["other"].id)
-    assert [(one.error_code, one.name) for one in app.request(MetadataRequest(topics=(by_id,))).topics] == [(29, None)]
-    assert [one.name for one in request_metadata(app).topics] == ["mine"]
-    assert [one.name for one in app.request(DescribeTopicPartitionsRequest()).topics] == ["mine"]
+    assert [(topic.error_code, topic.name) for topic in app.request(MetadataRequest(topics=(by_id,))).topics] == [
+        (29, None)
+    ]
+    assert [topic.name for topic in request_metadata(app).topics] == ["mine"]
+    assert [topic.name for topic in app.request(DescribeTopicPartitionsRequest()).topics] == ["mine"]
     assert "absent" not in lab.node.broker.topics
 
 
@@ -69,14 +71,14 @@ def test_a_waiting_fetch_of_a_session_gets_nothing_after_its_right_is_revoked():
 
 def test_groups_and_offsets_of_others_are_left_out():
     _, root, app = secured("mine", "other")
-    assert [commit(root, *one, 5) for one in (("g", "mine"), ("g", "other"), ("h", "mine"))] == [0, 0, 0]
+    assert [commit(root, *pair, 5) for pair in (("g", "mine"), ("g", "other"), ("h", "mine"))] == [0, 0, 0]
     grant(root, "READ GROUP g", "READ TOPIC mine")
     everything = offset_fetching("g", "")
     everything.groups[0].topics = None
 
-    assert [one.name for one in app.request(everything, 9).groups[0].topics] == ["mine"]
+    assert [topic.name for topic in app.request(everything, 9).groups[0].topics] == ["mine"]
     assert (committed(app, "g", "other").error_code, committed(app, "g", "other").committed_offset) == (29, -1)
-    assert [one.group_id for one in app.request(ListGroupsRequest()).groups] == ["g"]
+    assert [group.group_id for group in app.request(ListGroupsRequest()).groups] == ["g"]
     grant(root, "DESCRIBE CLUSTER")
     assert len(app.request(ListGroupsRequest()).groups) == 2
 
@@ -87,7 +89,7 @@ def test_the_history_of_a_group_needs_the_right_to_describe_it():
 
     def asked():
         app.send(DescribeGroupsRequest(groups=("g",)), client_id=HISTORY_QUERY)
-        return [(one.error_code, one.protocol_type, len(one.members)) for one in app.take().groups]
+        return [(group.error_code, group.protocol_type, len(group.members)) for group in app.take().groups]
 
     assert asked() == [(30, "", 0)]
     grant(root, "DESCRIBE GROUP g")
@@ -143,7 +145,7 @@ def test_a_forwarded_request_is_judged_as_its_client_on_every_node():
         request.topics += creation(f"mine{node}").topics
         app.send(request)
         assert town.run(5_000, app.responses_waiting)
-        assert {one.name: one.error_code for one in app.take().topics} == {f"mine{node}": 0, "other": 29}
+        assert {topic.name: topic.error_code for topic in app.take().topics} == {f"mine{node}": 0, "other": 29}
 
 
 def test_nodes_that_are_no_super_users_say_why_they_form_no_cluster():

@@ -178,11 +178,11 @@ def test_two_clients_find_a_coordinator_at_once() -> None:
     lab, client = booted()
     other = lab.connect()
     lab.hold = lambda effect: isinstance(effect, ef.Sync)
-    for one in (client, other):
-        one.send(FindCoordinatorRequest(coordinator_keys=("g",)))
+    for each_client in (client, other):
+        each_client.send(FindCoordinatorRequest(coordinator_keys=("g",)))
     while lab.held:
         lab.release()
-    assert [one.take().coordinators[0].error_code for one in (client, other)] == [0, 0]
+    assert [sender.take().coordinators[0].error_code for sender in (client, other)] == [0, 0]
 
 
 def test_the_offsets_topic_survives_a_restart() -> None:

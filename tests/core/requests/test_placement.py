@@ -47,7 +47,7 @@ def test_a_partition_moves_with_its_records_and_leaves_nothing_behind(cluster: L
     assert cluster.run(5_000, lambda: state(cluster, "moves").replicas == (after,))
     cluster.run(1_000)
     assert read_all(cluster.client(after), "moves") == [b"a"]
-    assert "moves" not in {one.name for one in cluster.labs[before].node.broker.replicas.by_log.values()}
+    assert "moves" not in {replica.name for replica in cluster.labs[before].node.broker.replicas.by_log.values()}
     assert produced(cluster.request(before, production("moves", batch(b"b")), 12)).error_code == (
         ErrorCode.NOT_LEADER_OR_FOLLOWER
     )

@@ -102,8 +102,8 @@ def test_records_of_a_group_commit_are_all_acked_after_its_sync() -> None:
     lab, client = bench()
     other = lab.connect()
     lab.hold = data_sync
-    for one, index in ((client, 0), (other, 1), (client, 1)):
-        one.send(production("t", batch(b"a"), index), 12)
+    for each_client, index in ((client, 0), (other, 1), (client, 1)):
+        each_client.send(production("t", batch(b"a"), index), 12)
     assert client.responses_waiting() + other.responses_waiting() == 0
     while lab.held:
         lab.release()
@@ -200,7 +200,7 @@ def test_a_retry_waits_for_the_sync_of_the_first_attempt() -> None:
     other.send(production("t", sequenced(producer, 0)), 12)
     assert client.responses_waiting() + other.responses_waiting() == 0
     lab.release()
-    assert [produced(one.take()).base_offset for one in (client, other)] == [0, 0]
+    assert [produced(each_client.take()).base_offset for each_client in (client, other)] == [0, 0]
 
 
 def test_a_retry_under_log_append_time_gets_the_time_of_the_first_attempt() -> None:

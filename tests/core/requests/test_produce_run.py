@@ -60,7 +60,12 @@ class Crowd:
         self.lab.feed()
         client = self.clients[number]
         found = [produced(client.take()) for _ in range(client.responses_waiting())]
-        return [ErrorCode(one.error_code).name if one.error_code else one.base_offset for one in found]
+        return [
+            ErrorCode(partition_response.error_code).name
+            if partition_response.error_code
+            else partition_response.base_offset
+            for partition_response in found
+        ]
 
     def stall(self):
         self.lab.hold = lambda effect: isinstance(effect, Sync)

@@ -32,7 +32,15 @@ def outcomes(crowd, number):
     """For each response that a client has got, the base offset or the name of the error of each partition."""
     client = crowd.clients[number]
     responses = [client.take().responses[0].partition_responses for _ in range(client.responses_waiting())]
-    return [[ErrorCode(one.error_code).name if one.error_code else one.base_offset for one in all] for all in responses]
+    return [
+        [
+            ErrorCode(partition_response.error_code).name
+            if partition_response.error_code
+            else partition_response.base_offset
+            for partition_response in all
+        ]
+        for all in responses
+    ]
 
 
 def decoded(crowd, number):
@@ -177,7 +185,12 @@ def lived(seed, taken, short):
     stored = [(crowd.lab.files.get(segment.file), segment.written) for log in logs for segment in log.segments]
     sent = {conn: list(frames) for conn, frames in crowd.lab.sent.items()}
     left = len(crowd.broker.parked), crowd.broker.backlog.bytes, crowd.broker.topics["t"].traffic.produces
-    errors = Counter(one for number in (1, 2, 3) for response in outcomes(crowd, number) for one in response)
+    errors = Counter(
+        partition_response
+        for number in (1, 2, 3)
+        for response in outcomes(crowd, number)
+        for partition_response in response
+    )
     return sent, stored, left, {error for error in errors if isinstance(error, str)}
 
 

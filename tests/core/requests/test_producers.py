@@ -77,7 +77,7 @@ def test_followers_describe_producers_too() -> None:
     asked = DescribeProducersRequest(topics=(TopicRequest(name="t", partition_indexes=(0,)),))
     told = [cluster.request(node, asked).topics[0].partitions[0].active_producers for node in cluster.labs]
 
-    assert [[one.producer_id for one in active] for active in told] == [[7]] * 3
+    assert [[producer.producer_id for producer in active] for active in told] == [[7]] * 3
 
 
 def test_producers_of_what_is_not_there_are_unknown() -> None:

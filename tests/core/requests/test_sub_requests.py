@@ -58,7 +58,7 @@ def test_sub_requests_are_forwarded_to_the_controller() -> None:
 
     told = cluster.request(other, creating(NAMES[:300])).topics
 
-    assert [(one.name, one.error_code) for one in told] == [(name, 0) for name in NAMES[:300]]
+    assert [(topic.name, topic.error_code) for topic in told] == [(name, 0) for name in NAMES[:300]]
 
 
 def test_each_entry_has_the_answer_that_it_gets_alone() -> None:
@@ -76,7 +76,7 @@ def test_the_entries_beyond_the_largest_response_are_refused() -> None:
 
     told = client.request(describing(NAMES[:100])).results
 
-    assert [one.error_code for one in told] == [0] * 50 + [ErrorCode.POLICY_VIOLATION] * 50
+    assert [topic.error_code for topic in told] == [0] * 50 + [ErrorCode.POLICY_VIOLATION] * 50
 
 
 def test_a_topic_with_very_many_partitions_is_split() -> None:

@@ -58,8 +58,8 @@ def test_only_the_owner_and_its_renewers_see_and_change_a_token(renewer, code, s
 def test_tokens_need_the_secret_and_a_login_without_a_token():
     client, token = created()
     off = log_in(guarded({"delegation.token.secret.key": ""}).connect())
-    for one, code in ((using(client.lab, token), 64), (booted()[1], 64), (off, 61)):
-        assert [one.request(request).error_code for request in EACH] == [code] * 4
+    for requester, code in ((using(client.lab, token), 64), (booted()[1], 64), (off, 61)):
+        assert [requester.request(request).error_code for request in EACH] == [code] * 4
 
 
 def test_a_token_for_another_owner_needs_the_right():

@@ -18,7 +18,7 @@ def alter(client, *upsertions, deleted=()):
 
 
 def described(client, *names):
-    answer = client.request(w.DescribeUserScramCredentialsRequest(users=tuple(w.UserName(name=one) for one in names)))
+    answer = client.request(w.DescribeUserScramCredentialsRequest(users=tuple(w.UserName(name=name) for name in names)))
     return {
         result.user: result.error_code or [it.iterations for it in result.credential_infos] for result in answer.results
     }
@@ -81,8 +81,8 @@ def test_users_wait_for_the_feature_level():
 @pytest.mark.parametrize("asked_again", [False, True])
 def test_first_users_that_were_deleted_come_back_only_if_the_start_asks_for_them(asked_again):
     client = admin()
-    for one in USERS:
-        alter(client, deleted=[(one.name, one.mechanism)])
+    for user in USERS:
+        alter(client, deleted=[(user.name, user.mechanism)])
     identity = IDENTITY._replace(users=USERS, users_at_any_start=asked_again)
     assert bool(described(admin(files=client.lab.stop(), identity=identity))) == asked_again
 

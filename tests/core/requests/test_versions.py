@@ -85,7 +85,7 @@ def test_what_is_passed_on_is_advertised_as_the_controller_has_it() -> None:
     assert (told[1][1], told[19]) == (served_range(1)[1], (3, 6))
     assert sorted(KAFKAS_KEYS) == sorted([*told, 57, 71, 72])
     among = cluster.request(other, ApiVersionsRequest(), 0, among_nodes=True).api_keys
-    assert {one.api_key: one.max_version for one in among}[19] == served_range(19)[1]
+    assert {api.api_key: api.max_version for api in among}[19] == served_range(19)[1]
 
 
 @pytest.mark.parametrize("version", [6, 99, 32767])
@@ -163,4 +163,4 @@ def test_a_controller_listener_does_not_compare_the_expected_node() -> None:
 
 def test_unstable_versions_are_not_advertised() -> None:
     _, client = booted()
-    assert {one.api_key: one.max_version for one in ask(client, 4).api_keys}[22] == 5
+    assert {api.api_key: api.max_version for api in ask(client, 4).api_keys}[22] == 5

@@ -20,8 +20,8 @@ DENY, PREFIXED = {"permission": Permission.DENY}, {"pattern_type": PatternType.P
 
 def having(*acls, open_by_default=False, current=lambda: True, rules=None):
     rules = rules or AccessRules()
-    for number, one in enumerate(acls):
-        rules.apply(acl_record(one, number.to_bytes(16)))
+    for number, binding in enumerate(acls):
+        rules.apply(acl_record(binding, number.to_bytes(16)))
     config = parse_broker(SETTINGS | {"allow.everyone.if.no.acl.found": str(open_by_default)})
     authorizer = Authorizer(config, Limits(access_decisions=40), rules, ClientNotes())
     authorizer.is_current = current
@@ -62,8 +62,8 @@ def test_a_host_matches_in_any_spelling(written, peer):
 )
 def test_a_denial_for_a_network_covers_exactly_its_addresses(network, inside, outside):
     may = having(acl("READ TOPIC t"), acl("READ TOPIC t", host=network, **DENY))
-    assert [may("READ", "t", host=one) for one in inside.split()] == [False] * len(inside.split())
-    assert [may("READ", "t", host=one) for one in outside.split()] == [True] * len(outside.split())
+    assert [may("READ", "t", host=address) for address in inside.split()] == [False] * len(inside.split())
+    assert [may("READ", "t", host=address) for address in outside.split()] == [True] * len(outside.split())
 
 
 @pytest.mark.parametrize(

@@ -98,7 +98,7 @@ def test_fetched_records_leave_as_chunks_and_count_in_the_size() -> None:
     flat = b"".join(bytes(1000) if chunk is piece else bytes(chunk) for chunk in chunks)  # type: ignore[arg-type]
     assert int.from_bytes(flat[:4], "big") == len(flat) - 4
     back = frames.decode_response(1, 12, memoryview(flat)[4:])[1].responses[0].partitions
-    assert [one.records for one in back] == [b"head" + bytes(1000), b"view", b"", None]
+    assert [partition.records for partition in back] == [b"head" + bytes(1000), b"view", b"", None]
 
 
 def test_a_whole_file_slice_can_stand_for_the_records() -> None:

@@ -85,7 +85,7 @@ def test_list_offsets_0_has_its_old_fields() -> None:
 
 def _structs(cls: Any) -> list[Any]:
     inner = [f.of for f in shape(cls).fields if isinstance(f.of, type)]
-    return [cls, *[found for one in inner for found in _structs(one)]]
+    return [cls, *[found for member_type in inner for found in _structs(member_type)]]
 
 
 ANNOTATED = {
@@ -122,13 +122,13 @@ def test_every_annotation_says_what_the_specifier_says() -> None:
 def test_every_field_is_carried_by_some_version_and_tags_are_unique() -> None:
     for api in APIS.values():
         for cls in (api.request, api.response):
-            for one in _structs(cls):
-                fields = shape(one).fields
+            for struct_class in _structs(cls):
+                fields = shape(struct_class).fields
                 tags = [field.tag for field in fields if field.tag is not None]
                 assert len(tags) == len(set(tags))
                 for field in fields:
                     assert any(field.carried(version) for version in range(api.lowest, api.highest + 1)), field.name
-                    assert field.until is None or field.until < api.highest, (one.__name__, field.name)
+                    assert field.until is None or field.until < api.highest, (struct_class.__name__, field.name)
 
 
 def test_encoding_leaves_the_instance_as_it_was(specimen: Callable[..., Any]) -> None:

@@ -154,7 +154,11 @@ def _commands(words: tuple[str, ...]) -> Iterator[Command]:
 
 
 def _described(words: tuple[str, ...], parser: argparse.ArgumentParser) -> Command:
-    actions = [one for one in parser._actions if one.help != argparse.SUPPRESS and "--help" not in one.option_strings]
+    actions = [
+        parser_action
+        for parser_action in parser._actions
+        if parser_action.help != argparse.SUPPRESS and "--help" not in parser_action.option_strings
+    ]
     options = []
     for action in actions:
         if action.option_strings or action.help:

@@ -20,5 +20,8 @@ def parts() -> Iterator[str]:
     )
     for subject, entries in TABLE.items():
         yield f"## {subject}"
-        rows = [(one.what, one.kafka, one.here, one.why, "yes" * bool(one.lines or one.sometimes)) for one in entries]
+        rows = [
+            (entry.what, entry.kafka, entry.here, entry.why, "yes" * bool(entry.lines or entry.sometimes))
+            for entry in entries
+        ]
         yield table(("what", "Kafka", "Odradek", "why", "compared"), rows)

@@ -23,9 +23,9 @@ def parts() -> Iterator[str]:
     )
     figures: dict[str, Metric] = {}
     labels: dict[str, dict[str, None]] = {}
-    for one in TABLES:
-        for figure in (*one.each, *one.groups, *one.sums, *one.peaks):
-            own = () if figure in one.sums or figure in one.peaks else one.labels
+    for metric_table in TABLES:
+        for figure in (*metric_table.each, *metric_table.groups, *metric_table.sums, *metric_table.peaks):
+            own = () if figure in metric_table.sums or figure in metric_table.peaks else metric_table.labels
             figures.setdefault(figure.name, figure)
             labels.setdefault(figure.name, {}).update(dict.fromkeys((*own, *dict(figure.aggregate_labels))))
 

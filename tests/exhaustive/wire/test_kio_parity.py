@@ -68,7 +68,7 @@ def kio_fields(theirs: Any) -> dict[str, tuple[str, Any, str]]:
     for field in dataclasses.fields(theirs):
         hint = hints[field.name]
         if isinstance(hint, types.UnionType) or typing.get_origin(hint) is typing.Union:
-            hint = next(one for one in typing.get_args(hint) if one is not type(None))
+            hint = next(argument for argument in typing.get_args(hint) if argument is not type(None))
         if typing.get_origin(hint) is tuple:
             hint = typing.get_args(hint)[0]
         nested = hint if dataclasses.is_dataclass(hint) else None
@@ -94,7 +94,7 @@ def to_kio(ours: Any, theirs: Any, version: int) -> Any:
 
 def value_to_kio(value: Any, nested: Any, kind: str, version: int) -> Any:
     if isinstance(value, tuple):
-        return tuple(value_to_kio(one, nested, kind, version) for one in value)
+        return tuple(value_to_kio(element, nested, kind, version) for element in value)
     if value is None:
         return None
     if nested is not None:
@@ -128,7 +128,7 @@ def from_kio(theirs: Any, cls: Any, version: int) -> Any:
 
 def value_from_kio(value: Any, nested: Any, kind: str, version: int) -> Any:
     if isinstance(value, tuple):
-        return tuple(value_from_kio(one, nested, kind, version) for one in value)
+        return tuple(value_from_kio(element, nested, kind, version) for element in value)
     if value is None:
         return bytes(16) if kind == "uuid" else -1 if kind.startswith("datetime") else None
     if nested is not None:

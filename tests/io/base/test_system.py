@@ -220,12 +220,12 @@ def test_the_name_of_a_boot_is_asked_of_sysctl(monkeypatch, code, found):
     [((256, resource.RLIM_INFINITY), 10_240), ((256, 1 << 62), 10_240), ((256, 512), 512), ((20_000, 30_000), 10_240)],
 )
 def test_the_limit_of_open_files_is_raised_no_further_than_macos_allows(monkeypatch, before, after):
-    said = []
+    limits_set = []
     monkeypatch.setattr(resource, "getrlimit", lambda _: before)
-    monkeypatch.setattr(resource, "setrlimit", lambda _, limits: said.append(limits))
+    monkeypatch.setattr(resource, "setrlimit", lambda _, limits: limits_set.append(limits))
 
     assert system_portable.raise_file_limit() == after
-    assert said == ([] if before[0] > after else [(after, before[1])])
+    assert limits_set == ([] if before[0] > after else [(after, before[1])])
 
 
 def test_a_limit_of_open_files_that_cannot_be_raised_is_used_as_it_is(monkeypatch):

@@ -105,7 +105,7 @@ def test_an_advertised_listener_gets_the_name_of_the_machine_and_the_port_of_its
 @pytest.mark.parametrize(("host", "told"), [("localhost", ["localhost"]), ("127.0.0.1", []), ("[::1]", [])])
 def test_a_single_node_advertises_the_host_name_of_its_listener(sockets, host, told):
     config = placed(parse_broker({"listeners": f"PLAINTEXT://{host}:0"}), sockets[:1], [])
-    assert [one.host for one in config.advertised_listeners] == told
+    assert [listener.host for listener in config.advertised_listeners] == told
 
 
 @pytest.mark.parametrize(("host", "advertised"), [("", ("node1", 19093)), ("127.0.0.1", None)])

@@ -54,13 +54,13 @@ def deaf():
         sock.listen(0)
         knocking = []
         for _ in range(3):
-            one = socket.socket()
-            one.setblocking(False)
-            one.connect_ex(sock.getsockname())
-            knocking.append(one)
+            knocker = socket.socket()
+            knocker.setblocking(False)
+            knocker.connect_ex(sock.getsockname())
+            knocking.append(knocker)
         yield sock.getsockname()[1]
-        for one in knocking:
-            one.close()
+        for knocker in knocking:
+            knocker.close()
 
 
 def refusing():
@@ -153,7 +153,7 @@ def names(monkeypatch):
 def test_every_address_of_a_name_is_tried_and_none_may_take_all_the_time(serve, names):
     with listening() as (listener, port), deaf() as silent:
         ports = (silent, refusing(), port)
-        names(lambda host, _: [(socket.AF_INET, 0, 0, "", ("127.0.0.1", one)) for one in ports])
+        names(lambda host, _: [(socket.AF_INET, 0, 0, "", ("127.0.0.1", listening_port)) for listening_port in ports])
         dialled = Dialled(serve, "somewhere", 1, dial_ms_max=900)
         assert dialled.wait(ev.Opened, ev.Closed).peer == ("127.0.0.1", port)
         listener.accept()[0].close()

@@ -75,9 +75,9 @@ def serving():
         return started[-1]
 
     yield start
-    for one in started:
-        one.process.kill()
-        one.process.communicate()
+    for program in started:
+        program.process.kill()
+        program.process.communicate()
 
 
 def test_the_ready_line_says_where_it_listens_and_where_the_data_is(serving, tmp_path):
@@ -381,10 +381,10 @@ def test_logs_clients_and_other_nodes_share_the_descriptors_there_are(monkeypatc
 
 def test_too_few_descriptors_are_refused_with_what_to_do(tmp_path):
     limited = ("sh", "-c", 'ulimit -n 100; exec "$@"', "sh", *TOY)
-    code, out, said = ended("--listen", "127.0.0.1:0", "--data-dir", str(tmp_path), command=limited)
+    code, out, error_output = ended("--listen", "127.0.0.1:0", "--data-dir", str(tmp_path), command=limited)
 
     assert (code, out) == (1, "")
-    assert said.startswith(
+    assert error_output.startswith(
         "odradek: this process may open only 100 files, but needs 128: raise the limit with ulimit -n"
     )
 

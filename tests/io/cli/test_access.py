@@ -25,7 +25,7 @@ def test_rights_are_granted_listed_and_removed(odradek, guarded):
     odradek.ok("produce", "shop.orders", stdin=b"a\n")
 
     covering = odradek.ok("acl", "list", "--topic", "shop.orders", "--resource-pattern-type", "match", "--json")
-    assert [one["operation"] for one in covering.objects] == ["READ", "WRITE", "DESCRIBE"]
+    assert [acl["operation"] for acl in covering.objects] == ["READ", "WRITE", "DESCRIBE"]
     assert odradek.ok("acl", "remove", *me, "--dry-run").lines[1:] == odradek.ok("acl", "remove", *me).lines[1:]
     assert odradek("acl", "remove", *me).code == 1
     assert [line.split()[:3] for line in odradek.ok("acl", "list").lines[1:]] == [["GROUP", "g", "PREFIXED"]]
@@ -45,7 +45,7 @@ def test_a_quota_on_request_time_delays_a_busy_client(odradek, guarded):
 
 
 @pytest.mark.parametrize(
-    ("line", "said"),
+    ("line", "explanation"),
     [
         ("acl add --allow-principal a --topic t --producer", "write User:NAME"),
         ("acl add --allow-principal User:a --topic t", "name rights"),
@@ -58,6 +58,6 @@ def test_a_quota_on_request_time_delays_a_busy_client(odradek, guarded):
         ("quota list --user User:a", "without User:"),
     ],
 )
-def test_a_wrong_command_line_is_explained(odradek, at_broker, line, said):
+def test_a_wrong_command_line_is_explained(odradek, at_broker, line, explanation):
     outcome = odradek(*line.split())
-    assert (outcome.code, said in outcome.err) == (2, True), outcome.err
+    assert (outcome.code, explanation in outcome.err) == (2, True), outcome.err

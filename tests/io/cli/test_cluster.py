@@ -77,9 +77,9 @@ def test_a_voter_that_never_fetched_has_no_lag_in_time():
     never = Replica(2, bytes(16), (), -1, -1, -1)
     quorum = Quorum(1, 3, 100, (leader, never), ())
 
-    said = dict(_status(quorum))
+    status_fields = dict(_status(quorum))
 
-    assert (said["MaxFollowerLag"], said["MaxFollowerLagTimeMs"]) == ("100", "-1")
+    assert (status_fields["MaxFollowerLag"], status_fields["MaxFollowerLagTimeMs"]) == ("100", "-1")
 
 
 def test_the_size_of_a_cluster_that_was_kept_cannot_change(odradek, tmp_path):
@@ -110,7 +110,7 @@ def test_a_described_cluster_is_one_json_object(odradek, at_cluster):
 
     assert found["cluster_id"] == at_cluster.cluster_id
     assert found["controller"] == found["quorum"]["leader"]
-    names = [one["endpoints"][0].partition(":")[0] for one in found["quorum"]["voters"]]
+    names = [voter["endpoints"][0].partition(":")[0] for voter in found["quorum"]["voters"]]
     assert names == ["CONTROLLER"] * 3
 
 

@@ -18,7 +18,7 @@ def odradek(*words, program="odradek.io.main", **variables):
 
 
 def test_a_class_and_its_base_are_both_compiled_or_neither():
-    texts = {".".join(one.relative_to(ROOT).with_suffix("").parts): one.read_text("utf-8") for one in sources(ROOT)}
+    texts = {".".join(path.relative_to(ROOT).with_suffix("").parts): path.read_text("utf-8") for path in sources(ROOT)}
     own = {name: re.findall(r"^class (\w+)", text, re.M) for name, text in texts.items()}
     compiled = {kind for name in MODULES for kind in own[name]}
 

@@ -159,7 +159,7 @@ def test_describe_shows_the_start_and_the_unfinished_records(odradek, client, na
         row = json.loads(odradek("group describe NAME -o json")[0])
         assert (row["start_offset"], row["lag"], row["members"]) == (1, 3, 1)
         assert "stop its consumers" in odradek("group reset-offsets NAME --all-topics --to earliest", code=1)[1]
-        assert [(one.offset, one.deliveries) for one in taken(consumer)][0] == (1, 2)
+        assert [(read_record.offset, read_record.deliveries) for read_record in taken(consumer)][0] == (1, 2)
 
     odradek("group delete NAME")
     assert client.share_offsets(name) == {}
@@ -288,7 +288,7 @@ def test_the_state_of_a_group_is_decoded_in_a_dump(odradek, broker, capfd, name)
 def test_acknowledgements_are_sent_as_runs():
     found = runs({7: ACCEPT, 1: ACCEPT, 2: ACCEPT, 3: REJECT, 4: ACCEPT})
 
-    assert [(one.first_offset, one.last_offset, *one.acknowledge_types) for one in found] == [
+    assert [(acquired.first_offset, acquired.last_offset, *acquired.acknowledge_types) for acquired in found] == [
         (1, 2, ACCEPT),
         (3, 3, REJECT),
         (4, 4, ACCEPT),

@@ -43,9 +43,9 @@ def joined(stack, node, group, members, **settings):
     new.subscribe(["t"])
 
     def shared_out():
-        for one in members:
-            one.poll(0.02)
-        return {len(one.assignment()) for one in members} == {4 // len(members)}
+        for member in members:
+            member.poll(0.02)
+        return {len(group_member.assignment()) for group_member in members} == {4 // len(members)}
 
     wait_until(shared_out, "equal shares")
 
@@ -59,11 +59,13 @@ def test_a_join_stops_all_partitions_of_an_eager_group_and_else_those_that_move(
         (found,) = explain("-o", "json").objects
 
     assert (found["type"], found["members"]) == ("consumer" if protocol == "consumer" else "classic", 2)
-    assert [one["details"].get("why") for one in found["events"]].count("member joined") == 2
-    came = {one["member"] for one in found["events"] if one["event"] == "member joined"}
-    assert {one["owner"] for one in found["partitions"]} == came
-    assert [one["still_ms"] for one in found["partitions"]] == [None] * 4
-    assert [one["cause"] for one in found["partitions"] if one["standstills"]] == ["member joined"] * stood_still
+    assert [event["details"].get("why") for event in found["events"]].count("member joined") == 2
+    came = {event["member"] for event in found["events"] if event["event"] == "member joined"}
+    assert {standstill["owner"] for standstill in found["partitions"]} == came
+    assert [standstill["still_ms"] for standstill in found["partitions"]] == [None] * 4
+    assert [standstill["cause"] for standstill in found["partitions"] if standstill["standstills"]] == [
+        "member joined"
+    ] * stood_still
     assert len([line for line in explain().lines if line.split()[1:3] == ["member", "left"]]) == 2
 
 

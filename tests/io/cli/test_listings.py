@@ -79,11 +79,15 @@ def test_a_missing_right_costs_its_rows_or_columns_and_is_named(odradek, tmp_pat
             done = app(words)
             assert (done.code, row in done.out, "are not shown" in done.err) == (0, True, True), words
         done = app("group describe theirs mine -o json")
-        assert (done.code, [one["lag"] for one in done.objects], "group theirs" in done.err) == (1, [1], True)
+        assert (done.code, [listed_row["lag"] for listed_row in done.objects], "group theirs" in done.err) == (
+            1,
+            [1],
+            True,
+        )
 
         admin("acl add --allow-principal User:app --operation Describe --cluster")
         done = app("group list --status --watch 0.1 -o json")
-        assert ([one["group"] for one in done.objects], "group theirs" in done.err) == (["mine"], True)
+        assert ([listed_row["group"] for listed_row in done.objects], "group theirs" in done.err) == (["mine"], True)
         done = app(f"backup {tmp_path}/saved")
         assert (done.code, "topic theirs was not saved" in done.err, "group theirs was" in done.err) == (1, True, True)
 

@@ -17,9 +17,9 @@ def mortal(monkeypatch):
         yield broker
 
 
-def complaints(said):
+def complaints(error_output):
     """Lines on stderr but those of progress, which come when the work is slow, as it is on a busy machine."""
-    return [line for line in said.splitlines() if not line.startswith((b"produced ", b"consumed "))]
+    return [line for line in error_output.splitlines() if not line.startswith((b"produced ", b"consumed "))]
 
 
 def test_nothing_is_lost_or_doubled_when_the_broker_is_killed_in_the_middle(odradek, mortal):

@@ -14,7 +14,7 @@ def test_sizes_of_topics_and_brokers(odradek, name):
     (whole,) = odradek.ok("topic", "size", name, "-o", "json").objects
     parts = odradek.ok("topic", "size", name, "--partitions", "-o", "json").objects
     assert 5000 < whole["bytes"] == whole["total_bytes"] < 5200
-    assert [(one["partition"], one["bytes"]) for one in parts] == [(1, whole["bytes"]), (0, 0)]
+    assert [(part["partition"], part["bytes"]) for part in parts] == [(1, whole["bytes"]), (0, 0)]
     assert odradek.ok("broker", "list", "-o", "json").objects[0]["bytes"] >= whole["bytes"]
 
 

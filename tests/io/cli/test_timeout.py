@@ -76,10 +76,10 @@ ARGUMENTS = {
     "txn abort": "x",
 }
 WITH_TIMEOUT = [
-    " ".join(one.words)
+    " ".join(command.words)
     for name in COMMANDS
-    for one in _commands((name,))
-    if any(option.name == "--timeout" for option in one.options)
+    for command in _commands((name,))
+    if any(option.name == "--timeout" for option in command.options)
 ]
 SERVERS = ("console", "lag")
 """They rightly run on while a broker answers."""
@@ -165,7 +165,9 @@ def survivor():
         yield where[1]
 
 
-@pytest.mark.parametrize("command", [one for one in WITH_TIMEOUT if one not in SERVERS and one[:6] != "schema"])
+@pytest.mark.parametrize(
+    "command", [subcommand for subcommand in WITH_TIMEOUT if subcommand not in SERVERS and subcommand[:6] != "schema"]
+)
 def test_without_a_quorum_a_command_ends_and_says_so(bounded, survivor, command):
     found = bounded(command, survivor, ANSWERED_S if command in NEED_A_CONTROLLER else TIMEOUT_S)
 

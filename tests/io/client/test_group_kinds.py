@@ -33,7 +33,9 @@ class Coordinator:
         if isinstance(request, commits.OffsetFetchRequest):
             row = commits.OffsetFetchResponsePartitions(partition_index=0, committed_offset=7)
             topics = (commits.OffsetFetchResponseTopics(name="t", partitions=(row,)),)
-            rows = [commits.OffsetFetchResponseGroup(group_id=one.group_id, topics=topics) for one in request.groups]
+            rows = [
+                commits.OffsetFetchResponseGroup(group_id=group.group_id, topics=topics) for group in request.groups
+            ]
             return commits.OffsetFetchResponse(groups=rows)
         raise Unsupported("the broker does not serve it")
 
@@ -41,11 +43,11 @@ class Coordinator:
 def test_a_group_that_cannot_be_described_costs_only_its_own_row():
     found = states_at(Coordinator())
 
-    assert {name: one.positions for name, one in found.succeeded.items()} == {
+    assert {name: group.positions for name, group in found.succeeded.items()} == {
         name: {("t", 0): Position(7)} for name in ("old", "new", "app", "x", "migrated")
     }
     assert {name: error.code for name, error in found.errors.items()} == {"secret": ERRORS["secret"]}
-    assert [name for name, one in found.succeeded.items() if "members are not known" in one.caveat] == ["app", "x"]
+    assert [name for name, group in found.succeeded.items() if "members are not known" in group.caveat] == ["app", "x"]
     assert found["x"].group.state == "Stable"
     assert list(groups_at(Coordinator())) == list(found.succeeded)
 
@@ -58,7 +60,7 @@ def test_lag_is_known_only_with_an_offset_and_an_end_and_is_never_negative():
         Group("g", "Stable", "", "", (busy, idle)), {read: 3, ahead: 12, offline: 1}, {read: 10, ahead: 10, fresh: 5}
     )
 
-    assert [(one.lag, one.owner) for one in lag.partitions.values()] == [
+    assert [(partition_lag.lag, partition_lag.owner) for partition_lag in lag.partitions.values()] == [
         (7, busy),
         (0, None),
         (None, busy),

@@ -161,7 +161,13 @@ def test_with_acks_1_a_new_leader_that_lacks_earlier_batches_gets_a_new_producer
     produced(broker, values, acks=1)
 
     headers = [parse(request.topic_data[0].partition_data[0].records) for request in broker.requests]
-    assert [(one.producer_id, one.base_sequence) for one in headers] == [(42, 0), (42, 1), (42, 2), (43, 0), (43, 1)]
+    assert [(header.producer_id, header.base_sequence) for header in headers] == [
+        (42, 0),
+        (42, 1),
+        (42, 2),
+        (43, 0),
+        (43, 1),
+    ]
     assert broker.kept == values
 
 

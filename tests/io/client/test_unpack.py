@@ -45,7 +45,7 @@ def test_the_records_from_any_offset_on_are_read_whatever_the_size_of_pieces(mon
 
         found = list(unpacked(HERE, build(records, compression=codec), start))
 
-        assert found == [one for one in records if one.offset >= start], seed
+        assert found == [record for record in records if record.offset >= start], seed
 
 
 def test_numbers_and_lengths_of_every_width_are_read():

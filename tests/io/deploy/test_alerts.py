@@ -136,22 +136,24 @@ def run(tmp_path, cases):
 
 def test_every_query_finds_its_series_on_the_real_pages(pages, tmp_path):
     queries = [target["expr"] for panel in PANELS for target in panel["targets"]]
-    queries = [one.replace("$cluster", ".*").replace("$__rate_interval", "5m") for one in queries]
-    selectors = [one for text in (*queries, *(rule["expr"] for rule in RULES)) for one in SELECTOR.findall(text)]
-    inputs = [one for job, page in pages.items() for one in series(job, page)]
+    queries = [query.replace("$cluster", ".*").replace("$__rate_interval", "5m") for query in queries]
+    selectors = [
+        selector for text in (*queries, *(rule["expr"] for rule in RULES)) for selector in SELECTOR.findall(text)
+    ]
+    inputs = [series_name for job, page in pages.items() for series_name in series(job, page)]
 
-    run(tmp_path, [case(inputs, [*selectors, *(one.removesuffix(" > 0") for one in queries)], at="5m")])
+    run(tmp_path, [case(inputs, [*selectors, *(query.removesuffix(" > 0") for query in queries)], at="5m")])
 
 
 def test_each_alert_fires_alone_and_none_for_a_healthy_cluster(pages, tmp_path):
-    used = "|".join({one.partition("{")[0] for rule in RULES for one in SELECTOR.findall(rule["expr"])})
+    used = "|".join({selector.partition("{")[0] for rule in RULES for selector in SELECTOR.findall(rule["expr"])})
     healthy = exposition(Health(0))
     node_page = "".join(line for line in pages["odradek"].splitlines(keepends=True) if re.match(used, line))
 
     def inputs(health=healthy, node=None, monitor=None, groups=(), lag=None):
         found = [*series("odradek", node_page, node), *series("odradek-health", health, monitor)]
         found += series("odradek-lag", of_groups(pages["odradek-lag"], "finished", "nightly", *groups), lag)
-        return [one for one in found if re.match(rf"({used})\{{", one["series"])]
+        return [alert for alert in found if re.match(rf"({used})\{{", alert["series"])]
 
     cases = [case(inputs(), ["absent(ALERTS)"])]
     for name, values in NODE_ALERTS.items():
@@ -167,7 +169,7 @@ def test_each_alert_fires_alone_and_none_for_a_healthy_cluster(pages, tmp_path):
         case(inputs(monitor={"odradek_health_status": "1x{}"}), [only_firing("OdradekHealthUnknown")], at="20m")
     )
     for kind in KINDS:
-        (rule,) = [one for one in RULES if f'finding="{kind.name}"' in one["expr"]]
+        (rule,) = [alert_rule for alert_rule in RULES if f'finding="{kind.name}"' in alert_rule["expr"]]
         assert (rule["labels"]["severity"], rule["annotations"]["runbook"]) == (
             str(kind.severity),
             f"docs/operating/{kind.page}",

@@ -29,7 +29,7 @@ def ready(process):
 
 def test_the_nodes_of_the_compose_file_form_a_cluster(odradek, container, address, tmp_path):
     services = yaml.safe_load((DEPLOY / "compose.yaml").read_text("utf-8"))["services"]
-    nodes = {name: one for name, one in services.items() if "healthcheck" in one}
+    nodes = {name: service for name, service in services.items() if "healthcheck" in service}
     moved = {f"{name}:{port}": address() for name in nodes for port in (9092, 9093, 9094)}
     for name, node in nodes.items():
         _, outer, inner = node["ports"][0].split(":")
@@ -87,7 +87,7 @@ def test_a_mounted_file_variables_and_a_jaas_file_go_together(odradek, container
     ready(container(tmp_path, given))
 
     login = ("security.protocol=SASL_PLAINTEXT", "sasl.mechanism=PLAIN", "sasl.username=app", "sasl.password=a//b;}")
-    rows = odradek.ok("broker", "describe", "-o", "json", "-b", at, *(f"-X{one}" for one in login)).objects
+    rows = odradek.ok("broker", "describe", "-o", "json", "-b", at, *(f"-X{item}" for item in login)).objects
     assert [row["value"] for row in rows if row["name"] == "num.partitions"] == ["5"]
 
 

@@ -47,7 +47,9 @@ def test_only_the_chosen_partition_of_the_chosen_client_fails(faults, link, odra
         (topic,) = link.receive(write(link, name, b"raw", (0, 1))).responses
         odradek.ok("produce", name, "-p", 1, stdin=b"other")
 
-    assert {one.index: one.error_code for one in topic.partition_responses} == {0: 0, 1: ErrorCode.KAFKA_STORAGE_ERROR}
+    assert {
+        partition_response.index: partition_response.error_code for partition_response in topic.partition_responses
+    } == {0: 0, 1: ErrorCode.KAFKA_STORAGE_ERROR}
     assert odradek.ok("consume", name, "-e", "-f", "%p%v\\n").lines == ["0raw", "1other"]
     assert (fault.hits, faults.listed()) == (1, [])
 
@@ -65,7 +67,7 @@ def test_an_error_of_offset_fetch_stands_where_a_coordinator_puts_it(
         response = link.ask(request, highest=version)
 
     assert response.error_code == of_group
-    assert [one.error_code for topic in response.topics for one in topic.partitions] == of_partitions
+    assert [partition.error_code for topic in response.topics for partition in topic.partitions] == of_partitions
 
 
 @pytest.mark.parametrize(("way", "idempotent", "copies"), [("out", False, 2), ("out", True, 1), ("in", False, 1)])
@@ -95,7 +97,7 @@ def test_no_response_comes_through_a_blocked_connection(faults, link, odradek, n
 def test_delayed_requests_keep_their_order(faults, link, name, way):
     faults.delay(30, way=way, client_id="raw", times=2)
     tickets = [write(link, name, b"x") for _ in range(4)]
-    assert [link.receive(one).responses[0].partition_responses[0].base_offset for one in tickets] == [0, 1, 2, 3]
+    assert [link.receive(ticket).responses[0].partition_responses[0].base_offset for ticket in tickets] == [0, 1, 2, 3]
 
 
 def test_a_consumer_with_a_fetch_session_gets_nothing_of_a_struck_partition(faults, kafka_broker, odradek, name):
@@ -130,7 +132,7 @@ def test_a_commit_gets_the_error(faults, kafka_broker, name):
 def test_the_command_adds_lists_and_removes(faults, odradek, name):
     made = odradek.ok("fault", "add", "error", "--api", "delete-topics", "--error", 44, "--topic", name).out.strip()
     assert "POLICY_VIOLATION" in odradek("topic", "delete", name).err
-    assert [(one["id"], one["hits"]) for one in odradek.ok("fault", "list", "-o", "json").objects] == [(made, 1)]
+    assert [(fault["id"], fault["hits"]) for fault in odradek.ok("fault", "list", "-o", "json").objects] == [(made, 1)]
 
     odradek.ok("fault", "remove", made)
     odradek.ok("topic", "delete", name)
@@ -143,10 +145,10 @@ def test_replication_is_not_struck_and_a_killed_node_is_no_obstacle(odradek):
         with cluster.faults.reset(api="Fetch") as fault:
             odradek.ok("produce", "t", "-b", cluster.bootstrap_servers, stdin=b"x")
             cluster.nodes[1].faults.full()
-            assert [one.node for one in cluster.faults.listed()] == [1, 2, 2, 3]
+            assert [listed_fault.node for listed_fault in cluster.faults.listed()] == [1, 2, 2, 3]
             cluster.nodes[0].kill()
         assert fault.hits == 0
-        assert [one.fault.kind for one in cluster.faults.listed()] == ["full"]
+        assert [listed_fault.fault.kind for listed_fault in cluster.faults.listed()] == ["full"]
 
 
 def test_without_the_setting_a_node_takes_no_fault_and_loads_no_code_for_it(odradek, at_broker):

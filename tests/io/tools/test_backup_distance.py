@@ -121,7 +121,7 @@ def test_an_append_that_is_overtaken_is_sent_again(odradek, home, monkeypatch):
 def test_a_refusal_costs_one_topic_and_an_outage_stops_the_restore(odradek, client, home, monkeypatch, code, opened):
     def failing(number, appends, append):
         broken = {at: ServerError(code, f"partition {at}") for at in appends if at.topic == "r.t2"}
-        return append({at: one for at, one in appends.items() if at not in broken}) | broken
+        return append({at: appended for at, appended in appends.items() if at not in broken}) | broken
 
     with monkeypatch.context() as patch:
         watch_appends(patch, failing)

@@ -65,8 +65,8 @@ def objects():
     find(client, "g")
     client.request(coordinating("a", 4, kind=1), 4)
     kept, aborted, undecided = (another(lab, name) for name in "abc")
-    for number, one in enumerate((kept, aborted, kept, aborted, kept, kept)):
-        one.write(b"%d" % number + b"." * 105)
+    for number, producer in enumerate((kept, aborted, kept, aborted, kept, kept)):
+        producer.write(b"%d" % number + b"." * 105)
     assert kept.offset(3) == aborted.offset(4) == kept.end() == aborted.end(commit=False) == undecided.offset(5) == 0
     fill(lab, client, range(41), "old")
     fill(lab, client, range(3), "plain")
@@ -114,7 +114,7 @@ def test_a_cluster_comes_back_and_then_comes_back_again(odradek, objects, bucket
         )
         (report,) = odradek.ok(*restoring(bucket, "--json", *at)).objects
 
-        assert {one["name"]: one["lost_offsets"] for one in report["parts"][2:]} == {
+        assert {part["name"]: part["lost_offsets"] for part in report["parts"][2:]} == {
             "_schemas": 0,
             "old": 5,
             "plain": 3,
@@ -127,7 +127,7 @@ def test_a_cluster_comes_back_and_then_comes_back_again(odradek, objects, bucket
         )
         assert odradek.ok("consume", "old", "-e", "-f", "%o ", *at).out.split() == list(map(str, range(7, 40)))
         assert odradek.ok("consume", "table", "-e", "-f", "%o:%k ", *at).out == "0:a 1:b 2:a "
-        assert {at.topic: one.offset for at, one in commits_at(client.any(), ["g"])["g"].items()} == {
+        assert {at.topic: committed.offset for at, committed in commits_at(client.any(), ["g"])["g"].items()} == {
             "t": 3,
             "plain": 3,
             "old": 45,
@@ -139,9 +139,9 @@ def test_a_cluster_comes_back_and_then_comes_back_again(odradek, objects, bucket
         prepare(client, "_schemas")
         registry = Tail(client, "_schemas", State(), pytest.fail)
         registry.load()
-        assert [one.id for one in registry.state.versions("s")] == [7]
-        assert "99999" in [one.value for one in describe_configs(client, BROKER_RESOURCE, [""])[""]]
-        assert "50000" in [one.value for one in describe_configs(client, GROUP_RESOURCE, ["g"])["g"]]
+        assert [version.id for version in registry.state.versions("s")] == [7]
+        assert "99999" in [entry.value for entry in describe_configs(client, BROKER_RESOURCE, [""])[""]]
+        assert "50000" in [entry.value for entry in describe_configs(client, GROUP_RESOURCE, ["g"])["g"]]
         for topic, offset in {"plain": 3, "old": 45}.items():
             odradek.ok("produce", topic, *at, stdin=b"new\n")
             assert odradek.ok("consume", topic, *VALUES, *at).out.endswith(f"{offset}:new ")
@@ -150,7 +150,7 @@ def test_a_cluster_comes_back_and_then_comes_back_again(odradek, objects, bucket
             lambda: odradek.ok("topic", "size", "old", "--json", *at).objects[0].get("remote_bytes", 0) > 33 * 100,
             "new uploads",
         )
-        (own,) = {one.name for one in bucket.iterdir()} - {report["incarnation"], ".drafts"}
+        (own,) = {path.name for path in bucket.iterdir()} - {report["incarnation"], ".drafts"}
         wait_until(
             lambda: "1 user" in odradek(*restoring(bucket, "--list", "--incarnation", own[:8])).out,
             "the user in the bucket",
@@ -158,7 +158,7 @@ def test_a_cluster_comes_back_and_then_comes_back_again(odradek, objects, bucket
         new.stop()
 
     assert "choose one with --incarnation" in odradek(*restoring(bucket, "--list")).err
-    files = {str(one.relative_to(bucket)): one.read_bytes() for one in bucket.rglob("*") if one.is_file()}
+    files = {str(path.relative_to(bucket)): path.read_bytes() for path in bucket.rglob("*") if path.is_file()}
     assert {name: data for name, data in files.items() if name.startswith(report["incarnation"])} == objects
     again = lost({name: data for name, data in files.items() if name.startswith(own)})
     assert again.image.credentials.users == lost(objects).image.credentials.users
@@ -253,11 +253,11 @@ def test_a_share_group_goes_on_at_its_start_offset(odradek, tmp_path):
         for prefix in ("", "old-"):
             words = ("--json", "-b", new.bootstrap_servers, *(("--prefix", prefix) if prefix else ()))
             (report,) = odradek.ok(*restoring(bucket, "--incarnation", incarnation, *words)).objects
-            starts = {at: one.start for at, one in share_offsets(connected, f"{prefix}g").items()}
+            starts = {at: share_offset.start for at, share_offset in share_offsets(connected, f"{prefix}g").items()}
             (entries,) = describe_configs(connected, GROUP_RESOURCE, [f"{prefix}g"]).values()
 
             assert (report["groups"], report["records"], starts) == (1, 10, {(f"{prefix}t", 0): 4})
-            assert {one.name: one.value for one in entries}["share.delivery.count.limit"] == "3"
+            assert {entry.name: entry.value for entry in entries}["share.delivery.count.limit"] == "3"
 
 
 def test_a_cluster_whose_backup_is_damaged_is_not_passed_over(odradek, bucket):

@@ -80,7 +80,7 @@ def test_lookups_are_bounded_and_take_turns(client, name, behind, monkeypatch):
     monkeypatch.setattr(ages, "LOOKUPS_MAX", 1)
     commit(client, f"{name}2", {behind: 3})
     monitor = Monitor(only=[name, f"{name}2"])
-    known = [sum(one.seconds is not None for one in monitor.poll(client).groups.values()) for _ in range(2)]
+    known = [sum(group.seconds is not None for group in monitor.poll(client).groups.values()) for _ in range(2)]
     assert known == [1, 2]
 
 
@@ -227,7 +227,10 @@ def test_a_group_behind_an_open_transaction_has_an_age_and_is_not_blamed(odradek
     (row,) = odradek("group", "describe", name, "--status", "--watch", 0.1, "-o", "json", "-b", brokers).objects
     assert f"at offset 5 of {behind}: it has the transactional id {name}, which began" in row["why"]
     (command,) = recommended_commands(waiting._replace(status=Status.STALL).meaning)
-    assert 5 in [one["start_offset"] for one in odradek.ok(*command.split()[1:], "-o", "json", "-b", brokers).objects]
+    assert 5 in [
+        listed_row["start_offset"]
+        for listed_row in odradek.ok(*command.split()[1:], "-o", "json", "-b", brokers).objects
+    ]
 
     producer.abort_transaction(30)
     wait_until(lambda: monitor.poll(client).groups[name].worst.age.open_transaction is None, "the marker")

@@ -27,8 +27,8 @@ def drawn(rng):
 
 
 def applied(loads, made):
-    new = {one.load: one.replicas for one in made.changes}
-    return [one._replace(replicas=new.get(one, one.replicas)) for one in loads]
+    new = {change.load: change.replicas for change in made.changes}
+    return [load._replace(replicas=new.get(load, load.replicas)) for load in loads]
 
 
 def test_a_plan_is_valid_harms_no_goal_and_leaves_nothing_for_a_second():
@@ -43,24 +43,24 @@ def test_a_plan_is_valid_harms_no_goal_and_leaves_nothing_for_a_second():
         assert after < before if made.changes else after == before, seed
         assert any(before[:3]) or all(new <= old for old, new in zip(before, after, strict=True)), seed
         assert made.after.misses["removal"] == 0, seed
-        for one in made.changes:
-            assert len(set(one.replicas)) == len(one.load.replicas), seed
+        for change in made.changes:
+            assert len(set(change.replicas)) == len(change.load.replicas), seed
             if wishes.add and not wishes.remove:
-                assert set(one.adding) <= set(wishes.add), seed
+                assert set(change.adding) <= set(wishes.add), seed
             if wishes.remove and not wishes.add:
-                assert set(one.load.replicas) - set(one.replicas) <= set(wishes.remove), seed
+                assert set(change.load.replicas) - set(change.replicas) <= set(wishes.remove), seed
 
 
 def test_leaders_are_spread_without_a_copy():
     made = plan(THREE, [Load("t", n, (1, 2, 3), GB) for n in range(9)], Wishes())
-    assert Counter(one.replicas[0] for one in made.changes) == {2: 3, 3: 3}
-    assert sum(one.copied for one in made.changes) == 0
+    assert Counter(change.replicas[0] for change in made.changes) == {2: 3, 3: 3}
+    assert sum(change.copied for change in made.changes) == 0
 
 
 def test_a_new_broker_gets_its_share_of_each_topic_and_no_more():
     loads = [Load(topic, n, (1 + n % 2,), GB) for topic in "ab" for n in range(6)]
     made = plan(THREE, loads, Wishes(add=(3,)))
-    assert Counter(one.load.topic for one in made.changes) == {"a": 2, "b": 2}
+    assert Counter(change.load.topic for change in made.changes) == {"a": 2, "b": 2}
     assert [len(wave) for wave in waves(made.changes, 3)] == [3, 1]
 
 
@@ -75,7 +75,9 @@ def test_a_new_broker_is_filled_in_all_respects_although_topics_differ_widely():
 def test_replicas_leave_a_shared_rack_and_fewer_racks_than_replicas_are_no_error():
     sites = [Site(1, "a"), Site(2, "a"), Site(3, "a"), Site(4, "b")]
     made = plan(sites, [Load("t", 0, (1, 2, 3))], Wishes())
-    assert [(one.replicas, one.why) for one in made.changes] == [((1, 2, 4), ("racks: 3 replicas are in rack a",))]
+    assert [(change.replicas, change.why) for change in made.changes] == [
+        ((1, 2, 4), ("racks: 3 replicas are in rack a",))
+    ]
     assert made.after.misses["racks"] == 0
 
 
@@ -83,13 +85,13 @@ def test_two_nodes_of_one_machine_never_share_a_partition():
     sites = [Site(node, "one rack", machine=machine) for node, machine in enumerate("abbb")]
     made = plan(sites, [Load("t", n, (0, 1)) for n in range(12)], Wishes())
     assert made.changes
-    assert all(0 in one.replicas for one in made.changes)
+    assert all(0 in change.replicas for change in made.changes)
 
 
 def test_a_disk_that_other_files_fill_is_relieved():
     sites = [Site(1, None, 100 * GB, 23 * GB), Site(2, None, 100 * GB, 100 * GB)]
     made = plan(sites, [Load("t", n, (1 + n % 2,), GB) for n in range(10)], Wishes())
-    assert [one.replicas for one in made.changes] == [(2,), (2,)]
+    assert [change.replicas for change in made.changes] == [(2,), (2,)]
 
 
 @pytest.mark.parametrize("field", ["size", "bytes_in", "bytes_out"])
@@ -101,7 +103,7 @@ def test_heavy_partitions_are_exchanged_for_light_ones(field):
 
 
 @pytest.mark.parametrize(
-    ("sites", "wishes", "said"),
+    ("sites", "wishes", "error_text"),
     [
         (THREE[:2], Wishes(remove=(1,)), "1 brokers would be left"),
         (THREE[1:], Wishes(), "broker 1 has replicas but is down"),
@@ -109,6 +111,6 @@ def test_heavy_partitions_are_exchanged_for_light_ones(field):
         ([*THREE[:2], Site(3, None, GB, 5)], Wishes(remove=(1,)), "no other machine has room"),
     ],
 )
-def test_what_is_impossible_is_named(sites, wishes, said):
-    with pytest.raises(Impossible, match=said):
+def test_what_is_impossible_is_named(sites, wishes, error_text):
+    with pytest.raises(Impossible, match=error_text):
         plan(sites, [Load("t", 0, (1, 2), GB)], wishes)

@@ -22,7 +22,9 @@ def test_a_node_is_filled_in_an_interrupted_run_and_another_is_emptied(odradek, 
 
         def counts():
             partitions = client.topics(["t"])["t"].partitions
-            return Counter(n for one in partitions for n in one.replicas), Counter(one.leader for one in partitions)
+            return Counter(n for partition in partitions for n in partition.replicas), Counter(
+                partition.leader for partition in partitions
+            )
 
         def interrupted():
             process = spawned(*REBALANCE, "--add-broker", "3", "--execute", "--throttle", "250k", "--parallel", "2")
@@ -56,5 +58,5 @@ def test_rates_come_from_what_is_written_and_read_during_the_sample(odradek, cli
 
     odradek.ok("topic", "create", name)
     monkeypatch.setattr(survey, "sleep", traffic)
-    load = next(one for one in survey.survey(client, 1000)[1] if one.topic == name)
+    load = next(partition_load for partition_load in survey.survey(client, 1000)[1] if partition_load.topic == name)
     assert (load.bytes_in, load.bytes_out) == (100, 100)

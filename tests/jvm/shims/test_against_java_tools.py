@@ -169,15 +169,15 @@ STORIES = {
 }
 VIEWS = ("", "--verbose", "--members", "--members --verbose", "--state", "--state --verbose")
 LIVE_GROUPS = [
-    *(f"~ groups --list {one}" for one in ("", "--consumer", "--share", "--streams", "--protocol consumer")),
+    *(f"~ groups --list {options}" for options in ("", "--consumer", "--share", "--streams", "--protocol consumer")),
     "~ groups --list --group-type CLASSIC",
     "? groups --list --share --streams",
-    *(f"~ consumer-groups --list {one}" for one in ("", "--state", "--type consumer --state stable")),
+    *(f"~ consumer-groups --list {options}" for options in ("", "--state", "--type consumer --state stable")),
     "? consumer-groups --list --type share",
     *(f"consumer-groups --describe --group shims-{kind} {view}" for kind in ("classic", "consumer") for view in VIEWS),
     "? consumer-groups --describe --group shims-not",
     "? consumer-groups --delete --group shims-consumer",
-    *(f"~ share-groups --list {one}" for one in ("", "--state", "--state empty")),
+    *(f"~ share-groups --list {options}" for options in ("", "--state", "--state empty")),
     "? share-groups --list --state assigning",
     *(f"share-groups --describe --group shims-share {view}" for view in VIEWS),
     *(f"? share-groups --{act} --group shims-{kind}" for act in ("describe", "delete") for kind in ("consumer", "not")),
@@ -276,7 +276,9 @@ def differences(kafka, java, shim, catch_up, tmp_path):
                 if seen(line, both[0]) == seen(line, both[1]):
                     break
             else:
-                found.append("\n".join([line, *(f"  {one.code} {one.out!r} {one.err[:300]!r}" for one in both)]))
+                found.append(
+                    "\n".join([line, *(f"  {outcome.code} {outcome.out!r} {outcome.err[:300]!r}" for outcome in both)])
+                )
         return "\n".join(found)
 
     return compare
@@ -298,7 +300,9 @@ def test_every_option_and_verb_of_kafka_is_known(java, shim, tool, monkeypatch):
 
     assert "--help" in options and len(options) > 3
     assert options - parsers[0]._option_string_actions.keys() == set()
-    assert verbs == [] or set(verbs) == set(next(one.choices for one in parsers[0]._actions if one.dest == "verb"))
+    assert verbs == [] or set(verbs) == set(
+        next(action.choices for action in parsers[0]._actions if action.dest == "verb")
+    )
 
 
 @pytest.mark.parametrize("story", STORIES)
@@ -312,7 +316,7 @@ def test_groups_of_all_four_types(differences, shim, kafka, tmp_path):
         return shim(tool, ["--bootstrap-server", kafka.bootstrap_servers, *line.split()])
 
     def states():
-        return {one.name: one.state for one in list_groups(client) if one.name.startswith("shims-")}
+        return {group.name: group.state for group in list_groups(client) if group.name.startswith("shims-")}
 
     with Client(kafka.bootstrap_servers) as client, live_groups(kafka, "shims", tmp_path / "state") as members:
         found = differences("groups", LIVE_GROUPS)

@@ -105,7 +105,7 @@ class Comparison:
     def _paired(self, kind, kafka, odradek):
         absent = (*NO_ID, 0) if kind == "session" else NO_ID
         if kafka in absent or odradek in absent:
-            return tuple("no id" if one in absent else "an id" for one in (kafka, odradek))
+            return tuple("no id" if side in absent else "an id" for side in (kafka, odradek))
         if (kind, kafka) not in self._own_ids and (kind, odradek) not in self._kafkas_ids:
             self._own_ids[kind, kafka], self._kafkas_ids[kind, odradek] = odradek, kafka
         return "an id", "an id" if self._kafkas_ids.get((kind, odradek)) == kafka else "another"
@@ -162,5 +162,5 @@ def _short(value):
 def _without_ids(value):
     """A line counts only if a second run has it too, and that run has other ids."""
     if isinstance(value, dict):
-        return {name: "an id" if name in IDS else _without_ids(one) for name, one in value.items()}
-    return [_without_ids(one) for one in value] if isinstance(value, list) else value
+        return {name: "an id" if name in IDS else _without_ids(field_value) for name, field_value in value.items()}
+    return [_without_ids(element) for element in value] if isinstance(value, list) else value

@@ -53,10 +53,10 @@ def as_message(cls, version, values, ids):
 
 def _as_field(field, version, value, ids):
     if isinstance(value, Batch):
-        header = {name: _own(name, one, ids) for name, one in value.header.items()}
+        header = {name: _own(name, field_value, ids) for name, field_value in value.header.items()}
         return bytes(build(value.records, **header)) * value.copies
     if isinstance(value, list):
-        return [_as_field(field, version, one, ids) for one in value]
+        return [_as_field(field, version, element, ids) for element in value]
     if isinstance(value, dict):
         return as_message(field.of, version, value, ids)
     return _own(field.name, value, ids)
@@ -75,12 +75,14 @@ def as_values(value, version, name=""):
         made = {name: as_values(getattr(value, name), version, name) for name in names}
         if made.get("aborted_transactions"):  # One that begins after the records means nothing to a client.
             last = max((batch["base_offset"] for batch in made["records"]), default=-1)
-            made["aborted_transactions"] = [one for one in made["aborted_transactions"] if one["first_offset"] <= last]
+            made["aborted_transactions"] = [
+                transaction for transaction in made["aborted_transactions"] if transaction["first_offset"] <= last
+            ]
         if "acquired_records" in made:
             made["acquired_records"] = _joined(made["acquired_records"])
         return made
     if isinstance(value, tuple):
-        return [as_values(one, version) for one in value]
+        return [as_values(element, version) for element in value]
     if name.endswith("error_code"):
         return ErrorCode(value).name
     return bytes(value) if isinstance(value, memoryview) else value
@@ -89,14 +91,14 @@ def as_values(value, version, name=""):
 def _joined(ranges):
     """Where a range of acquired records with one delivery count is split means nothing to a client."""
     found = []
-    for one in ranges:
+    for acquired in ranges:
         if found and (found[-1]["last_offset"] + 1, found[-1]["delivery_count"]) == (
-            one["first_offset"],
-            one["delivery_count"],
+            acquired["first_offset"],
+            acquired["delivery_count"],
         ):
-            found[-1]["last_offset"] = one["last_offset"]
+            found[-1]["last_offset"] = acquired["last_offset"]
         else:
-            found.append(one)
+            found.append(acquired)
     return found
 
 
@@ -105,8 +107,11 @@ def _batches(data):
     found = []
     while len(data) >= HEADER_BYTES and (header := parse(data)).size <= len(data):
         batch, data = data[: header.size], data[header.size :]
-        content = tuple((one.offset, moment(one.timestamp), one.key, one.value, one.headers) for one in records(batch))
-        fields = {name: one for name, one in header._asdict().items() if name not in ("length", "crc")}
+        content = tuple(
+            (record.offset, moment(record.timestamp), record.key, record.value, record.headers)
+            for record in records(batch)
+        )
+        fields = {name: field_value for name, field_value in header._asdict().items() if name not in ("length", "crc")}
         found.append(fields | {"content": content})
     return found
 
@@ -119,7 +124,7 @@ def moment(ms):
 def error_codes(answer):
     """All error codes of an answer, those of success included; or what became of its connection."""
     if isinstance(answer, list):
-        return [code for one in answer for code in error_codes(one)]
+        return [code for part in answer for code in error_codes(part)]
     if not isinstance(answer, dict):
         return []
     found = []

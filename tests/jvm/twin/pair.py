@@ -79,11 +79,13 @@ def _clean(side):
     if side.request("DeleteAcls", 1, filters=[ANY_ACL])["filter_results"][0]["matching_acls"]:
         side.catch_up()
     topics = [
-        one["name"] for one in side.request("Metadata", 1, topics=None)["topics"] if one["name"].startswith(PREFIX)
+        topic["name"]
+        for topic in side.request("Metadata", 1, topics=None)["topics"]
+        if topic["name"].startswith(PREFIX)
     ]
     side.request("DeleteTopics", 5, topic_names=topics, timeout_ms=30_000)
     for quota in side.request("DescribeClientQuotas", 1)["entries"]:
-        changes = [{"key": one["key"], "remove": True} for one in quota["values"]]
+        changes = [{"key": quota_value["key"], "remove": True} for quota_value in quota["values"]]
         side.request("AlterClientQuotas", 1, entries=[quota | {"ops": changes}])
     for user in side.request("DescribeUserScramCredentials", 0, users=None)["results"]:
         for credential in user["credential_infos"]:

@@ -79,7 +79,7 @@ class Twin:
         row = NAMES[api]
         ranges = [(lowest, highest), (row.lowest, row.highest)]
         ranges += [side.versions[row.key] for side in self.sides if row.key in side.versions]
-        low, high = max(one for one, _ in ranges), min(one for _, one in ranges)
+        low, high = max(first for first, _ in ranges), min(last for _, last in ranges)
         return self._versions.choice((low, low, high, high, self._versions.randint(low, high)))
 
     # Requests
@@ -110,7 +110,9 @@ class Twin:
 
     def collect(self):
         """Compare the answers to the parked requests that at least one node has answered."""
-        while ready := [one for one in self.parked if any(side.has_answered(one, 0.01) for side in self.sides)]:
+        while ready := [
+            parked for parked in self.parked if any(side.has_answered(parked, 0.01) for side in self.sides)
+        ]:
             api, label, version, values, then = self.parked.pop(ready[0])
             answers = [
                 side.receive(api, version, ready[0]) if side.has_answered(ready[0], 3) else {"connection": "waits"}

@@ -176,11 +176,19 @@ class Deployment:
             of_topics = observe_topics(client, client.topics(names))
             of_cluster = observe_cluster(client, LOOKUP_S)
         found = [
-            *((f"group {name}", one) for name, group in report.groups.items() for one in group.observations),
-            *((f"topic {name}", one) for name, topic in of_topics.items() for one in topic.observations),
-            *((f"topic {name}" if name else "cluster", one) for name, one in of_cluster),
+            *(
+                (f"group {name}", observation)
+                for name, group in report.groups.items()
+                for observation in group.observations
+            ),
+            *(
+                (f"topic {name}", observation)
+                for name, topic in of_topics.items()
+                for observation in topic.observations
+            ),
+            *((f"topic {name}" if name else "cluster", observation) for name, observation in of_cluster),
         ]
-        texts = [f"observed: {subject}: {one.cause}: {one.fact}" for subject, one in found]
+        texts = [f"observed: {subject}: {observation.cause}: {observation.fact}" for subject, observation in found]
         self.journal.log(f"the applications have {len(texts)} observations: {texts}")
         self.journal.symptoms += [Symptom(began, time.time(), text) for text in texts]
 

@@ -55,7 +55,9 @@ class Case:
 
     def asked(self, isr, epochs=None):
         """An ISR as a leader asks for it."""
-        return tuple(BrokerState(broker_id=one, broker_epoch=(epochs or {}).get(one, one)) for one in isr)
+        return tuple(
+            BrokerState(broker_id=node_id, broker_epoch=(epochs or {}).get(node_id, node_id)) for node_id in isr
+        )
 
 
 @pytest.fixture

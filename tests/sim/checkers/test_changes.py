@@ -28,7 +28,7 @@ def nodes():
 
 def watched(nodes, role):
     """A replica with records in this role, and a function that gives the replicas of its node that have changed."""
-    pairs = [(node, one) for node in nodes for one in node.broker.replicas.by_log.values()]
+    pairs = [(node, hosted_replica) for node in nodes for hosted_replica in node.broker.replicas.by_log.values()]
     node, replica = next(pair for pair in pairs if isinstance(pair[1], role) and pair[1].log.segments)
     changes = Changes()
     changes.tied = lambda log: True

@@ -263,7 +263,7 @@ def test_what_everybody_knows_is_left_out_once_it_is_long(case):
 
 def test_the_controllers_of_a_cluster_are_judged_by_their_decisions():
     plan = draw_plan("10", 20_000, nodes=3)
-    run = Run(attrs.evolve(plan, faults=tuple(one for one in plan.faults if one.kind != "wipe")))  # It ends that.
+    run = Run(attrs.evolve(plan, faults=tuple(fault for fault in plan.faults if fault.kind != "wipe")))  # It ends that.
     run.all()
 
     for action in ("Register", "Fence", "Unfence", "AlterIsr", "Learn"):
@@ -281,7 +281,7 @@ def test_a_controller_that_decides_wrongly_is_found(monkeypatch, bug):
     """Where nodes are killed and partitions move, and nothing else happens."""
     monkeypatch.setattr(*bug)
     plan = draw_fixed("4", 30_000, within=True, nodes=3)
-    run = Run(attrs.evolve(plan, faults=tuple(one for one in plan.faults if one.kind == "kill")))
+    run = Run(attrs.evolve(plan, faults=tuple(fault for fault in plan.faults if fault.kind == "kill")))
     run.keep_only(*(tie for tie in run.ties if isinstance(tie, Decisions)))
 
     with pytest.raises(Violation) as caught:

@@ -6,7 +6,7 @@ from odradek.sim.checkers.refinement.coverage import UNSEEN, branches, expected,
 
 def test_every_action_that_is_excused_is_one_of_its_module():
     for spec in (*tied(), *tied(nodes=3), *of_transactions()):
-        names = {one.definition.name for one in spec.actions()}
+        names = {action.definition.name for action in spec.actions()}
         for name in names:
             if not name.startswith("Next"):
                 spec.steps.generator(spec.operator(name))
@@ -15,11 +15,11 @@ def test_every_action_that_is_excused_is_one_of_its_module():
 
 
 def test_an_action_that_was_never_taken_is_named():
-    taken = [(spec.modules.root.name, one) for spec in tied() for one in expected(spec) + branches(spec)]
-    tallies = {f"spec {module}.{one}": 1 for module, one in taken}
+    taken = [(spec.modules.root.name, name) for spec in tied() for name in expected(spec) + branches(spec)]
+    tallies = {f"spec {module}.{name}": 1 for module, name in taken}
     del tallies["spec LogStorage.Roll"]
 
-    found = {one.module: one for one in shares(tallies)}
+    found = {share.module: share for share in shares(tallies)}
 
     assert found["LogStorage"].never == ("Roll",)
     assert found["IdempotentProducer"].never == ()
@@ -27,4 +27,4 @@ def test_an_action_that_was_never_taken_is_named():
 
 
 def test_actions_that_only_try_witnesses_are_not_expected():
-    assert not any(one.startswith("Next") for spec in (*tied(), *tied(nodes=3)) for one in expected(spec))
+    assert not any(name.startswith("Next") for spec in (*tied(), *tied(nodes=3)) for name in expected(spec))

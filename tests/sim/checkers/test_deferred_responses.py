@@ -10,7 +10,7 @@ from odradek.sim.run import perform
 def test_each_partition_is_explained_by_the_response_that_brought_it():
     plan = draw_plan("untaken", 4000, within=True, nodes=3, workloads=())
     plan = configured(plan, {}, {"replica_batches_per_step": 1})
-    producers = tuple(one for one in plan.clients if one.kind in ("plain", "idempotent"))
+    producers = tuple(client for client in plan.clients if client.kind in ("plain", "idempotent"))
     pause = FaultPlan(at_ms=2500, kind="pause", on="n2", options={"ms": 500})
 
     outcome = perform(attrs.evolve(plan, clients=producers, faults=(pause,), tied=True), hashed=False)

@@ -34,7 +34,9 @@ def hurried(nodes):
     if nodes > 1:
         settings |= {"broker.session.timeout.ms": "3000", "broker.heartbeat.interval.ms": "500"}
     small = {"retention.bytes": "2048"}
-    topics = [attrs.evolve(one, config=one.config | small) if one.name == "brief" else one for one in plan.topics]
+    topics = [
+        attrs.evolve(topic, config=topic.config | small) if topic.name == "brief" else topic for topic in plan.topics
+    ]
     pauses = [
         FaultPlan(at_ms=3000 * n + 2500, kind="pause", on=f"n{n}", options={"ms": 2000}) for n in range(1, nodes + 1)
     ]

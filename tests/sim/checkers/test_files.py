@@ -20,7 +20,7 @@ def test_a_file_that_was_read_before_is_seen_as_it_is_now():
     batches = [bytes(build([Record(at, 1, None, b"x", ())], base_offset=at)) for at in range(4)]
 
     def offsets(upto=9):
-        return [one.base_offset for one in headers(log, disk, upto)]
+        return [batch_header.base_offset for batch_header in headers(log, disk, upto)]
 
     disk.append("a", batches[0] + batches[1][:30])
     assert offsets() == [0]

@@ -17,8 +17,8 @@ def host(number, applied, *isr, stage=Stage.SERVING):
 
 def test_the_newest_metadata_counts():
     in_sync = InSync()
-    for one in (host(1, 1), host(2, 5, 1, 2), host(1, 4, 1)):
-        in_sync.stepped(one, None, [])
+    for node in (host(1, 1), host(2, 5, 1, 2), host(1, 4, 1)):
+        in_sync.stepped(node, None, [])
 
     assert [in_sync.has(PLACE, name) for name in ("n1", "n2", "n3")] == [True, True, False]
     assert not in_sync.has(("u", 0), "n1")

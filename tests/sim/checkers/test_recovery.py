@@ -17,4 +17,4 @@ def test_a_process_that_stopped_is_remembered_with_the_logs_that_it_had_then():
         run.world.pop()
 
     assert any(ends.values())
-    assert {name: one.must_survive for name, one in run.watch.recoveries["n1"].at_death.items()} == ends
+    assert {name: log.must_survive for name, log in run.watch.recoveries["n1"].at_death.items()} == ends

@@ -161,8 +161,8 @@ def shown(end, by_id, **more):
 
 def after(*headers):
     table = Producers(10)
-    for one in headers:
-        table.replay(one)
+    for batch_header in headers:
+        table.replay(batch_header)
     return table.by_id
 
 

@@ -21,15 +21,15 @@ def test_the_stages_follow_marks_that_advance_recede_and_vanish():
             if base >= segment - 10
         }
         new = Piece(number, end, end + 1, segment, end % 5 + 1, None)
-        pieces = [one for one in pieces if one.next <= end and one.segment in marks] + [new]
+        pieces = [stage for stage in pieces if stage.next <= end and stage.segment in marks] + [new]
 
         stages.keep(end, marks)
         stages.move(marks)
         stages.add(new)
 
-        assert stages.mem == tuple(one.batch for one in pieces)
-        assert stages.cache == {one.batch for one in pieces if one.ends_at <= marks[one.segment][0]}
-        assert stages.disk == {one.batch for one in pieces if one.ends_at <= marks[one.segment][1]}
+        assert stages.mem == tuple(stage.batch for stage in pieces)
+        assert stages.cache == {stage.batch for stage in pieces if stage.ends_at <= marks[stage.segment][0]}
+        assert stages.disk == {stage.batch for stage in pieces if stage.ends_at <= marks[stage.segment][1]}
 
 
 @pytest.mark.parametrize(("start", "expected"), [(2, 1), (1, 2)], ids=["before the start", "after the start"])

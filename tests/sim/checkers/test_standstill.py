@@ -56,7 +56,7 @@ def waits_for(**third):
     """A leader whose ISR has 5 records and whose high watermark is 4; a third replica has 4."""
     known = {"epoch": 30, "fenced": False, "in_controlled_shutdown": False} | third
     ends = [SimpleNamespace(node=2, end=5, broker_epoch=20), SimpleNamespace(node=3, end=4, broker_epoch=30)]
-    followers = SimpleNamespace(proposed_isr=(), by_node={one.node: one for one in ends})
+    followers = SimpleNamespace(proposed_isr=(), by_node={end.node: end for end in ends})
     leader = SimpleNamespace(
         followers=followers,
         isr=(1, 2),

@@ -70,7 +70,9 @@ def completions(history: History, f: str, type_: str) -> list[int]:
 
 def invocation(history: History, at: int) -> Entry:
     process = history[at]["process"]
-    return next(one for one in reversed(history[:at]) if one.get("process") == process and one["type"] == "invoke")
+    return next(
+        entry for entry in reversed(history[:at]) if entry.get("process") == process and entry["type"] == "invoke"
+    )
 
 
 def acked(history: History) -> list[tuple[int, list[Any]]]:
@@ -345,7 +347,9 @@ def two_readers_see_different_values_at_one_offset(history: History, chance: Ran
 @found_by("offset-reuse", "zero-offset")
 def two_sends_are_told_one_offset(history: History, chance: Random) -> bool:
     first = chosen(chance, acked(history))
-    second = first and chosen(chance, (one for one in acked(history) if one[1][1] == first[1][1] and one != first))
+    second = first and chosen(
+        chance, (entry for entry in acked(history) if entry[1][1] == first[1][1] and entry != first)
+    )
     if second:
         second[1][2][0] = first[1][2][0]
     return bool(second)
@@ -413,7 +417,7 @@ def a_refused_commit_is_told(history: History, chance: Random) -> bool:
     places = [(key, offset) for _, value in commits for key, offset in value.items()]
     for at, value in sorted(commits, key=lambda _: chance.random()):
         alone = [(key, offset) for key, offset in value.items() if places.count((key, offset)) == 1]
-        others = str(history[:1] + [one.get("offsets") for one in history])
+        others = str(history[:1] + [entry.get("offsets") for entry in history])
         alone = [(key, offset) for key, offset in alone if f"'{key}': {offset}" not in others]
         if any(place in told and told[place] > at for place in alone):
             history[at]["type"] = "fail"
@@ -441,7 +445,9 @@ def a_refused_commit_of_an_old_generation_is_accepted(history: History, chance: 
 @found_by("group-exclusivity")
 def two_members_are_given_one_key(history: History, chance: Random) -> bool:
     logs = [(at, event) for at, entry in enumerate(history) for event in entry.get("rebalance_log") or ()]
-    given = ((at, one) for at, one in logs if one.get("event", "assigned") == "assigned" and one["generation"] >= 0)
+    given = (
+        (at, entry) for at, entry in logs if entry.get("event", "assigned") == "assigned" and entry["generation"] >= 0
+    )
     victim = chosen(chance, ((at, event) for at, event in given if event["keys"]))
     other = victim and chosen(chance, (at for at in completions(history, "poll", "ok") if at != victim[0]))
     if not other:

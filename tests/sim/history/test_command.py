@@ -97,9 +97,9 @@ def test_a_sample_is_a_valid_history(tmp_path: Path, capsys: pytest.CaptureFixtu
     file.write_text(capsys.readouterr().out, "utf-8")
 
     assert main([str(file), "--json", "--figures"]) == VALID
-    said = capsys.readouterr()
-    assert json.loads(said.out)["information"]["entries"] >= 200
-    assert set(json.loads(said.err)) == {"seconds", "cpu_seconds", "peak_mib"}
+    output = capsys.readouterr()
+    assert json.loads(output.out)["information"]["entries"] >= 200
+    assert set(json.loads(output.err)) == {"seconds", "cpu_seconds", "peak_mib"}
 
 
 def test_a_history_may_come_from_standard_input(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -127,7 +127,7 @@ def test_nodes_whose_voters_come_and_go_are_told_whom_to_ask():
     assert len(plans) > 5
     for plan in plans:
         configs = [parse_broker(dict(life.config)) for node in plan.nodes for life in node.lives]
-        assert all(len(one.controller_quorum_bootstrap_servers) == 3 for one in configs)
-        assert not any(one.controller_quorum_voters or one.alone for one in configs)
+        assert all(len(config.controller_quorum_bootstrap_servers) == 3 for config in configs)
+        assert not any(config.controller_quorum_voters or config.alone for config in configs)
         assert [client.kind for client in plan.clients].count("registrar") == 1
         assert from_json(to_json(plan)) == plan

@@ -21,7 +21,7 @@ def test_voters_come_and_go_while_nodes_are_killed():
 
     assert sum(fault.kind == "kill" for fault in plan.faults) > 20
     assert not any(fault.kind == "wipe" for fault in plan.faults)
-    assert [one.options["free_ms"] for one in plan.clients if one.kind == "registrar"] == [0]
+    assert [client.options["free_ms"] for client in plan.clients if client.kind == "registrar"] == [0]
 
 
 def test_some_clusters_get_the_schedule_that_fits_them():

@@ -32,7 +32,7 @@ def needs(*kinds: str, client: str = ""):
 
     def run(plan):
         there = {fault.kind for fault in plan.faults} >= set(kinds)
-        there = there and (not client or client in {one.name for one in plan.clients})
+        there = there and (not client or client in {planned_client.name for planned_client in plan.clients})
         return outcome(WRONG, "Planted") if there else outcome(OK)
 
     return run
@@ -77,7 +77,7 @@ def test_no_more_runs_are_taken_than_allowed():
 
 
 def test_a_planted_bug_is_shrunk_and_still_found():
-    (canary,) = [one for one in CANARIES if one.id == "S3"]
+    (canary,) = [planted for planted in CANARIES if planted.id == "S3"]
     plan = draw_plan("S3-0-0", 20_000, within=True)
     with planted(canary):
         small, last = shrunk(plan, 6, lambda line: None)

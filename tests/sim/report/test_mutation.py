@@ -45,7 +45,7 @@ FLOOR = "odradek.core.log.partition.retention"
 
 
 def test_conditions_comparisons_and_calls_change_but_not_assertions_and_notes():
-    assert [(one.line, one.new) for one in mutants("m", SOURCE)] == [
+    assert [(mutant.line, mutant.new) for mutant in mutants("m", SOURCE)] == [
         (8, "(a <= 1) or True"),
         (8, "a < 1"),
         (8, "(a <= 1 and out) and False"),
@@ -60,16 +60,16 @@ def test_conditions_comparisons_and_calls_change_but_not_assertions_and_notes():
 def test_every_mutant_is_a_module_with_the_same_lines(name):
     text = source_of(name)
 
-    for one in mutants(name, text):
-        assert compile(one.source(text), name, "exec")
-        assert one.source(text).count("\n") == text.count("\n")
+    for mutant in mutants(name, text):
+        assert compile(mutant.source(text), name, "exec")
+        assert mutant.source(text).count("\n") == text.count("\n")
 
 
 def test_probes_change_no_step_and_choose_the_runs_in_which_a_mutant_matters():
     plan = attrs.evolve(draw_plan("7", 4000, within=True), faults=(), tied=False)
     name = "odradek.core.base.timers"
     every = mutants(name, source_of(name))
-    by_change = {(one.old, one.new): one for one in every}
+    by_change = {(mutant.old, mutant.new): mutant for mutant in every}
     vital = by_change["heappush(heap, entry)", "None"]
     idle = by_change["len(heap) > 2 * len(live) + 64", "len(heap) >= 2 * len(live) + 64"]
 
@@ -115,7 +115,7 @@ def test_a_loop_without_end_is_ended(module):
 def test_a_small_place_has_as_many_of_the_sample_as_a_large_one():
     sample = sampled([target_of("replica"), target_of("log/partition/retention.py")], 10, "1")
 
-    assert [one.module for one in sample].count(FLOOR) == 5
+    assert [mutant.module for mutant in sample].count(FLOOR) == 5
     assert len(sample) == 10
 
 
@@ -134,7 +134,7 @@ def test_a_folder_stands_for_its_modules_and_a_line_for_its_mutants():
     first = mutants(FLOOR, source_of(FLOOR))[0]
 
     assert FLOOR in target_of("core/log/").modules
-    assert {one.line for one in target_of(f"log/partition/retention.py:{first.line}").mutants()} == {first.line}
+    assert {mutant.line for mutant in target_of(f"log/partition/retention.py:{first.line}").mutants()} == {first.line}
 
 
 @pytest.mark.parametrize("place", ["nowhere", "log/partition/retention.py:1", "log/partition/retention.py:x", "log:3"])

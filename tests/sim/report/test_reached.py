@@ -19,7 +19,7 @@ def test_what_never_happened_is_named():
 
 def test_every_name_is_one_that_the_simulator_counts():
     clients = Path(odradek.sim.__path__[0]) / "clients"
-    said = "".join(path.read_text() for path in sorted(clients.glob("*.py")))
+    client_source = "".join(path.read_text() for path in sorted(clients.glob("*.py")))
     names = [what for what in (*ANYWHERE, *ALONE) if not what.startswith(REFUSED)]
 
-    assert [what for what in names if f'count("{what}")' not in said] == []
+    assert [what for what in names if f'count("{what}")' not in client_source] == []

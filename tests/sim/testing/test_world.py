@@ -46,7 +46,7 @@ def ticking_in_a_thread(log, word):
 async def by_hand(service, world):
     await world.create_topic("t")
     await world.produce("t", [("key", "value"), None])
-    assert [(one.key, one.value) for one in await world.read("t")] == [(b"key", b"value"), (None, None)]
+    assert [(record.key, record.value) for record in await world.read("t")] == [(b"key", b"value"), (None, None)]
     log = []
     one = world.spawn(service, log, "old")
     await asyncio.sleep(0.5)
@@ -71,9 +71,9 @@ async def backlog(world):
     large, small = [b"%03d" % number + bytes(10_000) for number in range(300)], [b"a", b"b", b"c"]
     await world.create_topic("t", 2)
     await asyncio.gather(world.produce("t", large, seconds=0), world.produce("t", small, seconds=0))
-    values = [one.value for one in await world.read("t")]
-    assert [one for one in values if len(one) > 1] == large[::2] + large[1::2]
-    assert [one for one in values if len(one) == 1] == [b"a", b"c", b"b"]
+    values = [record.value for record in await world.read("t")]
+    assert [value for value in values if len(value) > 1] == large[::2] + large[1::2]
+    assert [value for value in values if len(value) == 1] == [b"a", b"c", b"b"]
 
 
 def test_a_backlog_is_written_once_and_in_order(search):

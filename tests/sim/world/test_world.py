@@ -51,9 +51,9 @@ def test_nothing_happens_in_the_past():
 def test_the_hash_depends_on_every_step_and_on_its_time():
     def digest(*steps: tuple[int, str]) -> str:
         world = World("1")
-        for time, said in steps:
+        for time, text in steps:
             world.now = time
-            world.step("n1", said)
+            world.step("n1", text)
         return world.digest
 
     assert digest((1, "a"), (2, "b")) == digest((1, "a"), (2, "b"))

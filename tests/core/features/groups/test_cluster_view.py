@@ -25,4 +25,4 @@ def test_the_digest_changes_only_with_the_topics_that_it_covers():
 
     assert seen[0] == 0
     assert len(set(seen)) == 4
-    assert all(-(2**63) <= one < 2**63 for one in seen)
+    assert all(-(2**63) <= value < 2**63 for value in seen)

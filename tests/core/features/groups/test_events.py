@@ -7,7 +7,7 @@ def test_moves_of_partitions_do_not_displace_other_events():
     for at, text in enumerate([events.JOINED, *events.MOVES]):
         history.add(GroupEvent(at, text, {"member": "a", "partitions": (("t", 0),)}))
 
-    assert [one.text for one in history] == [events.JOINED]
+    assert [event.text for event in history] == [events.JOINED]
     assert history.standstills.partitions["t", 0].last_ms == 2
 
 

@@ -19,8 +19,10 @@ def asked(scene, *names):
 
 
 def explained(scene):
-    said = json.loads(bytes(asked(scene, "g").members[0].member_metadata))
-    return [text for _, text, _ in said["events"]], [PartitionStandstills(*row) for row in sorted(said["partitions"])]
+    explanation = json.loads(bytes(asked(scene, "g").members[0].member_metadata))
+    return [text for _, text, _ in explanation["events"]], [
+        PartitionStandstills(*row) for row in sorted(explanation["partitions"])
+    ]
 
 
 @pytest.mark.parametrize("scene_of", [Scene, StreamsScene])
@@ -53,7 +55,7 @@ def test_a_restart_empties_the_history_and_a_deletion_removes_it():
     assert explained(scene) == ([], [])
 
     member.leave()
-    assert [one.cause for one in explained(scene)[1]] == [events.LEFT] * 2
+    assert [standstill.cause for standstill in explained(scene)[1]] == [events.LEFT] * 2
     scene.client.request(DeleteGroupsRequest(groups_names=("g",)))
     assert asked(scene, "g").error_code == ErrorCode.GROUP_ID_NOT_FOUND
 

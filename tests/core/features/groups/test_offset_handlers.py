@@ -107,7 +107,7 @@ def test_committed_offsets_survive_a_restart(clean: bool) -> None:
         commit(client, f"g{number}", "t", number, number % 3, metadata=f"m{number}")
     client = Lab(files=lab.stop() if clean else lab.files).boot().connect()
     found = [committed(client, f"g{number}", "t", number % 3) for number in range(10)]
-    assert [(one.committed_offset, one.metadata) for one in found] == [(n, f"m{n}") for n in range(10)]
+    assert [(offset.committed_offset, offset.metadata) for offset in found] == [(n, f"m{n}") for n in range(10)]
 
 
 def test_a_deleted_topic_takes_its_offsets_along() -> None:

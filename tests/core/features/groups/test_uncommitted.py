@@ -61,7 +61,7 @@ def test_reads_show_what_is_committed_at_once(cluster: LabCluster) -> None:
         "g",
     ]
     described = cluster.request(1, DescribeGroupsRequest(groups=("changed", "deleted", "new")), 5).groups
-    assert [one.group_state for one in described] == ["Empty", "Empty", "Dead"]
+    assert [group.group_state for group in described] == ["Empty", "Empty", "Dead"]
     assert Transactor(cluster.client(1), cluster=cluster).described().transaction_state == "Ongoing"
     assert [state.transaction_state for state in cluster.request(1, ListTransactionsRequest()).transaction_states] == [
         "Ongoing"

@@ -97,7 +97,7 @@ def test_a_record_is_archived_after_its_last_delivery_and_travels_alone_before()
         ((first, last, count),) = ranges
         seen.append((first, last, count))
         a.ack((first, last, RELEASE if first == 0 else ACCEPT))
-    assert [one for one in seen if one[0] == 0] == [(0, 7, 1), (0, 7, 2), (0, 7, 3), (0, 3, 4), (0, 0, 5)]
+    assert [entry for entry in seen if entry[0] == 0] == [(0, 7, 1), (0, 7, 2), (0, 7, 3), (0, 3, 4), (0, 0, 5)]
     assert positions(client) == {("t", 0): (8, 0)}
 
 
@@ -216,7 +216,12 @@ def test_no_partition_of_a_session_is_starved():
         produce(client, "u", batch(b"v"), index)
     member = Sharer(lab, topic_id, "b", indexes=(0, 1)).join("u")
     answers = [member.client.request(member.fetching(max_records=1), 2).responses[0] for _ in range(4)]
-    assert [it.partition_index for one in answers for it in one.partitions if it.acquired_records] == [0, 1, 0, 1]
+    assert [it.partition_index for response in answers for it in response.partitions if it.acquired_records] == [
+        0,
+        1,
+        0,
+        1,
+    ]
 
 
 def test_locks_are_bounded_and_one_slow_record_does_not_stop_the_others():
@@ -320,8 +325,8 @@ def test_a_fetch_of_many_partitions_does_not_look_at_all_for_each_that_is_loaded
     a.client.send(a.fetching(), 2)
     lab.sleep(100)
 
-    assert not any(one.error_code for one in a.client.take().responses[0].partitions)
-    assert [one.state for one in SHARE_PARTITIONS.of(lab.node.broker).partitions.values()] == [
+    assert not any(partition_response.error_code for partition_response in a.client.take().responses[0].partitions)
+    assert [share_partition.state for share_partition in SHARE_PARTITIONS.of(lab.node.broker).partitions.values()] == [
         SharePartitionState.ACTIVE
     ] * 200
     assert len(looks) < 20
@@ -342,8 +347,10 @@ def served(member: Sharer, request=None) -> list[int]:
     member.client.send(request or member.fetching(), 2)
     member.lab.sleep(100)
     rows = member.client.take().responses[0].partitions
-    assert not any(one.error_code or one.acknowledge_error_code for one in rows)
-    return [one.partition_index for one in rows if one.acquired_records]
+    assert not any(
+        partition_response.error_code or partition_response.acknowledge_error_code for partition_response in rows
+    )
+    return [partition_response.partition_index for partition_response in rows if partition_response.acquired_records]
 
 
 @pytest.mark.parametrize("method", ["pick", "acknowledge", "release"])
@@ -362,8 +369,8 @@ def test_a_session_of_many_partitions_is_served_in_many_steps(method, monkeypatc
     monkeypatch.setattr(SharePartition, method, counted)
     assert sorted(index for some in iter(lambda: served(a), []) for index in some) == list(range(120))
     request = a.fetching((0, 0, ACCEPT))
-    for one in request.topics[0].partitions[:119]:
-        one.acknowledgement_batches = request.topics[0].partitions[0].acknowledgement_batches
+    for partition in request.topics[0].partitions[:119]:
+        partition.acknowledgement_batches = request.topics[0].partitions[0].acknowledgement_batches
     assert served(a, request) == []
     a.client.close()
     lab.sleep(100)
@@ -509,7 +516,10 @@ def test_an_idle_session_of_a_group_without_state_causes_no_work():
     stranger = Sharer(lab, a.topic_id, group="other")
     stranger.fetch()
     lab.sleep(10_000)
-    assert [one.last_request_sent <= 2 for one in SHARE_PARTITIONS.of(lab.node.broker).partitions.values()] == [True]
+    assert [
+        share_partition.last_request_sent <= 2
+        for share_partition in SHARE_PARTITIONS.of(lab.node.broker).partitions.values()
+    ] == [True]
     stranger.join().fetch()
     lab.sleep(100)
     assert stranger.take() == []
@@ -541,7 +551,7 @@ def test_one_commit_for_more_new_share_partitions_than_a_step_has_facts_does_not
     lab.release()
 
     lab.sleep(100)
-    assert [one.state for one in SHARE_PARTITIONS.of(lab.node.broker).partitions.values()] == [
+    assert [share_partition.state for share_partition in SHARE_PARTITIONS.of(lab.node.broker).partitions.values()] == [
         SharePartitionState.ACTIVE
     ] * 600
 

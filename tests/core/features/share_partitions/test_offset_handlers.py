@@ -9,13 +9,13 @@ def reset(client, *starts, group="g", topic="t"):
     partitions = [wire.AlterShareGroupOffsetsRequestPartition(partition_index=at, start_offset=to) for at, to in starts]
     topics = (wire.AlterShareGroupOffsetsRequestTopic(topic_name=topic, partitions=tuple(partitions)),)
     answer = client.request(wire.AlterShareGroupOffsetsRequest(group_id=group, topics=topics), 0)
-    return answer.error_code or [one.error_code for one in answer.responses[0].partitions]
+    return answer.error_code or [partition_response.error_code for partition_response in answer.responses[0].partitions]
 
 
 def forget(client, *names, group="g"):
     topics = tuple(wire.DeleteShareGroupOffsetsRequestTopic(topic_name=name) for name in names)
     answer = client.request(wire.DeleteShareGroupOffsetsRequest(group_id=group, topics=topics), 0)
-    return answer.error_code or [one.error_code for one in answer.responses]
+    return answer.error_code or [topic.error_code for topic in answer.responses]
 
 
 def test_a_reset_needs_an_empty_group_and_brings_accepted_records_back():

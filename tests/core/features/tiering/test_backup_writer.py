@@ -28,7 +28,7 @@ def test_topics_groups_and_ends_are_backed_up_with_their_age():
 
     assert manifest.topics["plain"].configs == {"retention.ms": str(9 * 3_600_000)}
     assert manifest.topics["t"].configs["retention.ms"] == "-1"
-    assert {at: one.offset for at, one in manifest.groups["g"].items()} == {("t", 0): 4, ("plain", 0): 2}
+    assert {at: offset.offset for at, offset in manifest.groups["g"].items()} == {("t", 0): 4, ("plain", 0): 2}
     assert [log[:4] for log in cluster.logs("t")] == [("tiered", 0, 10, 12)]
     assert [(log.new_start, log.end) for log in cluster.logs("plain")] == [(3, 3), (0, 0)]
     assert lab.wall - ROUND_MS <= cluster.at == cluster.groups_at

@@ -36,7 +36,7 @@ def test_a_copy_deletes_nothing_of_the_original_until_the_backup_is_removed(late
     run(20, lab, copy)
 
     assert kept <= set(stored(lab))
-    assert [(is_disputed(one), one.noted(clones.DISPUTED)) for one in (lab, copy)] == [(True, True)] * 2
+    assert [(is_disputed(each_lab), each_lab.noted(clones.DISPUTED)) for each_lab in (lab, copy)] == [(True, True)] * 2
     assert read_from(lab, client, 0) == list(map(value, range(30 + later)))
 
     for name in [name for name in lab.objects if "/description/" in name]:

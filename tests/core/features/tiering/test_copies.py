@@ -57,7 +57,7 @@ def test_the_copy_is_whole_at_every_moment_while_the_store_fails():
         word = key if rng.random() < 0.3 else f"{key}={step}"
         states.append({k: v for k, v in (states[-1] | {key: word}).items() if "=" in v})
         t.write(word).wait(rng.choice((1, 300, ROUND_MS)))
-        words = {one.split(":")[1][0]: one.split(":")[1] for one in saved(t.lab.objects).split()}
+        words = {line.split(":")[1][0]: line.split(":")[1] for line in saved(t.lab.objects).split()}
         seen = states.index({k: v for k, v in words.items() if "=" in v}, seen)
 
     assert seen > 120

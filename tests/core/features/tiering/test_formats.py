@@ -63,21 +63,21 @@ def test_a_manifest_stays_small_and_finds_every_segment(fanout, count):
         return formats.decode_manifest(stored[page.name(FOLDER)])
 
     assert len(root) <= (fanout - 1) * (root[0].level + 1)
-    assert sum(one.size for one in root) == sum(one.size for one in every)
+    assert sum(entry.size for entry in root) == sum(entry.size for entry in every)
     assert list(manifest.segments(root, lambda entry: True, open_page)) == every
     for segment in rng.sample(every, 20):
         *_, (entries, at) = manifest.path_to(root, rng.randrange(segment.base, segment.next), open_page)
         assert entries[at] == segment
         time = segment.max_time
         found = next(manifest.segments(root, lambda entry, time=time: entry.max_time >= time, open_page))
-        assert found == next(one for one in every if one.max_time >= time)
+        assert found == next(entry for entry in every if entry.max_time >= time)
 
 
 def test_names_are_parsed_and_sort_by_offset():
     every = list(some_segments(Random(1), 20))
-    texts = [one.name(FOLDER, names.part_kind(3)) for one in every]
+    texts = [entry.name(FOLDER, names.part_kind(3)) for entry in every]
     assert texts == sorted(texts)
-    assert [names.parse_name(text).offset for text in texts] == [one.base for one in every]
+    assert [names.parse_name(text).offset for text in texts] == [entry.base for entry in every]
     assert names.parse_name(texts[0]).generation == 1234
     for foreign in ("", FOLDER, FOLDER + "notes.txt", texts[0] + "x", "x" + texts[0], texts[0].replace("-0-", "-00-")):
         assert names.parse_name(foreign) is None

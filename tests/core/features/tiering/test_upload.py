@@ -43,7 +43,7 @@ def test_closed_segments_move_to_the_store_and_are_read_from_there():
     assert read_from(lab, client, 0) == list(map(value, range(62)))
     assert read(lab, client, 7).log_start_offset == produce(client, "t", batch(b"x")).log_start_offset == 0
     specials = (EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING_UPLOAD)
-    assert [offset_for(lab, client, one).offset for one in specials] == [0, 60, 59, 60]
+    assert [offset_for(lab, client, special).offset for special in specials] == [0, 60, 59, 60]
 
 
 @pytest.mark.parametrize("why", [UNAVAILABLE, DENIED])

@@ -23,11 +23,17 @@ def test_a_broker_verifies_and_adds_for_many_producers_at_once(version: int, abs
     p.add(0)
     topics = (wire.AddPartitionsToTxnTopic(name="t", partitions=(0, 1)),)
     asked = [(p, True), (another(lab, "y"), False), (Transactor(p.client, "z"), True)]
-    many = [wire.AddPartitionsToTxnTransaction(verify_only=only, topics=topics, **one.identity) for one, only in asked]
+    many = [
+        wire.AddPartitionsToTxnTransaction(verify_only=only, topics=topics, **requester.identity)
+        for requester, only in asked
+    ]
     results = p.request(wire.AddPartitionsToTxnRequest(transactions=many), version).results_by_transaction
 
     assert {
-        result.transactional_id: [one.partition_error_code for one in result.topic_results[0].results_by_partition]
+        result.transactional_id: [
+            partition_response.partition_error_code
+            for partition_response in result.topic_results[0].results_by_partition
+        ]
         for result in results
     } == {"x": [0, absent], "y": [0, 0], "z": [E.INVALID_PRODUCER_ID_MAPPING] * 2}
 

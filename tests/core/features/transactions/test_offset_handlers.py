@@ -126,7 +126,9 @@ def test_version_6_names_topics_by_id_and_an_unknown_group_by_its_own_code() -> 
     def commit(*ids: bytes, **member: int) -> list[tuple[bytes, int]]:
         request, _ = p.committing(5, **member)
         parts = request.topics[0].partitions
-        request.topics = tuple(TxnOffsetCommitRequestTopic(topic_id=one, partitions=parts) for one in ids)
+        request.topics = tuple(
+            TxnOffsetCommitRequestTopic(topic_id=producer_id, partitions=parts) for producer_id in ids
+        )
         return [(bytes(topic.topic_id), topic.partitions[0].error_code) for topic in p.request(request, 6).topics]
 
     assert commit(known, generation_id=3) == [(known, E.GROUP_ID_NOT_FOUND)]

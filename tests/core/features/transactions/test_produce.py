@@ -83,7 +83,10 @@ def test_a_deep_truncation_opens_the_transaction_again(read_bytes: int) -> None:
     log = lab.node.broker.leader_of("t", 0).log
     lab.act(lambda now, out: log.truncate(5, now, out))
     assert lab.noted("producer state read again after a truncation")
-    assert (log.last_stable_offset(5), [one[1:] for one in log.producers.txns.aborted(0, 9)]) == (4, [(0, 1), (2, 3)])
+    assert (log.last_stable_offset(5), [transaction[1:] for transaction in log.producers.txns.aborted(0, 9)]) == (
+        4,
+        [(0, 1), (2, 3)],
+    )
 
 
 @pytest.mark.parametrize("commit", [True, False])

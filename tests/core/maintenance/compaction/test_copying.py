@@ -24,7 +24,7 @@ def marker(commit: bool, producer: int = 1, epoch: int = 0) -> bytearray:
 
 
 def markers(log: Passes) -> list[int]:
-    return [one.base_offset for at, one in scan(log.data) if one.is_control and read_marker(log.data[at:])]
+    return [header.base_offset for at, header in scan(log.data) if header.is_control and read_marker(log.data[at:])]
 
 
 def replayed(log: Passes) -> Producers:
@@ -52,7 +52,7 @@ def test_a_tombstone_stays_until_the_horizon_of_its_first_pass() -> None:
     assert log.run(now=LATER).horizon == -1
     log.run()
     assert records_text(log.records) == "2:b=1"
-    assert [thin.is_purged(log.data[at:], one, 1 << 20) for at, one in scan(log.data)] == [False, True]
+    assert [thin.is_purged(log.data[at:], header, 1 << 20) for at, header in scan(log.data)] == [False, True]
 
 
 def test_a_tombstone_that_expired_at_the_leader_outlives_the_value_by_a_pass() -> None:

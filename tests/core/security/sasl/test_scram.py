@@ -19,7 +19,7 @@ KEYS = SCRAM.keys(SALTED, b64decode(SALT), 4096)
 
 def verified(*messages, nonce=SERVER):
     verifier = ScramVerifier(SCRAM, nonce, lambda name, is_token, wall: (KEYS, AuthenticatedIdentity(name)))
-    return [verifier.step(one.encode(), 0) for one in messages]
+    return [verifier.step(message.encode(), 0) for message in messages]
 
 
 def prover():

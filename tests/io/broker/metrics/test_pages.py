@@ -59,8 +59,8 @@ def test_a_real_client_pushes_the_metrics_of_a_subscription():
         tool = [sys.executable, "-P", "-m", "odradek.io.cli.shims.tools", "kafka-configs"]
         subprocess.run([*tool, "--bootstrap-server", broker.bootstrap_servers, *subscription], check=True, timeout=60)
         producers = [
-            confluent_kafka.Producer({"bootstrap.servers": broker.bootstrap_servers, "client.id": one})
-            for one in ("other", "till")
+            confluent_kafka.Producer({"bootstrap.servers": broker.bootstrap_servers, "client.id": group_name})
+            for group_name in ("other", "till")
         ]
         for producer in producers:
             producer.produce("t", b"value")

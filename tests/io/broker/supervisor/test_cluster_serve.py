@@ -48,7 +48,7 @@ def ready(process):
 def replicas(servers, topic):
     admin = AdminClient({"bootstrap.servers": servers})
     found = wait_until(lambda: admin.list_topics(timeout=PATIENCE_S).topics.get(topic), "the topic in the metadata")
-    return [one.replicas for one in found.partitions.values()]
+    return [partition.replicas for partition in found.partitions.values()]
 
 
 def read(servers, topic):
@@ -77,7 +77,7 @@ def test_a_single_node_grows_to_two_that_share_partitions_and_are_started_again(
         odradek("topic", "create", "t", "-p", 4, "-b", servers)
         for server in servers.split(","):
             assert sorted(replicas(server, "t")) == [[0], [0], [1000], [1000]]
-        odradek("produce", "t", "-K:", "-b", servers, stdin="".join(f"{one}:{one}\n" for one in RECORDS))
+        odradek("produce", "t", "-K:", "-b", servers, stdin="".join(f"{record}:{record}\n" for record in RECORDS))
         assert "is in use" in odradek("cluster", "serve", *options, code=1)
         for node, home in homes.items():
             os.kill(int((home / ".lock").read_text()), signal.SIGKILL)
@@ -110,7 +110,7 @@ def test_two_machines_never_have_two_replicas_of_a_partition_on_one(tmp_path):
 
         odradek("topic", "create", "t", "-p", 12, "--replication-factor", 2, "-b", servers)
 
-        assert [sorted(node % 1000 for node in one) for one in replicas(servers, "t")] == [[1, 2]] * 12
+        assert [sorted(node % 1000 for node in assigned) for assigned in replicas(servers, "t")] == [[1, 2]] * 12
         assert "2 machine(s)" in odradek("topic", "create", "u", "--replication-factor", 3, "-b", servers, code=1)
 
 
@@ -120,10 +120,10 @@ def test_a_node_that_cannot_start_ends_all_with_its_reason(tmp_path):
         listeners = f"PLAINTEXT://127.0.0.1:0,C://127.0.0.1:{taken.getsockname()[1]}"
         file.write_text(f"listeners={listeners}\ncontroller.listener.names=C\n")
 
-        said = odradek("cluster", "serve", "-n", 2, "--config", file, "--data-dir", tmp_path / "data", code=1)
+        error_output = odradek("cluster", "serve", "-n", 2, "--config", file, "--data-dir", tmp_path / "data", code=1)
 
-    assert "[node 0] odradek: cannot listen" in said
-    assert said.endswith("node 0 did not start (exit code 1)\n")
+    assert "[node 0] odradek: cannot listen" in error_output
+    assert error_output.endswith("node 0 did not start (exit code 1)\n")
     assert is_free(tmp_path / "data" / "nodes" / "1000", 1000)
 
 

@@ -97,7 +97,7 @@ def test_console_producer_and_consumer(kafka, name):
     kafka(f"{produce} --property parse.headers=true --property null.marker=NIL", b"h:1,i:NIL\tk:v:w\r\nNIL\tNIL:NIL\n")
     assert "No key separator found on line number 2" in kafka(produce, b"a:\0\0\1\0\nb\n", code=1).err
 
-    shown = " ".join(f"--property print.{one}=true" for one in ("key", "headers", "offset"))
+    shown = " ".join(f"--property print.{field}=true" for field in ("key", "headers", "offset"))
     done = kafka(f"console-consumer --include {name}.* --from-beginning --max-messages 2 {shown}")
     assert done.lines == ["Offset:0\th:1,i:null\tk\tv:w", "Offset:1\tNO_HEADERS\tnull\tnull"]
     assert done.err == "Processed a total of 2 messages\n"
@@ -180,7 +180,7 @@ def test_offsets_deletion_and_sizes(kafka, name):
     assert kafka(f"get-offsets --topic-partitions {name}:0-1").lines == [f"{name}:0:3"]
     assert kafka(f"run-class kafka.tools.GetOffsetShell --topic {name} --time -2").lines == [f"{name}:0:2"]
     sizes = json.loads(kafka(f"log-dirs --describe --topic-list {name}").lines[2])
-    assert [one["partition"] for one in sizes["brokers"][0]["logDirs"][0]["partitions"]] == [f"{name}-0"]
+    assert [partition["partition"] for partition in sizes["brokers"][0]["logDirs"][0]["partitions"]] == [f"{name}-0"]
 
 
 def test_reassignment_election_and_health_checks(kafka, monkeypatch):
@@ -320,7 +320,7 @@ def test_all_groups_are_those_that_the_list_shows(kafka, monkeypatch):
         kafka("consumer-groups --delete --all-groups")
         kafka("streams-groups --delete --all-groups")
 
-        assert [one.name for one in list_groups(client)] == ["workers"]
+        assert [group.name for group in list_groups(client)] == ["workers"]
         assert committed_offsets(client, "workers") == {place: 2}
 
 

@@ -55,7 +55,9 @@ def test_the_public_form_has_no_user_host_key_or_message():
 
     assert sum("secret" in observation.fact for observation in observations) > 10
     assert [
-        one.public_text for one in observations if "secret" in one.public_text or "10.9.9.9" in one.public_text
+        observation.public_text
+        for observation in observations
+        if "secret" in observation.public_text or "10.9.9.9" in observation.public_text
     ] == []
 
 

@@ -83,7 +83,9 @@ def test_a_past_loss_warns_for_15_minutes_and_leaves_the_status_of_burrow(admin,
     report = poll()
     assert (report.groups["g"].overall_status, report.groups["g"].reason) == (Status.OK, "")
     assert 'odradek_group_lost_records{consumergroup="g"} 0\n' in exposition(report)
-    assert [(one.cause, one.is_recent) for one in report.groups["g"].observations] == [(Cause.RECORDS_LOST, False)]
+    assert [(observation.cause, observation.is_recent) for observation in report.groups["g"].observations] == [
+        (Cause.RECORDS_LOST, False)
+    ]
 
 
 def test_without_notes_a_loss_that_the_watch_has_seen_outlasts_the_next_commit(admin, poll, without_notes):
@@ -111,7 +113,7 @@ def test_records_that_were_deleted_between_their_reading_and_their_commit_are_no
 
 
 def causes_of(client, name):
-    return [one.cause for one in observe_topics(client, client.topics([name]))[name].observations]
+    return [observation.cause for observation in observe_topics(client, client.topics([name]))[name].observations]
 
 
 def test_without_notes_a_topic_says_what_ordinary_requests_show(admin, cluster, without_notes):

@@ -36,8 +36,8 @@ def member(node, ago_ms=0, directory=None):
 
 def cluster(*changed, voters=(1, 2, 3), observers=(), isr=(1, 2, 3), **more):
     """Three brokers that do not report on themselves, as those of Apache Kafka."""
-    nodes = {one.id: one for one in (*map(node, (1, 2, 3)), *changed)}
-    quorum = Quorum(1, 1, 9, tuple(member(one) if isinstance(one, int) else one for one in voters), observers)
+    nodes = {node_state.id: node_state for node_state in (*map(node, (1, 2, 3)), *changed)}
+    quorum = Quorum(1, 1, 9, tuple(member(voter) if isinstance(voter, int) else voter for voter in voters), observers)
     topics = {"t": Topic("t", b"", False, (Partition(0, 1, (1, 2, 3), isr, 0),), 0)}
     return Evidence(NOW, "id", nodes, quorum, topics=topics)._replace(**more)
 
@@ -126,8 +126,8 @@ CASES = {
 def test_the_judgement_of(case):
     evidence, expected = CASES[case]
     health = judge(evidence)
-    assert " ".join([str(health.status), *(one.kind.name for one in health.findings)]) == expected
-    assert all(one.text and one.advice for one in health.findings)
+    assert " ".join([str(health.status), *(finding.kind.name for finding in health.findings)]) == expected
+    assert all(finding.text and finding.advice for finding in health.findings)
 
 
 @pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind.name)

@@ -32,7 +32,7 @@ OF_THIS_MACHINE = "disk-nearly-full"
 """The disk of the machine that runs the tests may be."""
 
 
-class Said(NamedTuple):
+class Expectation(NamedTuple):
     """All kinds of `findings`, and words from the text of one; `logged` are words from a node's log."""
 
     status: str
@@ -43,26 +43,28 @@ class Said(NamedTuple):
 
 DOWN = "node-down quorum-at-risk partitions-under-replicated"
 OUTAGES = {
-    "none": Said("healthy"),
-    "a node is killed": Said("warning", DOWN, "broker 3 is down: cannot connect"),
-    "a node hangs": Said("warning", DOWN, "broker 3 is down: no response"),
-    "two nodes are killed": Said(
+    "none": Expectation("healthy"),
+    "a node is killed": Expectation("warning", DOWN, "broker 3 is down: cannot connect"),
+    "a node hangs": Expectation("warning", DOWN, "broker 3 is down: no response"),
+    "two nodes are killed": Expectation(
         "critical",
         "no-quorum partitions-offline partitions-below-min-isr node-down",
         "voters 2 and 3 cannot be reached",
         "no controller leads",
     ),
-    "all nodes are killed": Said("unknown"),
-    "the only replica is lost": Said("critical", f"partitions-offline {DOWN}", "without a leader that serves: lone-0"),
-    "an internal topic is thin": Said(
+    "all nodes are killed": Expectation("unknown"),
+    "the only replica is lost": Expectation(
+        "critical", f"partitions-offline {DOWN}", "without a leader that serves: lone-0"
+    ),
+    "an internal topic is thin": Expectation(
         "warning", "internal-topic-replicas", "__consumer_offsets has 1", "too few replicas"
     ),
-    "a log is damaged": Said("critical", "partitions-offline quarantine", "1 damaged log: t-0", "is damaged"),
-    "a disk is full": Said("critical", "disk-full", "is full: it takes no records", "the disk is full"),
-    "the journal and a log are gone": Said("warning", "data-loss hanging-transaction", "t-0 from offset 1 on"),
-    "a transaction hangs": Said("warning", "hanging-transaction", "t-0 at offset 0"),
-    "a certificate expires": Said("warning", "certificate-expiring", "for OUT expires", "must be renewed"),
-    "an upgrade is not finished": Said("warning", "upgrade-unfinished", "odradek.version is at level 1"),
+    "a log is damaged": Expectation("critical", "partitions-offline quarantine", "1 damaged log: t-0", "is damaged"),
+    "a disk is full": Expectation("critical", "disk-full", "is full: it takes no records", "the disk is full"),
+    "the journal and a log are gone": Expectation("warning", "data-loss hanging-transaction", "t-0 from offset 1 on"),
+    "a transaction hangs": Expectation("warning", "hanging-transaction", "t-0 at offset 0"),
+    "a certificate expires": Expectation("warning", "certificate-expiring", "for OUT expires", "must be renewed"),
+    "an upgrade is not finished": Expectation("warning", "upgrade-unfinished", "odradek.version is at level 1"),
 }
 
 
@@ -70,7 +72,7 @@ def advice_of(odradek):
     """The commands that each finding recommends, as arguments.  Health gets the brokers with `-b`."""
     ran = odradek("cluster", "health", "-o", "json", "-b", os.environ["ODRADEK_BROKERS"])
     findings = json.loads(ran.lines[-1])["findings"]
-    return {one["finding"]: [shlex.split(command)[1:] for command in one["commands"]] for one in findings}
+    return {finding["finding"]: [shlex.split(command)[1:] for command in finding["commands"]] for finding in findings}
 
 
 def follow_advice(odradek, finding, cures=True):
@@ -98,37 +100,40 @@ def witness(odradek, monkeypatch):
         stack.enter_context(console(lambda: Client(brokers, patience_s=0.2), Site(sock), Options(interval_s=1)))
         return lambda outage: expect(OUTAGES[outage], port, nodes)
 
-    def expect(said, port, nodes):
+    def expect(expected, port, nodes):
         def by_command():
             ran = odradek("cluster", "health", "-o", "json", "--timeout", 2, "--ignore", OF_THIS_MACHINE)
             print(ran.out, file=sys.stderr)
             found = json.loads(ran.lines[-1])
             assert ran.code == {"healthy": 0, "unknown": 1, "warning": 3, "critical": 4}[found["status"]]
-            kinds = {one["finding"] for one in found["findings"]}
-            return (found["status"], kinds) == (said.status, set(said.findings.split())) and said.words in ran.out
+            kinds = {finding["finding"] for finding in found["findings"]}
+            return (found["status"], kinds) == (
+                expected.status,
+                set(expected.findings.split()),
+            ) and expected.words in ran.out
 
         def by_metrics():
             kinds = set(re.findall(r'finding="(.*?)".* [1-9]', get(port, "/health/metrics")[1]))
-            return kinds - {OF_THIS_MACHINE} == set(said.findings.split())
+            return kinds - {OF_THIS_MACHINE} == set(expected.findings.split())
 
         def by_console():
             page = html.unescape(get(port, "/cluster")[1]).lower()
-            words = {"healthy": ("healthy.", "nearly full"), "unknown": ("health unknown.",)}.get(said.status)
-            if said.status == "unknown" and '">up<' in page:
+            words = {"healthy": ("healthy.", "nearly full"), "unknown": ("health unknown.",)}.get(expected.status)
+            if expected.status == "unknown" and '">up<' in page:
                 return False
             if words:
-                return any(one in page for one in words)
+                return any(word in page for word in words)
             down = set(re.findall(r"broker (\d+) (?:is down|does not answer)", page))
             assert down.isdisjoint(re.findall(r'broker (\d+) <span class="badge good">', page)), "a card contradicts"
             if "no-quorum" in page:
                 assert ">controller<" not in page
             if "partitions-offline" in page and 'class="badge bad">without a leader' not in page:
                 return False
-            return "needs attention." in page and "healthy." not in page and said.words.lower() in page
+            return "needs attention." in page and "healthy." not in page and expected.words.lower() in page
 
         for check in (by_command, by_metrics, by_console):
-            wait_until(check, f"{said} {check.__name__}")
-        wait_until(lambda: any(said.logged in node.log() for node in nodes), f"{said.logged!r} in a log")
+            wait_until(check, f"{expected} {check.__name__}")
+        wait_until(lambda: any(expected.logged in node.log() for node in nodes), f"{expected.logged!r} in a log")
 
     with ExitStack() as stack:
         yield start

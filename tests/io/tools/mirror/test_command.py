@@ -60,7 +60,7 @@ def sides(tmp_path_factory):
 def test_a_move_with_the_least_rights(sides, odradek, tmp_path):
     for side, rights in RIGHTS.items():
         for resource, operations in zip(("--topic=orders", "--group=billing"), rights, strict=True):
-            granted = (f"--operation={one}" for one in operations.split())
+            granted = (f"--operation={operation}" for operation in operations.split())
             odradek.ok("acl", "add", "--allow-principal=User:mirror", resource, *granted, *getattr(sides, side).admin)
     old, new, both = sides.old.admin, sides.new.admin, sides.both("mirror")
     odradek.ok("produce", "orders", *old, stdin=b"a\nb\nc\n")

@@ -61,9 +61,9 @@ def test_the_records_of_the_broker_are_decoded(log, stored, tmp_path):
     assert "plain" in [value["name"] for value in values("TopicRecord")]
     assert values("LeaderChangeMessage")[0]["leader_id"] == 0
     assert values("OffsetCommit")[0]["offset"] == 1
-    assert [one["subscription"]["topics"] for group in values("GroupMetadata") for one in group["members"]][0] == [
-        "odd"
-    ]
+    assert [member["subscription"]["topics"] for group in values("GroupMetadata") for member in group["members"]][
+        0
+    ] == ["odd"]
     assert {"Ongoing", "PrepareCommit", "CompleteAbort"} <= {value["state"] for value in values("TransactionState")}
     assert [row["type"] for row in rows if "coordinator_epoch" in row][:2] == ["COMMIT", "ABORT"]
     moved = shutil.copy(files(log, stored["stopped"], "__transaction_state")[-1], tmp_path)
@@ -89,14 +89,14 @@ def test_secrets_of_the_metadata_are_hidden_wherever_the_file_is(log, tmp_path):
         ),
         metadata.ConfigRecord(resource_type=2, name="retention.ms", value="5"),
     ]
-    batch = build([Record(n, 0, None, metadata.encode(one)) for n, one in enumerate(bodies)])
+    batch = build([Record(n, 0, None, metadata.encode(body)) for n, body in enumerate(bodies)])
     snapshot = snapshots.encode(SnapshotId(5, 1), voter_set(), 0, bodies)
     (tmp_path / METADATA_LOG).mkdir()
     for name, data in ((f"{METADATA_LOG}/0.log", batch), ("moved.log", batch), ("a.checkpoint", snapshot)):
         (tmp_path / name).write_bytes(data)
         user, *settings = [row["value"] for row in log("dump", tmp_path / name, "-r")[-5:]]
         assert [user[field] for field in ("name", "salt", "stored_key", "server_key")] == ["user", *["[hidden]"] * 3]
-        assert [one["value"] for one in settings] == [*["[hidden]"] * 3, "5"]
+        assert [setting["value"] for setting in settings] == [*["[hidden]"] * 3, "5"]
 
 
 def test_verify_finds_any_flipped_bit_of_a_segment(log, copy):
@@ -161,7 +161,7 @@ def test_an_index_is_dumped(log, tmp_path):
 
 
 def test_wrong_arguments_get_one_line(log, copy):
-    for words, code, said in (
+    for words, code, error_text in (
         (("verify", copy / "journal"), 1, "is not a data directory"),
         (("dump", copy / "none.log"), 1, "no such file"),
         (("dump", copy / "meta.properties"), 1, "is not a segment"),
@@ -169,7 +169,7 @@ def test_wrong_arguments_get_one_line(log, copy):
         (("dump", copy, "--from", 2, "--to", 1), 2, "is after"),
     ):
         assert log(*words, code=code) == []
-        assert said in log.err
+        assert error_text in log.err
 
 
 def test_a_snapshot_of_producers_is_dumped_with_each_producer(log, tmp_path):

@@ -283,7 +283,7 @@ class OneFile:
 
     def kept(self, end):
         found = salvage(self, "t", {self.NAME: len(self.data)}, (0, end))
-        return [one.header.base_offset for one in found if isinstance(one, IntactBatch)]
+        return [batch.header.base_offset for batch in found if isinstance(batch, IntactBatch)]
 
 
 def batch_at(offset, value):

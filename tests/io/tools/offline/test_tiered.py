@@ -38,13 +38,15 @@ def test_a_repair_at_the_tiered_end_keeps_the_records_that_are_not_uploaded(odra
         # A restore ends with a new leader epoch.
         run("restore", tmp_path / "backup", "--prefix", "new-", "-c", "local.retention.ms=-2")
         run("produce", NEW.topic, stdin=b"damaged\n")
-        wait_for_tier(broker, lambda client: (NEW, 2) in [(at, one.end) for at, one in remote_logs(client).items()])
+        wait_for_tier(
+            broker, lambda client: (NEW, 2) in [(at, remote_log.end) for at, remote_log in remote_logs(client).items()]
+        )
         run("topic", "alter", NEW.topic, "-c", "remote.log.copy.disable=true")
         run("produce", NEW.topic, stdin=b"local\n")
         broker.stop()
         assert any((Path(broker.data_dir) / "tier-cache").iterdir())
         odradek.ok("log", "verify", broker.data_dir)
-        (file,) = (one for one in Path(broker.data_dir).glob("*/*.log") if b"damaged" in one.read_bytes())
+        (file,) = (path for path in Path(broker.data_dir).glob("*/*.log") if b"damaged" in path.read_bytes())
         assert "leader_epoch=0" not in odradek.ok("log", "dump", broker.data_dir, "-t", NEW.topic).lines[-1]
         flip(file, file.read_bytes().index(b"damaged"))
 

@@ -72,7 +72,7 @@ def test_any_span_is_read_whatever_the_bound_of_memory(monkeypatch):
         records = list(one_by_one(batches))
         span = range(*sorted(chance.choice(records).offset + chance.randint(0, 1) for _ in range(2)))
 
-        assert list(at_once(batches, span)) == [one for one in records if one.offset in span], seed
+        assert list(at_once(batches, span)) == [record for record in records if record.offset in span], seed
 
 
 def test_damaged_batches_give_the_same_records_and_the_same_error():

@@ -68,7 +68,9 @@ def test_a_column_has_the_librarys_value_or_a_warning_names_it(kind, seeds):
             named = set(re.findall(r"field (\w+)\S* (?:is|has a number)", " ".join(problems.sentences())))
 
             texts = [text for (text,) in database.execute("select _value from t order by _offset").fetchall()]
-            assert texts == [decoder.decode(one.value, topic="t").text(compact=True) for one in records], seed
+            assert texts == [
+                decoder.decode(read_record.value, topic="t").text(compact=True) for read_record in records
+            ], seed
             for offset, conditions in enumerate(case.conditions):
                 due = [condition for condition in conditions if re.search(r'"(\w)"', condition)[1] not in named]
                 query = f"select {', '.join(due) or 'true'} from t where _offset = {offset}"

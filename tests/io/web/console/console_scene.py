@@ -55,8 +55,8 @@ def topic(client, name, records=(), partitions=1, assignment=(), **configs):
 def write(client, name, records, partitions=1):
     """To the partitions in turn."""
     producer = Producer(client, told=lambda delivery: None)
-    for index, one in enumerate(records):
-        producer.put(name, index % partitions, one)
+    for index, read_record in enumerate(records):
+        producer.put(name, index % partitions, read_record)
     producer.flush()
 
 

@@ -64,37 +64,39 @@ def assert_unchanged(broker, url):
 def test_a_read_only_console_offers_no_change_and_makes_none(serve, broker):
     url = serve()
     writing = {page for page, (_, needs) in PAGES.items() if Needs.WRITES in needs}
-    assert {path for path, one in everywhere(url, FORM).items() if one.status == 403} == writing
-    assert not [page for one in everywhere(url).values() for page in writing if f'href="{page}'.encode() in one.body]
+    assert {path for path, response in everywhere(url, FORM).items() if response.status == 403} == writing
+    assert not [
+        page for response in everywhere(url).values() for page in writing if f'href="{page}'.encode() in response.body
+    ]
     assert_unchanged(broker, url)
 
 
 def test_a_change_needs_a_post_with_the_token_from_its_own_origin(serve, broker):
     url = serve(writable=True)
     everywhere(url, **FORM)
-    assert {one.status for one in everywhere(url, FORM | {"token": "é"}).values()} == {403}
-    assert {one.status for one in everywhere(url, FORM | {"token": ""}, {"Cookie": ""}).values()} == {403}
-    assert {one.status for one in everywhere(url, FORM, {"Origin": "http://other.example"}).values()} == {403}
+    assert {response.status for response in everywhere(url, FORM | {"token": "é"}).values()} == {403}
+    assert {response.status for response in everywhere(url, FORM | {"token": ""}, {"Cookie": ""}).values()} == {403}
+    assert {response.status for response in everywhere(url, FORM, {"Origin": "http://other.example"}).values()} == {403}
     assert_unchanged(broker, url)
 
 
 def test_with_users_every_page_needs_a_password_and_only_writers_change(serve):
     url = serve(Users({"admin": "one", "viewer": "two"}), writers=("admin",))
-    assert {one.status for one in everywhere(url).values()} == {401}
+    assert {response.status for response in everywhere(url).values()} == {401}
     for login, status in ((b"admin:one", 200), (b"viewer:two", 403), (b"admin:two", 401)):
         assert ask(f"{url}/create-topic", headers={"Authorization": b"Basic " + b64encode(login)}).status == status
 
 
 def test_the_header_of_a_proxy_counts_only_from_the_proxy(serve):
     url, other = serve(user_header="X-User"), serve(user_header="X-User", proxies=(ip_network("127.0.0.9"),))
-    assert {one.status for one in everywhere(url).values()} == {401}
+    assert {response.status for response in everywhere(url).values()} == {401}
     assert "viewer · read-only" in ask(url, headers={"X-User": "viewer"}).text
     assert ask(other, headers={"X-User": "viewer", "X-Forwarded-For": "127.0.0.9"}).status == 401
 
 
 def test_hidden_and_masked_contents_are_on_no_page(serve):
     def showing(url, text, **more):
-        return {path for path, one in everywhere(url, **more).items() if text in one.body}
+        return {path for path, response in everywhere(url, **more).items() if text in response.body}
 
     masking = serve(writable=True, masks=("email",))
     assert showing(serve(writable=True, hide_contents=True), b"spool") == set()
@@ -111,10 +113,10 @@ def test_no_parameter_breaks_a_page_or_becomes_markup(serve):
     for name in names:
         for value in (MARKUP, chance.choice(values)):
             start = {"from": chance.choice(["time", "offset"]) if name == "at" else "newest"}
-            for path, one in everywhere(url, **start, **{name: value}).items():
-                assert one.status != 500, (path, name, value)
-                assert b"<img src=x" not in one.body
-                assert "default-src 'none'" in one.headers["content-security-policy"]
+            for path, response in everywhere(url, **start, **{name: value}).items():
+                assert response.status != 500, (path, name, value)
+                assert b"<img src=x" not in response.body
+                assert "default-src 'none'" in response.headers["content-security-policy"]
 
 
 def test_a_page_that_refreshes_itself_sends_nothing_to_the_cluster(serve, monkeypatch):
@@ -175,7 +177,7 @@ def test_it_serves_pages_and_lag_under_a_path(serve):
     url = serve(base_path="/kafka")
     wait_until(lambda: ask(f"{url}/kafka/metrics").status == 200, "the first metrics")
     assert ask(f"{url}/kafka").headers["location"] == "/kafka/"
-    assert not [path for path, one in everywhere(f"{url}/kafka").items() if b'="/' in one.body]
+    assert not [path for path, response in everywhere(f"{url}/kafka").items() if b'="/' in response.body]
     assert "kafka_consumergroup_lag{" in ask(f"{url}/kafka/metrics").text
     assert json.loads(ask(f"{url}/kafka/v3/kafka/local/consumer/orders/lag").body)["status"]["totallag"] == 6
 
@@ -188,7 +190,7 @@ def test_a_cluster_and_a_registry_that_do_not_answer_are_named_without_their_pas
         answers = everywhere(url)
     assert "Healthy" not in answers[""].text
     assert (answers["schemas"].status, answers["messages"].status, answers["metrics"].status) == (502, 502, 503)
-    assert not [path for path, one in answers.items() if one.status == 500 or b"planted" in one.body]
+    assert not [path for path, response in answers.items() if response.status == 500 or b"planted" in response.body]
 
 
 def test_it_shows_another_implementation_that_lacks_most_apis(serve):
@@ -201,7 +203,7 @@ def test_it_shows_another_implementation_that_lacks_most_apis(serve):
     answers = everywhere(url)
     assert "from the mock" in answers["messages"].text
     assert "Not available on this cluster" in answers["quotas"].text
-    assert not [path for path, one in answers.items() if one.status == 500]
+    assert not [path for path, response in answers.items() if response.status == 500]
 
 
 @pytest.mark.parametrize("origin", ["oldest", "newest"])
@@ -219,5 +221,5 @@ def test_a_message_above_the_budget_costs_only_its_own_row(serve, broker, monkey
     assert "too large" in ask(f"{url}/messages?topic={name}&from={origin}").text
     assert "read it with odradek consume" in ask(f"{url}/message?topic={name}&partition=0&offset=1").text
     lines = map(json.loads, ask(f"{url}/download?topic={name}&from={origin}&scope=all").body.splitlines())
-    found = sorted((one["offset"], one["value"], "value_original" in one) for one in lines)
+    found = sorted((line["offset"], line["value"], "value_original" in line) for line in lines)
     assert found == [(0, "first", False), (1, None, True), (2, "last", False)]

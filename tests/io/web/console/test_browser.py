@@ -102,7 +102,7 @@ def tab(world):
 def page(tab):
     yield tab
     assert tab.page_errors() == []
-    assert [one.text for one in tab.console_messages() if "Content Security" in one.text] == []
+    assert [message.text for message in tab.console_messages() if "Content Security" in message.text] == []
     tab.context.clear_cookies()
 
 
@@ -282,7 +282,7 @@ def test_a_message_that_is_sent_again_has_the_same_bytes(page, world):
         page.goto(f"produce?topic=copies&partition=0&offset={offset}")
         submit(page, "Produce")
     copies, *_ = windows(world.client, "copies", False, {0: range(5, 10)}, True)[0]
-    assert [one[2:] for one in copies] == [one[2:] for one in originals]
+    assert [copy[2:] for copy in copies] == [original[2:] for original in originals]
 
 
 def test_the_tail_shows_what_arrives_and_a_link_keeps_its_messages(page, world):

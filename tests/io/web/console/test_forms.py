@@ -89,8 +89,8 @@ def test_an_acl_is_created_and_only_that_one_is_deleted(world):
     page = ask(f"{world.url}/acls").body.decode()
     assert "<img src=x" not in page
     link = f"{world.url}/" + html.unescape(re.findall(r'href="(delete-acl[^"]*)', page)[0])
-    assert [ask(link, one).status for one in ({}, {"confirm": form["confirm"]})] == [400, 303]
-    assert [one.name for one in list_acls(world.client)] == ["orders"]
+    assert [ask(link, confirmation).status for confirmation in ({}, {"confirm": form["confirm"]})] == [400, 303]
+    assert [acl.name for acl in list_acls(world.client)] == ["orders"]
 
 
 def test_a_user_is_created_once_and_deleted_and_no_page_shows_the_password(world):
@@ -137,7 +137,11 @@ def test_a_message_is_encoded_by_the_schema_and_plain_text_needs_a_tick(world):
     forms = ({"value": '{"count": 7}'}, {"value": "text", "value_as": "text", "plain": "on"}, {"value_as": "null"})
     assert [produce(form).status for form in forms] == [303] * 3
     stored, *_ = windows(world.client, "stock", False, {0: range(3)}, True)[0]
-    assert [(one.key, one.value) for one in stored] == [(None, prefix + b"\x0e"), (None, b"text"), (None, None)]
+    assert [(read_record.key, read_record.value) for read_record in stored] == [
+        (None, prefix + b"\x0e"),
+        (None, b"text"),
+        (None, None),
+    ]
 
 
 def record_type(name, **fields):

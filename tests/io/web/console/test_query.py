@@ -15,7 +15,11 @@ from odradek.io.web.registry.service import SchemaRegistry
 from odradek.io.web.site import Site, bound
 from tests.io.web.console.console_scene import MARKUP, WAIT_S, ask, order, record, register, topic
 
-PERSON = {"type": "record", "name": "Person", "fields": [{"name": one, "type": "string"} for one in ("email", "city")]}
+PERSON = {
+    "type": "record",
+    "name": "Person",
+    "fields": [{"name": field, "type": "string"} for field in ("email", "city")],
+}
 
 
 @pytest.fixture(scope="module")

@@ -22,14 +22,17 @@ def pages(chance, backward, ordered):
     for number in range(chance.randint(1, 12)):
         offsets = sorted(chance.sample(range(60), chance.randint(0, 30)))
         times = sorted(chance.choices(range(99), k=len(offsets)), key=lambda ms: ms * ordered)
-        logs[number] = [Record(*one, None, chance.choice([b"yes", b"no"])) for one in zip(offsets, times, strict=True)]
+        logs[number] = [
+            Record(*pair, None, chance.choice([b"yes", b"no"])) for pair in zip(offsets, times, strict=True)
+        ]
 
     def read(wanted, backward):
         most = chance.randint(1, 40)
         parts = {number: some[-most:] if backward else some[:most] for number, some in wanted.items()}
         parts = dict(chance.sample(list(parts.items()), chance.choice([1, len(parts)])))  # Memory may run short.
         return {
-            number: window([one for one in logs[number] if one.offset in part], part) for number, part in parts.items()
+            number: window([record for record in logs[number] if record.offset in part], part)
+            for number, part in parts.items()
         }
 
     asked = search.Search(Lens(), backward, chance.randint(1, 20), compiled("yes"))
@@ -50,8 +53,8 @@ def test_a_search_that_continues_finds_each_match_once_whatever_stops_it(monkeyp
         monkeypatch.setattr(search, "PAGE_BYTES_MAX", chance.choice([10, 10_000]))
         seen, logs = pages(chance, backward, ordered=False)
         for number, log in logs.items():
-            expected = sorted((one.offset for one in log if one.value == b"yes"), reverse=backward)
-            assert [one.offset for one in seen if one.partition == number] == expected, seed
+            expected = sorted((record.offset for record in log if record.value == b"yes"), reverse=backward)
+            assert [message.offset for message in seen if message.partition == number] == expected, seed
 
 
 @pytest.mark.parametrize("backward", [False, True])
@@ -60,7 +63,7 @@ def test_partitions_are_merged_by_time_also_across_pauses(monkeypatch, backward,
     monkeypatch.setattr(search, "RECORDS_MAX", records_max)
     monkeypatch.setattr(search, "SEARCH_S", 600)
     for seed in range(40):
-        times = [one.timestamp for one in pages(Random(seed), backward, ordered=True)[0]]
+        times = [message.timestamp for message in pages(Random(seed), backward, ordered=True)[0]]
         assert times == sorted(times, reverse=backward), seed
 
 

@@ -67,14 +67,14 @@ def some_filter(chance):
 def test_no_match_is_passed_over():
     chance, lens, matches = Random(1), Lens(), 0
     records = [record(data(chance), data(chance), [(b"a", data(chance))]) for _ in range(200)]
-    messages = [lens.message(0, one) for one in records]
+    messages = [lens.message(0, read_record) for read_record in records]
     for _ in range(500):
         typed = some_filter(chance)
         wanted = compiled(typed)
-        for one, message in zip(records, messages, strict=True):
+        for read_record, message in zip(records, messages, strict=True):
             if wanted(message):
                 matches += 1
-                assert list(candidates(RecordColumns([one]), wanted.needles, lens)) == [0], typed
+                assert list(candidates(RecordColumns([read_record]), wanted.needles, lens)) == [0], typed
     assert matches > 1500
 
 

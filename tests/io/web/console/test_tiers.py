@@ -22,7 +22,7 @@ def test_only_a_tiered_topic_has_a_size_in_the_bucket(tmp_path):
             for name, tiered in {"old": "true", "plain": "false"}.items():
                 create_topics(client, [name], partitions=1, replicas=1, configs={"remote.storage.enable": tiered})
                 write(client, name, [record(bytes(5000))])
-            wait_until(lambda: any(one.bytes for one in remote_logs(client).values()), "an upload")
+            wait_until(lambda: any(remote_log.bytes for remote_log in remote_logs(client).values()), "an upload")
 
         with console(connect, Site(bound("127.0.0.1:0")), Options(), None) as server:
             wait_until(lambda: "in the bucket" in ask(f"{server.url}/topics").text, "the uploaded bytes in the list")

@@ -84,7 +84,13 @@ class Machine:
     def compacted(self):
         """A new machine on what a cleaner leaves of the log."""
         last = {key: n for n, (key, _) in enumerate(self.log)}
-        return Machine([one for n, one in enumerate(self.log) if last[one[0]] == n and one[1] is not None])
+        return Machine(
+            [
+                read_record
+                for n, read_record in enumerate(self.log)
+                if last[read_record[0]] == n and read_record[1] is not None
+            ]
+        )
 
 
 def client_of(machine):

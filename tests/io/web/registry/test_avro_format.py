@@ -112,7 +112,7 @@ def test_verdicts_and_texts_agree_with_apaches_library():
     seen = set()
     for seed in range(300):
         old, new = (drawn(Random(seed), Random(2 * seed + side)) for side in (0, 1))
-        theirs = [avro.schema.parse(json.dumps(one)) for one in (new, old)]
+        theirs = [avro.schema.parse(json.dumps(schema)) for schema in (new, old)]
         result = ReaderWriterCompatibilityChecker().get_compatibility(*theirs).compatibility
         assert (not reasons(parsed("AVRO", old), parsed("AVRO", new))) == (result is SchemaCompatibilityType.compatible)
         assert avro.schema.parse(parsed("AVRO", new).text) == theirs[0]

@@ -48,7 +48,7 @@ def test_a_context_in_the_path_selects_subjects_unless_the_prefix_names_one(api)
 
 def test_schemas_are_found_by_the_prefix_of_an_alias(api):
     api("PUT /config/cash", alias="money")
-    assert [(one["subject"], one["aliases"]) for one in api("GET /schemas?aliases=true&subjectPrefix=ca")] == [
+    assert [(schema["subject"], schema["aliases"]) for schema in api("GET /schemas?aliases=true&subjectPrefix=ca")] == [
         ("money", ["cash"])
     ]
     assert "aliases" not in api("GET /schemas?aliases=true&subjectPrefix=mo")[0]

@@ -49,7 +49,7 @@ def in_text(api, schema_id):
 
 def in_descriptor(api, schema_id):
     file = FileDescriptorProto.FromString(b64decode(api(f"GET /schemas/ids/{schema_id}/schema?format=serialized")))
-    return [one.name for one in file.message_type[0].nested_type]
+    return [nested.name for nested in file.message_type[0].nested_type]
 
 
 def shown(api, schema_id, position):
@@ -69,7 +69,7 @@ def released(text=RELEASED, kind="PROTOBUF", announced=True):
 @pytest.mark.parametrize("counts_entries", [False, True], ids=["text", "descriptor"])
 def test_each_reader_finds_the_type_that_the_writer_counted(counts_entries, members, query):
     api = Machine()
-    counted = [one for one in members if counts_entries or one != MAP]
+    counted = [member for member in members if counts_entries or member != MAP]
     schema_id = add(api, "s", compiled(order(*members)) if counts_entries else order(*members), query)
 
     for name, position in (("Paid", counted.index(PAID)), ("Back", counted.index(BACK))):
@@ -108,7 +108,7 @@ def test_an_id_of_the_last_release_keeps_its_text_and_its_positions():
     assert api("GET /schemas/ids/1/schema") == RELEASED
     assert in_descriptor(api, 1) == ["TagsEntry", "Paid", "Back"]
     assert shown(api, 1, 1) == {"cents": 5}
-    assert {add(api, "old", one) for one in (order(MAP, PAID, BACK), compiled(order(MAP, PAID, BACK)))} == {1}
+    assert {add(api, "old", schema) for schema in (order(MAP, PAID, BACK), compiled(order(MAP, PAID, BACK)))} == {1}
     assert add(api, "old", compiled(order(PAID, BACK, MAP))) == 2
 
 

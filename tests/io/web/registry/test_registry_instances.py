@@ -56,8 +56,8 @@ def stored(client, topic):
     """(key, value) of the SCHEMA records that the topic has now."""
     fetcher, found = Fetcher(client, {Place(topic, 0): 0}, wait_ms=1), []
     while not fetcher.at_end():
-        found += [one for chunk in fetcher.poll() for one in chunk.records if b'"SCHEMA"' in one.key]
-    return [(json.loads(one.key), json.loads(one.value or "null")) for one in found]
+        found += [record for chunk in fetcher.poll() for record in chunk.records if b'"SCHEMA"' in record.key]
+    return [(json.loads(record.key), json.loads(record.value or "null")) for record in found]
 
 
 def code_of(act, *arguments):

@@ -26,7 +26,7 @@ ROUNDS = int(os.environ.get("REGISTRY_ROUNDS", "300"))
 def api():
     """The subject s with the versions 1 and 2, whose ids are 1 and 2."""
     machine = Machine()
-    assert [machine.add("s", one) for one in (ONE, TWO)] == [1, 2]
+    assert [machine.add("s", schema) for schema in (ONE, TWO)] == [1, 2]
     return machine
 
 
@@ -37,7 +37,7 @@ def test_known_content_keeps_its_id_in_every_subject(api):
     assert api("GET /schemas/ids/1/versions?offset=1&limit=1") == [{"subject": "s", "version": 1}]
     assert api("GET /schemas/ids/1?fetchMaxId=True&subject=s").items() >= {"maxId": 2, "subject": "s"}.items()
     assert api("POST /subjects/s", TWO) == api("GET /subjects/s/versions/latest") == api("GET /subjects/s/versions/-1")
-    assert [one["id"] for one in api("GET /schemas?latestOnly=true&subjectPrefix=s")] == [2]
+    assert [schema["id"] for schema in api("GET /schemas?latestOnly=true&subjectPrefix=s")] == [2]
 
 
 def test_a_guid_is_the_hash_of_the_canonical_text(api):
@@ -185,9 +185,9 @@ def test_a_reference_resolves_and_protects_its_target(api):
 def test_read_only_mode_still_gives_known_ids(api):
     api("PUT /mode", mode="READONLY")
     assert api.add("s", ONE) == 1
-    assert {api.error(one, THREE) for one in ("POST /subjects/s/versions", "DELETE /subjects/s", "PUT /config")} == {
-        42205
-    }
+    assert {
+        api.error(request, THREE) for request in ("POST /subjects/s/versions", "DELETE /subjects/s", "PUT /config")
+    } == {42205}
     api("PUT /mode/s", mode="READWRITE")
     assert api.add("s", THREE) == 3
     assert api("DELETE /mode?recursive=true") == {"mode": "READONLY"}
@@ -222,7 +222,7 @@ def test_metadata_and_rules_are_inherited_and_can_form_groups(api):
     assert api.error("POST /subjects/s/versions", '"int"') == 40901
     assert api.add("s", '"int"', metadata={"properties": {"major": "2"}}) == 5
     assert api("GET /subjects/s/metadata?key=major&value=1&key=team&value=a")["id"] == 4
-    assert [one["id"] for one in api("GET /schemas?ruleType=CEL")] == [3, 4, 5]
+    assert [schema["id"] for schema in api("GET /schemas?ruleType=CEL")] == [3, 4, 5]
 
 
 def test_records_have_confluents_bytes():
@@ -365,7 +365,7 @@ def test_a_damaged_request_or_record_leaves_a_state_that_can_be_served():
         api = Machine([*first.log, [json.dumps(part).encode() for part in entry]])
         with suppress(RegistryError):
             stored += "id" in api("POST /subjects/t/versions", raw=json.dumps(mutated(body, chance)).encode())
-        assert "money" in [one["subject"] for one in api("GET /schemas")]
+        assert "money" in [schema["subject"] for schema in api("GET /schemas")]
     assert 0 < stored < ROUNDS
 
 

@@ -23,7 +23,7 @@ def login(ca):
     def options(user, password="secret"):
         settings = ["security.protocol=SASL_SSL", "sasl.mechanism=PLAIN", f"ssl.truststore.location={ca.file}"]
         settings += [f"sasl.username={user}", f"sasl.password={password}"]
-        return ["-b", broker.bootstrap_servers, *(word for one in settings for word in ("-X", one))]
+        return ["-b", broker.bootstrap_servers, *(word for setting in settings for word in ("-X", setting))]
 
     config = {
         "listeners": "SASL_SSL://127.0.0.1:0",

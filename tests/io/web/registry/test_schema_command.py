@@ -31,7 +31,7 @@ def test_a_schema_is_registered_listed_and_shown(schema):
     assert schema("register cli old.avsc") == (0, f"cli: already registered as version 1, id {first['id']}\n")
     assert schema("register cli new.avsc")[1].startswith("cli: registered as version 2")
     assert ["cli", "2"] in [line.split()[:2] for line in schema("list")[1].splitlines()]
-    assert [one["version"] for one in json.loads(schema("list cli --json")[1])] == [1, 2]
+    assert [row["version"] for row in json.loads(schema("list cli --json")[1])] == [1, 2]
     shown = json.dumps(record(field("a")), indent=2) + "\n"
     assert schema("show cli --version 1") == schema(f"show --id {first['id']}") == (0, shown)
 
@@ -94,7 +94,7 @@ def test_a_list_goes_on_beyond_one_page(schema_registry, monkeypatch):
     registry = client.RegistryClient(schema_registry.url)
     for n in range(5):
         registry.register(f"page-{n}", numbered(n))
-    assert [one.subject for one in registry.latest()] == registry.subjects()
+    assert [version.subject for version in registry.latest()] == registry.subjects()
 
 
 @pytest.mark.parametrize(

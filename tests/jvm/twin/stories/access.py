@@ -18,7 +18,9 @@ def grant(kind, name, pattern, operation):
 
 def restrict(t, grants):
     """Allow only these, and what the nodes and the twin itself need."""
-    needed = [grant(CLUSTER, "kafka-cluster", LITERAL, one) for one in (ALTER, CLUSTER_ACTION, ALTER_CONFIGS)]
+    needed = [
+        grant(CLUSTER, "kafka-cluster", LITERAL, operation) for operation in (ALTER, CLUSTER_ACTION, ALTER_CONFIGS)
+    ]
     t.request("CreateAcls", creations=needed + grants)
 
 
@@ -35,7 +37,7 @@ def rights(t):
         usual = [READ, WRITE, CREATE, DELETE, ALTER, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS]
         operations = t.random.sample(usual, t.pick(0, 1, 2, 4, 6)) + [ALL] * (kind != TOPIC and t.chance(0.5))
         # A resource without any ACL would be open to all.
-        grants += [grant(kind, t.name(name), pattern, one) for one in (CREATE_TOKENS, *operations)]
+        grants += [grant(kind, t.name(name), pattern, operation) for operation in (CREATE_TOKENS, *operations)]
     restrict(t, grants)
     t.pick(
         *[topics.topics, transactions.transactions, mixed.mixed] * 2,
@@ -105,7 +107,7 @@ def quotas(t):
         client = {"entity_type": "client-id", "entity_name": t.pick(t.name("c"), None)}
         address = {"entity_type": "ip", "entity_name": t.pick("127.0.0.9", None)}
         label, entity = t.pick(
-            *[("", one) for one in ([user], [user], [client], [client, user], [address])] * 2,
+            *[("", quota_entity) for quota_entity in ([user], [user], [client], [client, user], [address])] * 2,
             ("ip_and_user", [address, user]),
             ("no_entity", []),
             ("odd_type", [{"entity_type": "group", "entity_name": "g"}]),
@@ -117,9 +119,12 @@ def quotas(t):
             alter_quota(t, label, entity, "connection_creation_rate" if entity == [address] else t.pick(*rates))
         else:
             exact = [
-                one | {"match_type": int(one["entity_name"] is None), "match": one["entity_name"]} for one in entity
+                component | {"match_type": int(component["entity_name"] is None), "match": component["entity_name"]}
+                for component in entity
             ]
-            components = [t.pick(one, one | {"match_type": 2, "match": None}) for one in exact]
+            components = [
+                t.pick(exact_filter, exact_filter | {"match_type": 2, "match": None}) for exact_filter in exact
+            ]
             t.request("DescribeClientQuotas", label, components=components, strict=t.chance(0.5))
 
 

@@ -34,7 +34,7 @@ def changed(batch, body=None, **fields):
 
 def broken_batches(codec):
     def built(*offsets):
-        return bytes(build([Record(one, PAST_MS + one, b"k", b"v", ()) for one in offsets], compression=codec))
+        return bytes(build([Record(offset, PAST_MS + offset, b"k", b"v", ()) for offset in offsets], compression=codec))
 
     batch = built(0, 1, 2)
     body = batch[HEADER_BYTES:]

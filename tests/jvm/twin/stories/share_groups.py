@@ -66,7 +66,7 @@ def share_members(t):
     for _ in range(40):
         member = t.pick(*members)
         if t.chance(0.3):
-            is_empty = not any(one["member_epoch"] for one in members)
+            is_empty = not any(group_member["member_epoch"] for group_member in members)
             (describe_group if is_empty or t.chance(0.7) else change_offsets)(t, group)
             continue
         label, wrong = t.mistake(
@@ -178,9 +178,9 @@ class SharedPartition:
         sizes = {"max_records": self.t.pick(1, 2) if limited else 500, "batch_size": 500, "max_bytes": MIB}
         values = sizes | {"max_wait_ms": 10_000, "min_bytes": 1, "share_acquire_mode": int(limited)}
         row = self.send("ShareFetch", "record_limit" * limited, member, version=2 if limited else None, **values)
-        for one in row["acquired_records"] if row else ():
-            offsets = range(one["first_offset"], one["last_offset"] + 1)
-            member["held"] |= dict.fromkeys(offsets, one["delivery_count"])
+        for acquired in row["acquired_records"] if row else ():
+            offsets = range(acquired["first_offset"], acquired["last_offset"] + 1)
+            member["held"] |= dict.fromkeys(offsets, acquired["delivery_count"])
             self.available -= len(offsets)
 
     def acknowledge(self, member):
@@ -203,7 +203,9 @@ class SharedPartition:
                 self.available += kind == RELEASE
 
     def misuse(self, member):
-        others = [offset for one in self.members if one is not member for offset in one["held"]]
+        others = [
+            offset for group_member in self.members if group_member is not member for offset in group_member["held"]
+        ]
         own = min(member["held"], default=0)
 
         def batches(first, last, *types):

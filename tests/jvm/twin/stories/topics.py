@@ -73,7 +73,9 @@ def delete(t, name):
         twice={},
     )
     entries = [{"name": name} | wrong] * (1 + (label == "twice"))
-    t.request("DeleteTopics", label, topics=entries, topic_names=[one["name"] or name for one in entries], **TIMEOUT)
+    t.request(
+        "DeleteTopics", label, topics=entries, topic_names=[config["name"] or name for config in entries], **TIMEOUT
+    )
 
 
 def metadata(t, name):
@@ -113,7 +115,7 @@ def describe(t, name):
         foreign_cursor={"cursor": {"topic_name": t.name("z")}},
         negative_cursor={"cursor": {"topic_name": name, "partition_index": -1}},
     )
-    t.request("DescribeTopicPartitions", label, topics=[{"name": one} for one in names], **wrong)
+    t.request("DescribeTopicPartitions", label, topics=[{"name": topic_name} for topic_name in names], **wrong)
 
 
 def place(t, name):

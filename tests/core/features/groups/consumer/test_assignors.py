@@ -19,11 +19,11 @@ def fresh(*subscriptions, racks=""):
 
 
 def after(members, targets):
-    return [one._replace(target=dict.fromkeys(places)) for one, places in zip(members, targets, strict=True)]
+    return [member._replace(target=dict.fromkeys(places)) for member, places in zip(members, targets, strict=True)]
 
 
 def moved(members, targets):
-    return sum(place not in one.target for one, places in zip(members, targets, strict=True) for place in places)
+    return sum(place not in member.target for member, places in zip(members, targets, strict=True) for place in places)
 
 
 @pytest.mark.parametrize("name", ASSIGNORS)
@@ -72,7 +72,7 @@ def test_members_that_join_one_by_one_get_partitions_with_a_replica_in_their_rac
 def test_range_begins_with_kafkas_ranges_and_keeps_topics_co_partitioned():
     topics, members = shapes(a=7, b=7), fresh("ab", "ab", "ab")
     targets = in_ranges(members, topics)
-    assert [[at for topic, at in one if topic == b"a"] for one in targets] == [[0, 1, 2], [3, 4], [5, 6]]
+    assert [[at for topic, at in target if topic == b"a"] for target in targets] == [[0, 1, 2], [3, 4], [5, 6]]
 
     for places in in_ranges([*after(members, targets), *fresh("ab")], topics):
         assert [at for topic, at in places if topic == b"a"] == [at for topic, at in places if topic == b"b"] != []
@@ -81,4 +81,4 @@ def test_range_begins_with_kafkas_ranges_and_keeps_topics_co_partitioned():
 def test_uniform_gives_each_member_a_part_of_each_topic():
     targets = uniform(fresh("ab", "ab"), shapes(a=4, b=4))
 
-    assert [sorted(topic for topic, _ in one) for one in targets] == [[b"a", b"a", b"b", b"b"]] * 2
+    assert [sorted(topic for topic, _ in target) for target in targets] == [[b"a", b"a", b"b", b"b"]] * 2

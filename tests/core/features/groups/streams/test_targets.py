@@ -17,13 +17,13 @@ def test_the_number_of_standbys_is_a_bounded_setting_of_the_group():
     assert (first.standby, second.standby) == (second.active, first.active)
 
 
-def large_group(*names, **said):
+def large_group(*names, **fields):
     """Its members wait for a target of 3,000 tasks."""
     scene = StreamsScene(100)
     for number in range(30):
         scene.create(f"t{number}", 100)
     wide = topology(*[part(str(number), f"t{number}") for number in range(30)])
-    return scene, [scene.joined(name, topology=wide, **said) for name in names]
+    return scene, [scene.joined(name, topology=wide, **fields) for name in names]
 
 
 def test_a_large_target_is_computed_in_slices_between_requests(monkeypatch):

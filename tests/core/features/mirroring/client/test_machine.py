@@ -39,7 +39,7 @@ def settings(two, name="t"):
     }
 
 
-def said(mirror):
+def noted_texts(mirror):
     return "\n".join(news.text for news in mirror.notices)
 
 
@@ -70,7 +70,7 @@ def test_a_topic_of_the_target_is_left_alone_and_one_that_is_deleted_there_is_co
     two.target.request(1, exchanges.deletion("t"))
 
     assert two.catch_up() and contents(two.target, "own") == []
-    assert said(mirror).count("topic own is not copied: the target has a topic of this name") == 1
+    assert noted_texts(mirror).count("topic own is not copied: the target has a topic of this name") == 1
 
 
 def test_a_topic_that_has_replaced_a_copy_keeps_its_settings(two):
@@ -81,7 +81,7 @@ def test_a_topic_that_has_replaced_a_copy_keeps_its_settings(two):
     two.run(5000)
 
     assert settings(two)["retention.ms"] == "7777777"
-    assert "topic t is not copied: the target has a topic of this name" in said(mirror)
+    assert "topic t is not copied: the target has a topic of this name" in noted_texts(mirror)
 
 
 def test_more_topics_than_one_request_takes_begin_where_their_sources_do():
@@ -118,7 +118,7 @@ def test_a_copy_that_retention_has_overtaken_begins_anew(two):
     mirror = two.mirror()
 
     assert two.catch_up() == [(3, b"k", b"kept")]
-    assert "t-0 begins anew at offset 3: the source has deleted offsets 2 to 2" in said(mirror)
+    assert "t-0 begins anew at offset 3: the source has deleted offsets 2 to 2" in noted_texts(mirror)
 
 
 @pytest.mark.parametrize(("kept_ms", "resets"), [(3000, 1), (600_000, 0)])

@@ -40,7 +40,9 @@ def why_absent(query: str) -> str | None:
 
 def panels(dashboard: dict[str, Any]) -> list[Panel]:
     """The panels that have queries.  Each variable selects everything if it can, else the observed cluster."""
-    several = {one["name"] for one in dashboard.get("templating", {}).get("list", ()) if one.get("includeAll")}
+    several = {
+        variable["name"] for variable in dashboard.get("templating", {}).get("list", ()) if variable.get("includeAll")
+    }
 
     def value(variable: re.Match[str]) -> str:
         name = variable[1] or variable[2]
