@@ -392,7 +392,7 @@ class Node:
         broker.replicas.moved(name, now, out)
 
     def _start_durable(self, fact: log_facts.StartDurable, now: Now, out: Out) -> None:
-        self.broker.replicas.deleted(fact.name, now, out)
+        self.broker.replicas.start_kept(fact.name, now, out)
 
     def _space_changed(self, fact: log_facts.SpaceChanged, now: Now, out: Out) -> None:
         self.broker.replicas.space_changed(fact.full, now, out)
@@ -433,7 +433,7 @@ class Node:
             if replica is not None and not replica.log.closed:
                 replica.undone(now, out)
             return
-        replica.cut(fact.to, out)
+        replica.appends_undone(fact.to, out)
         host = self.broker.host_at(replica)
         if host is not None:
             host.undone(fact.to, now, out)

@@ -139,7 +139,7 @@ class DamagedReplicas:
                     if not result.error_code:
                         partition = TopicPartition(TopicId(bytes(topic.topic_id)), result.partition_index)
                         self._broker.replicas.emptying_announced(partition, now, out)
-        self._broker.replicas.following.settle(now, out)
+        self._broker.replicas.fetchers.send_due_fetches(now, out)
         self._in_flight = {}
         if self._waiting:
             self._broker.timers.set(self, now.mono)

@@ -125,7 +125,7 @@ class StalledLeaders:
             self._suspects.clear()
             return
         is_live = replicas.context.is_live
-        stalled = replicas.following.stalled_leaders(STALL_MS, now.mono)
+        stalled = replicas.fetchers.stalled_leaders(STALL_MS, now.mono)
         self._doublings = {node: count for node, count in self._doublings.items() if is_live(node)}
         for node in filter(is_live, stalled):
             self._suspects.setdefault(node, Suspect(image.brokers[node].epoch))

@@ -159,7 +159,7 @@ class BrokerPublisher:
         self.discards.review(now, out)
         self._trash_changed(None, now, out)
         self._levels_changed(now)
-        self._broker.replicas.following.settle(now, out)
+        self._broker.replicas.fetchers.send_due_fetches(now, out)
 
     def publish(self, records: tuple[MetadataRecord, ...], now: Now, out: Out) -> None:
         """Apply committed records."""
@@ -203,9 +203,9 @@ class BrokerPublisher:
         for owner, record in of_features:
             owner.record_applied(self._broker, record, now, out)
         if brokers_changed:
-            self._broker.replicas.review(now, out)
+            self._broker.replicas.review_isr(now, out)
         self._begin_hand_overs(records, now, out)
-        self._broker.replicas.following.settle(now, out)
+        self._broker.replicas.fetchers.send_due_fetches(now, out)
 
     def _begin_hand_overs(self, records: tuple[MetadataRecord, ...], now: Now, out: Out) -> None:
         """Begin the hand-overs that these records request of the leaders on this node."""
@@ -358,7 +358,7 @@ class BrokerPublisher:
         topic_image = self._image.topics_by_id.get(partition.topic_id)
         if topic_image is not None and not self._broker.store.committer.closing:
             self._apply_topic(topic_image, (partition.partition,), now, out)
-            self._broker.replicas.following.settle(now, out)
+            self._broker.replicas.fetchers.send_due_fetches(now, out)
 
     def _remove_replica(self, partition: TopicPartition, now: Now, out: Out) -> None:
         """Drop the replica of a partition that is not assigned to this node, and discard its log if there is one."""

@@ -331,7 +331,7 @@ class Lifecycle:
         self._broker.watchdog.metadata_changed(now, out)
         if self._broker.ready:
             self._publisher.open_all(now, out)
-            self._broker.replicas.review(now, out)  # A follower that a high watermark waits for may be fenced now.
+            self._broker.replicas.review_isr(now, out)  # A follower that a high watermark waits for may be fenced now.
             self._configure_maintenance(now)
         elif self.stage is Stage.JOINING and self._broker_registration is not None:
             self._publisher.discards.remember_absent_topics(now)

@@ -39,6 +39,7 @@ class ReplicaContext:
     """This class holds the state that all replicas of this node share."""
 
     __slots__ = (
+        "acked_uncommitted",
         "announces_emptying",
         "brokers",
         "client_notes",
@@ -52,7 +53,6 @@ class ReplicaContext:
         "isr_expands",
         "isr_shrinks",
         "left_isr",
-        "promised",
     )
 
     def __init__(self, node: NodeId, brokers: Mapping[NodeId, Registration], config: ReplicaConfig) -> None:
@@ -78,9 +78,9 @@ class ReplicaContext:
         self.isr_expands = 0
         self.left_isr: set[NodeId] = set()
         """The brokers that have left an ISR of this node, and whose links the watchdog has not tested since."""
-        self.promised: dict[Leader, Offset] = {}
+        self.acked_uncommitted: dict[Leader, Offset] = {}
         """Maps a partition's leader to the end offset of the records that it has acknowledged to clients before they
-        were committed. Those clients expect to be able to read up to that offset (see `Leader.promise`)."""
+        were committed. Those clients expect to be able to read up to that offset (see `Leader.record_early_ack`)."""
 
     def count_change(self, old: tuple[NodeId, ...], new: tuple[NodeId, ...]) -> None:
         """Count a committed change of the ISR of a partition that this node leads."""

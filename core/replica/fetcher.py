@@ -17,9 +17,9 @@ from odradek.core.base.machine import Out
 from odradek.core.base.timers import Timers
 from odradek.core.errors import ErrorCode, received_code
 from odradek.core.replica.context import ReplicaContext
+from odradek.core.replica.fetch_session_handler import INITIAL_EPOCH, NO_SESSION, FetchSessionHandler, PartitionRequest
 from odradek.core.replica.follower import FetchResult, Follower
 from odradek.core.replica.labels import SEND_FETCH, label
-from odradek.core.replica.subscription import BEGIN, NO_SESSION, PartitionRequest, Subscription
 from odradek.core.types import MS, Instant, Now, TopicPartition, made
 from odradek.core.wire.fetch import FetchResponse
 from odradek.core.wire.plain_fetch import PartitionKey, PlainResponse
@@ -87,7 +87,7 @@ class Fetcher:
         "_progress_at",
         "_refused_followers",
         "_requested_at",
-        "_subscription",
+        "_session",
         "_unprocessed",
         "_waiting_since",
         "_wakes_at",
@@ -99,7 +99,7 @@ class Fetcher:
         self.followers: dict[TopicPartition, Follower] = {}
         self._context = context
         self._link = link
-        self._subscription = Subscription()
+        self._session = FetchSessionHandler()
         self._changed: dict[TopicPartition, None] = {}
         """Partitions whose position may have changed since the last fetch."""
         self._awaiting_write: dict[TopicPartition, None] = {}
@@ -201,9 +201,9 @@ class Fetcher:
 
     def fetch_if_due(self, now: Now, out: Out) -> None:
         """Send the next fetch if it is due."""
-        subscription = self._subscription
+        session = self._session
         if (
-            (subscription.sent > self._fetches_completed and not self._may_send_second_fetch(now.mono))
+            (session.sent > self._fetches_completed and not self._may_send_second_fetch(now.mono))
             or self._backoff_until > now.mono
             or self._unprocessed
             or (self._awaiting_write and self._held_until > now.mono)
@@ -214,26 +214,26 @@ class Fetcher:
             follower = self.followers.get(partition)
             position = None if follower is None else follower.position(now.mono)
             if follower is None or position is None:
-                subscription.drop(partition)
+                session.drop(partition)
             else:
-                subscription.set_position(follower, position)
+                session.set_position(follower, position)
                 if out.labels is not None:
                     label(follower.log, out, SEND_FETCH, position)
         self._changed.clear()
         self._awaiting_write.clear()
-        subscription.admit(self._context.config.partitions_per_step)
-        if not subscription.positions:
+        session.admit(self._context.config.partitions_per_step)
+        if not session.positions:
             self._waiting_since = None
             return
 
         self.expect_response(now.mono)
         config = self._context.config
         timeout_ms = config.fetch_wait_ms + config.timeout_ms
-        plain = subscription.plain_request(self._context)
+        plain = session.plain_request(self._context)
         if plain is not None and self._link.send_plain_fetch(plain, timeout_ms, self, now, out):
-            subscription.count_as_sent()
+            session.count_as_sent()
         else:
-            self._link.send_request(subscription.request(self._context), timeout_ms, self, now, out)
+            self._link.send_request(session.request(self._context), timeout_ms, self, now, out)
 
     def _may_send_second_fetch(self, now: Instant) -> bool:
         """Whether to send a second fetch while one is in flight.
@@ -247,11 +247,11 @@ class Fetcher:
         """
         if self._progress_at and now < self._progress_at + ARRIVING_MS * MS:
             return False
-        subscription = self._subscription
-        if subscription.epoch == BEGIN or subscription.sent - self._fetches_completed > 1:
+        session = self._session
+        if session.epoch == INITIAL_EPOCH or session.sent - self._fetches_completed > 1:
             return False
         for partition in self._changed:
-            follower, sent = self.followers.get(partition), subscription.positions.get(partition)
+            follower, sent = self.followers.get(partition), session.positions.get(partition)
             if follower is None:
                 continue
             position = follower.position(now)
@@ -273,10 +273,10 @@ class Fetcher:
             return
         self._errors = 0
         self._requested_at = self._waiting_since or now.mono
-        self._waiting_since = now.mono if self._subscription.sent > self._fetches_completed else None
-        if body.session_id == NO_SESSION and not self._subscription.sessionless:
+        self._waiting_since = now.mono if self._session.sent > self._fetches_completed else None
+        if body.session_id == NO_SESSION and not self._session.sessionless:
             out.note("the leader keeps no fetch session, partitions take turns", level="debug")
-        self._subscription.session_confirmed(body.session_id)
+        self._session.session_confirmed(body.session_id)
         if isinstance(body, PlainResponse):
             self._unprocessed += body.results
         else:
@@ -310,7 +310,7 @@ class Fetcher:
         """Handle the response for one partition. It is ignored if the fetch was sent for the follower of an older
         epoch, or with another position."""
         partition = made(TopicPartition, key)
-        sent = self._subscription.positions.get(partition)
+        sent = self._session.positions.get(partition)
         follower = self.followers.get(partition)
         if sent is None or follower is None or sent.since > self._fetches_completed or not was_sent_by(follower, sent):
             return
@@ -334,8 +334,8 @@ class Fetcher:
         """Handle a top-level error in a fetch response. If the leader has lost the fetch session, begin a new one at
         once; otherwise back off."""
         out.note("replica fetch refused", code=code.name)
-        was_incremental = self._subscription.epoch != BEGIN
-        self._subscription.lost()
+        was_incremental = self._session.epoch != INITIAL_EPOCH
+        self._session.lost()
         if code in SESSION_LOST and was_incremental:
             self.fetch_if_due(now, out)
         else:
@@ -347,7 +347,7 @@ class Fetcher:
         out.note("replica fetch not answered", why=why)
         self._process_some(None, now, out)
         self._fetches_completed += 1
-        self._subscription.lost()
+        self._session.lost()
         self._back_off(now)
 
     # Time --------------------------------------------------------------------------------------------------------

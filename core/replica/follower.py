@@ -61,12 +61,11 @@ class Follower:
         "_probe",
         "_reads",
         "_start_to_follow",
-        "acked_end",
         "backoff_until",
         "context",
         "copied_before",
-        "cut_to",
         "damage_unconfirmed",
+        "early_acked_end",
         "electable",
         "emptying_announced",
         "epoch",
@@ -85,6 +84,7 @@ class Follower:
         "partition",
         "refused_since",
         "throttle",
+        "truncate_to",
         "unclean_epoch",
     )
 
@@ -100,8 +100,9 @@ class Follower:
         """The high watermark as far as it is known and written here. Consumers may read up to it (KIP-392)."""
         self.leader_high_watermark: Offset = log.start
         """The high watermark in the leader's last response while the logs agreed."""
-        self.acked_end: Offset = 0
-        """The `Leader.acked_end` of an earlier epoch on this node, if those records were not known to be committed."""
+        self.early_acked_end: Offset = 0
+        """The `Leader.early_acked_end` of an earlier epoch on this node, if those records were not known to be
+        committed."""
         self.failure: ErrorCode | None = None
         self.throttle: Throttle | None = None
         """The replication throttle, if the topic's settings name this replica. It applies while the replica is not in
@@ -135,8 +136,8 @@ class Follower:
         """Whether the log has refused to append records from the leader, and this has already been logged."""
         self.copied_before = NO_EPOCH
         """Batches with a leader epoch below this one were mirrored from a topic elsewhere. Unlike other batches, they
-        may have gaps from compaction before they are committed here."""
-        self.cut_to: Offset | None = None
+        may have lost records to compaction before they are committed here."""
+        self.truncate_to: Offset | None = None
         """The offset to which the log will be truncated. It is set while the file position of that offset is being
         looked up."""
         self._probe: Probe | None = None
@@ -145,9 +146,10 @@ class Follower:
         lacks them."""
         self.keep_records: Callable[[Follower, Now, Out], None] | None = None
         """A callback that is run before every truncation that removes records. It saves the records from the
-        offset `cut_to` on, and then calls `records_kept`."""
+        offset `truncate_to` on, and then calls `records_kept`."""
         self._kept = False
-        """Whether the records that the pending truncation to `cut_to` removes have been saved by `keep_records`."""
+        """Whether the records that the pending truncation to `truncate_to` removes have been saved by
+        `keep_records`."""
 
     def _create_emptying_state(self) -> None:
         """Create the fields that say whether the log is to be emptied and replicated again, and who knows that."""
@@ -189,7 +191,7 @@ class Follower:
             self.damage_unconfirmed = True
         self.fills_gaps = fills_gaps
 
-    def succeed(self, earlier: "Follower", now: Instant) -> None:
+    def inherit_from(self, earlier: "Follower", now: Instant) -> None:
         """Take over what the follower of the previous leader epoch has learned about refusals."""
         is_long_refused = earlier.refused_since is not None and earlier.refused_since <= now - STALL_MS * MS
         self.inherits_refusal = earlier.inherits_refusal or is_long_refused
@@ -207,7 +209,7 @@ class Follower:
             return False
         if log.quarantined or self.fills_gaps:
             return True
-        return log.acked_end >= log.end and self.failure is None and self.cut_to is None and log.steady
+        return log.acked_end >= log.end and self.failure is None and self.truncate_to is None and log.steady
 
     def position(self, now: Instant) -> FetchPosition | None:
         """Return this partition's entry for the next Fetch request, or None while the partition must not be fetched."""
@@ -228,11 +230,11 @@ class Follower:
         index = self.partition.partition
         return made(FetchPosition, (index, self.epoch, offset, last_epoch, start, max_bytes, high_watermark))
 
-    def stands_at(self, requested: FetchPosition) -> bool:
+    def is_still_at(self, requested: FetchPosition) -> bool:
         """Whether the log is still as it was when the position `requested` was sent (KAFKA-13207)."""
         log = self.log
         is_same_end = requested.fetch_offset == log.end and requested.last_fetched_epoch == log.epochs.latest
-        return is_same_end and self.cut_to is None
+        return is_same_end and self.truncate_to is None
 
     # Responses ---------------------------------------------------------------------------------------------------
 
@@ -250,7 +252,7 @@ class Follower:
             return
         if self.log.closed:
             return
-        if self.failure is not None or not self.stands_at(requested):
+        if self.failure is not None or not self.is_still_at(requested):
             out.note("stale answer to a replica's fetch", topic=self.name, partition=self.partition.partition)
             return
         if data.error_code:
@@ -335,7 +337,7 @@ class Follower:
         if is_all_deleted and log.size and log.latest_epoch == NO_EPOCH and self.unclean_epoch != NO_EPOCH:
             # The files still have deleted batches, whose epoch may be later than that of the leader's next batch.
             # Recovery would take such a batch for a torn tail.
-            self._begin_at(log.end, now, out)
+            self._reset_to(log.end, now, out)
             return False
         try:
             if is_all_deleted and len(buffer) >= HEADER_BYTES:
@@ -343,7 +345,7 @@ class Follower:
                 if first < log.end:
                     # DeleteRecords has moved the log start offset into the middle of this batch.
                     if log.segments:
-                        self._begin_at(log.end, now, out)
+                        self._reset_to(log.end, now, out)
                         return False
                     log.reset(first, now, out, stays_empty=False)
             if (not log.size or log.end < log.copy.clean_end) and not self._record_copy(data.clean_end, now):
@@ -393,7 +395,7 @@ class Follower:
             self._back_off(now)
             return
         out.note(REPLICA_MISSED_TOMBSTONES, topic=self.name, log=self.log.name)
-        self._begin_at(start, now, out)
+        self._reset_to(start, now, out)
 
     def _announce_emptying(self, now: Now, out: Out) -> None:
         """Have the controller notified that this log must be emptied, and fetch again later. If the log were emptied
@@ -409,19 +411,19 @@ class Follower:
         again.
         """
         if self.log.end < self.high_watermark:
-            self._begin_at(self.high_watermark, now, out)
+            self._reset_to(self.high_watermark, now, out)
 
     # Errors ------------------------------------------------------------------------------------------------------
 
     def _refused(self, code: ErrorCode, data: FetchResult, now: Now, out: Out) -> None:
-        is_elsewhere = code is ErrorCode.OFFSET_OUT_OF_RANGE and self._is_elsewhere(data.log_start_offset)
+        is_elsewhere = code is ErrorCode.OFFSET_OUT_OF_RANGE and self._needs_reset(data.log_start_offset)
         if is_elsewhere and gate.may_empty(self.log, data.log_start_offset, now):
-            self._begin_at(data.log_start_offset, now, out)
+            self._reset_to(data.log_start_offset, now, out)
             return
         if code is ErrorCode.OFFSET_MOVED_TO_TIERED_STORAGE and self.log.tier is not None:
             if not continues(self.log, self.log.tier):
                 if gate.may_empty(self.log, self.log.tier.end, now):
-                    self._begin_at(self.log.tier.end, now, out)
+                    self._reset_to(self.log.tier.end, now, out)
                 else:
                     self._back_off(now)
                 return
@@ -433,7 +435,7 @@ class Follower:
             self.refused_since = self.refused_since or now.mono
             self._back_off(now)
 
-    def _is_elsewhere(self, start: Offset) -> bool:
+    def _needs_reset(self, start: Offset) -> bool:
         """Whether this log has to be reset to the leader's log start offset `start`: it ends before `start`, or it is
         empty and begins at another offset."""
         log = self.log
@@ -443,7 +445,7 @@ class Follower:
         self.backoff_until = now.mono + self.context.config.backoff_ns(self._errors)
         self._errors += 1
 
-    def _begin_at(self, start: Offset, now: Now, out: Out) -> None:
+    def _reset_to(self, start: Offset, now: Now, out: Out) -> None:
         start = start if self.log.tier is None else max(start, self.log.tier.end)
         out.note("log of a replica reset", log=self.log.name, end=self.log.end, start=start)
         label(self.log, out, "SkipUploaded", start)
@@ -471,7 +473,7 @@ class Follower:
     @property
     def waits_for_tier(self) -> bool:
         """Whether the leader's log starts after the end of the records that this node knows to be in tiered storage. A
-        damaged log that was deleted and replicated again now would have a gap there."""
+        damaged log that was deleted and replicated again now would lack the records in between."""
         return self.log.tier is not None and self._leader_start > self.log.tier.end
 
     def is_ready_to_recopy(self, now: Now) -> bool:
@@ -485,21 +487,21 @@ class Follower:
         self.damage_unconfirmed = True
         self.fills_gaps = False
         self.failure = None
-        self.cut_to = None
+        self.truncate_to = None
         self._errors = 0
         self.backoff_until = 0
         number = self.partition.partition
         out.note(REPLICA_COPIED_AGAIN, level="warning", topic=self.name, partition=number)
         label(self.log, out, "Recopy")
-        self._begin_at(self._leader_start, now, out)
+        self._reset_to(self._leader_start, now, out)
 
-    # Cutting -----------------------------------------------------------------------------------------------------
+    # Truncation --------------------------------------------------------------------------------------------------
 
     @property
     def is_truncating(self) -> bool:
-        """Whether the truncation to `cut_to` is still wanted. While it waits for the disk, a new leader epoch may
+        """Whether the truncation to `truncate_to` is still wanted. While it waits for the disk, a new leader epoch may
         begin, or the log may prove damaged and be emptied."""
-        return self.failure is None and self.cut_to is not None
+        return self.failure is None and self.truncate_to is not None
 
     def _diverged(self, leader_epoch_end: EpochEndOffset, now: Now, out: Out) -> None:
         """Truncate a diverging log to the last offset at which both logs may agree, and fetch again.
@@ -511,9 +513,9 @@ class Follower:
         if self._must_keep(to):
             self._dispute_leader(to, now, out)
             return
-        self.cut_to = to
+        self.truncate_to = to
         self._kept = False
-        self._cut(now, out)
+        self._truncate(now, out)
 
     def _must_keep(self, first: Offset) -> bool:
         """Whether the records from `first` on include committed ones that no unclean election has given up."""
@@ -542,7 +544,7 @@ class Follower:
     def records_kept(self, now: Now, out: Out) -> None:
         """Carry out the pending truncation. `keep_records` calls this once it has saved what it could."""
         self._kept = True
-        self._cut(now, out)
+        self._truncate(now, out)
 
     def _undoes_compaction(self, to: Offset) -> bool:
         """Whether a truncation to `to` removes committed records from a log that has been compacted. Compaction may
@@ -552,14 +554,14 @@ class Follower:
         copied = 0 <= log.epochs.at(thinned_end - 1) < self.copied_before
         return bool(thinned_end) and to < max(log.cleaned.end if copied else thinned_end, self.high_watermark)
 
-    def _cut(self, now: Now, out: Out) -> None:
-        to, log = self.cut_to, self.log
+    def _truncate(self, now: Now, out: Out) -> None:
+        to, log = self.truncate_to, self.log
         assert to is not None
         if log.closed:
             return
         empties_log = self._undoes_compaction(to)
         if empties_log and not self.emptying_announced:
-            self.cut_to = None
+            self.truncate_to = None
             self._announce_emptying(now, out)
             return
         if self.keep_records is not None and not self._kept and max(to, log.start) < log.end:
@@ -567,8 +569,8 @@ class Follower:
             return
         self.context.hand_overs.report_cut(self, to, now, out)
         if empties_log:
-            self.cut_to = None
-            self._begin_at(min(to, log.start), now, out)
+            self.truncate_to = None
+            self._reset_to(min(to, log.start), now, out)
             return
         probe = log.locate(to)
         if probe is not None:
@@ -576,7 +578,7 @@ class Follower:
             out.do(Read(probe.file, probe.at, probe.size, self._reads.expect_read(self)))
             return
 
-        self.cut_to = None
+        self.truncate_to = None
         level = "warning" if to < self.high_watermark else "info"
         out.note(REPLICA_CUT, level=level, log=log.name, end=log.end, to=to, committed=self.high_watermark)
         label(log, out, "Diverge", to)
@@ -588,7 +590,7 @@ class Follower:
         """Continue a pending truncation with the bytes that were read from the log to find its batch boundaries."""
         if self._probe is not None and self.is_truncating:
             self.log.learn(self._probe, data, now, out)
-            self._cut(now, out)
+            self._truncate(now, out)
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
         """Pass a failed read to the log, which rebuilds its index or quarantines itself. In the first case, the pending
@@ -596,7 +598,7 @@ class Follower:
         if self._probe is not None and self.is_truncating:
             self.log.unreadable(self._probe, why, now, out)
             if not self.log.quarantined:
-                self._cut(now, out)
+                self._truncate(now, out)
 
     # Readers -----------------------------------------------------------------------------------------------------
 

@@ -84,13 +84,13 @@ class Followers:
                 self.by_node[node].withdrawn_at = now
         self.isr = isr
         self.proposed_isr = ()
-        self.weigh(now)
+        self.update_awaited(now)
 
     def in_maximal_isr(self, node: NodeId) -> bool:
         """Whether a replica is in the maximal ISR, which is the union of the committed ISR and the proposed one."""
         return node in self.isr or node in self.proposed_isr
 
-    def weigh(self, now: Instant) -> None:
+    def update_awaited(self, now: Instant) -> None:
         """Determine the followers that the high watermark waits for: the members of the committed or the proposed ISR,
         and the followers that are about to join it.
 
@@ -103,11 +103,11 @@ class Followers:
             [
                 follower
                 for follower in self.by_node.values()
-                if self.in_maximal_isr(follower.node) or self._near(follower, since)
+                if self.in_maximal_isr(follower.node) or self._is_about_to_join(follower, since)
             ]
         )
 
-    def _near(self, follower: Progress, since: Instant) -> bool:
+    def _is_about_to_join(self, follower: Progress, since: Instant) -> bool:
         return (
             follower.accepts_records
             and follower.node not in self.context.impaired
@@ -120,7 +120,7 @@ class Followers:
 
     # Progress ----------------------------------------------------------------------------------------------------
 
-    def bound(self, high_watermark: Offset) -> Offset:
+    def limit_high_watermark(self, high_watermark: Offset) -> Offset:
         """Return the smallest of `high_watermark` and the log ends of the followers that the high watermark waits
         for."""
         for follower in self.awaited:
@@ -139,10 +139,10 @@ class Followers:
                 low = follower.start
         return low
 
-    def grown(self, end: Offset, out: Out) -> None:
+    def log_grew(self, end: Offset, out: Out) -> None:
         """Record that the leader's log is now written up to `end`, and notify the waiting fetches of followers."""
         for follower in self.by_node.values():
-            follower.left_behind(self.end)
+            follower.leader_log_grew(self.end)
         self.end = end
         self.poke(out)
 
@@ -183,14 +183,14 @@ class Followers:
         ]
         staying = [follower.node for follower in keeping_up if self._has_its_log(follower, high_watermark)]
         outside = [follower for follower in keeping_up if follower.node not in self.isr and follower.start >= start]
-        joining = [follower.node for follower in outside if self._belongs(follower, high_watermark)]
+        joining = [follower.node for follower in outside if self._is_caught_up(follower, high_watermark)]
         return (*[node for node in self.isr if node == self.context.id or node in staying], *joining)
 
     def _has_its_log(self, follower: Progress, high_watermark: Offset) -> bool:
         """Whether a member of the ISR still has its log: it has lost it if it fetches from below the high watermark."""
         return follower.end >= high_watermark or follower.broker_epoch < 0
 
-    def _belongs(self, follower: Progress, high_watermark: Offset) -> bool:
+    def _is_caught_up(self, follower: Progress, high_watermark: Offset) -> bool:
         """Whether a follower outside of the ISR has everything that is committed: all below the high watermark, and all
         that the leader had when its epoch began, since the leader's high watermark may lag then (KAFKA-7128)."""
         return follower.end >= max(high_watermark, self.epoch_start_offset) and self._may_join(follower)
@@ -199,7 +199,7 @@ class Followers:
         """Note that this ISR was requested from the controller; returns its replicas with their broker epochs."""
         assert not self.proposed_isr, "one ISR change is open at a time"
         self.proposed_isr = isr
-        self.weigh(now)
+        self.update_awaited(now)
         return self.members(isr)
 
     def members(self, isr: tuple[NodeId, ...]) -> tuple[IsrMember, ...]:

@@ -58,7 +58,7 @@ CHECK_MS_MAX: Final = 200
 
 HAND_OVER: Final = "hand-over"
 """The subject of the labels for `specs/HandOver.tla`. Each label carries values, its *witnesses*. The first two are the
-leader and its `acked_end`, the offset after its last record with acks=1 or acks=0."""
+leader and its `early_acked_end`, the offset after its last record with acks=1 or acks=0."""
 
 PUT_OFF: Final = "a change of leader is put off, because its successor is not ready"
 
@@ -152,7 +152,7 @@ class HandOver:
             self._follow_request(self.request, now, out)
             # The controller both requests and refuses a hand-over with a new partition epoch. This one is a request.
             self._refused.clear()
-        if cause in URGENT_CAUSES and not self.leader.acked_end:  # It has taken no record with acks=1 or acks=0.
+        if cause in URGENT_CAUSES and not self.leader.early_acked_end:  # It has taken no record with acks=1 or acks=0.
             self.drain(cause, now, out)
 
     def check(self, now: Now, out: Out) -> None:
@@ -275,7 +275,7 @@ class HandOver:
         if self.phase is not HandOverPhase.DRAINING:
             self._enter(HandOverPhase.DRAINING, now, out)
         leader = self.leader
-        needed_end = max(leader.acked_end, leader.epoch_start_offset)  # Earlier leaders acknowledged records too.
+        needed_end = max(leader.early_acked_end, leader.epoch_start_offset)  # Earlier leaders acknowledged records too.
         lacks_records = safe_end(leader) < needed_end
         if lacks_records:
             if not self._is_overdue(cause, now):
@@ -285,7 +285,7 @@ class HandOver:
         self._enter(HandOverPhase.RELEASED, now, out)
 
     def _label(self, out: Out, action: str, *witnesses: object) -> None:
-        out.label(HAND_OVER, action, self.leader, self.leader.acked_end, *witnesses)
+        out.label(HAND_OVER, action, self.leader, self.leader.early_acked_end, *witnesses)
 
 
 def copied_end(leader: Leader, node: NodeId | None) -> Offset:
@@ -314,12 +314,12 @@ def awaited_fenced_replicas(leader: Leader) -> list[NodeId]:
     Such a broker may return at any moment, and is elected if the leader has gone by then."""
     context = leader.context
     fenced = [node for node in leader.elr if not context.is_live(node) and not context.has_stopped_in_order(node)]
-    return [node for node in fenced if copied_end(leader, node) < leader.acked_end]
+    return [node for node in fenced if copied_end(leader, node) < leader.early_acked_end]
 
 
 def report_forced(leader: Leader, first: Offset, end: Offset, reason: str, out: Out) -> None:
     """Log that the next leader may lack the offsets from `first` up to, and without, `end`."""
-    out.label(HAND_OVER, "Force", leader, leader.acked_end)
+    out.label(HAND_OVER, "Force", leader, leader.early_acked_end)
     out.note(
         HAND_OVER_FORCED,
         level="warning",

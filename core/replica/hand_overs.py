@@ -102,7 +102,7 @@ class HandOvers:
 
     def give_way(self, leader: Leader, successors: tuple[NodeId, ...], now: Now, out: Out) -> bool:
         """Hand over an impaired leader. Returns whether it is released, and so may request an ISR without itself.
-        Otherwise `Leader.review` is called when it is."""
+        Otherwise `Leader.review_isr` is called when it is."""
         known = self.by_leader.get(leader)
         earlier = None if known is None else known.goals.get(Cause.IMPAIRMENT)
         due = now.mono + IMPAIRED_MS * MS if earlier is None else earlier.due
@@ -172,7 +172,7 @@ class HandOvers:
             if hand_over.phase is HandOverPhase.PAUSED:
                 self._paused.add(hand_over)
         elif Cause.IMPAIRMENT in hand_over.goals:
-            leader.review(now, out)
+            leader.review_isr(now, out)
 
     def _remove(self, hand_over: HandOver) -> None:
         del self.by_leader[hand_over.leader]
@@ -190,14 +190,14 @@ class HandOvers:
         if successor == leader.context.id or leader.followers is None:
             return
         reason = Cause.REQUEST.value if leader.context.is_live(leader.context.id) else "fencing"
-        needs_report = copied_end(leader, successor) < leader.acked_end
+        needs_report = copied_end(leader, successor) < leader.early_acked_end
         if self.is_released(leader):
             hand_over = self.by_leader[leader]
             needs_report = needs_report and successor >= 0 and not hand_over.is_forced
             reason = reason if hand_over.cause is None else hand_over.cause.value
         if needs_report:
-            report_forced(leader, copied_end(leader, successor), leader.acked_end, reason, out)
-        out.label(HAND_OVER, "Replaced", leader, leader.acked_end, successor)
+            report_forced(leader, copied_end(leader, successor), leader.early_acked_end, reason, out)
+        out.label(HAND_OVER, "Replaced", leader, leader.early_acked_end, successor)
 
     def ended(self, leader: Leader) -> None:
         """Forget the hand-over of a leader whose epoch or partition has ended."""
@@ -206,12 +206,14 @@ class HandOvers:
 
     def offsets_at_risk(self) -> int:
         """Return how many offsets that the leaders here have acknowledged a clean election could cut now."""
-        return sum(max(0, leader.acked_end - safe_end(leader)) for leader in self.by_leader if leader.acked_end)
+        return sum(
+            max(0, leader.early_acked_end - safe_end(leader)) for leader in self.by_leader if leader.early_acked_end
+        )
 
     def report_cut(self, replica: Leader | Follower, first: Offset, now: Now, out: Out) -> None:
         """Report the records from `first` on that this node has acknowledged as a leader, and now gives up."""
-        end = min(replica.acked_end, replica.log.end)
-        replica.acked_end = min(end, first)
+        end = min(replica.early_acked_end, replica.log.end)
+        replica.early_acked_end = min(end, first)
         if end <= first:
             return
         offsets = {"first_offset": first, "last_offset": end - 1}

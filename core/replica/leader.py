@@ -28,7 +28,7 @@ from odradek.core.replica.hand_over import Cause, copied_end
 from odradek.core.replica.labels import label
 from odradek.core.replica.progress import NEVER, Progress, SessionClock
 from odradek.core.replica.throttle import Throttle
-from odradek.core.replica.view import ReadListener, check, divergence
+from odradek.core.replica.view import ReadListener, check_leader_epoch, divergence
 from odradek.core.types import NO_EPOCH, NO_PRODUCER, ConnId, Instant, NodeId, Now, Offset, TopicPartition
 from odradek.core.wire.fetch import FetchPartition
 
@@ -73,11 +73,11 @@ class Leader:
     """A leader serves one partition in one leader epoch. After an election there is a new object."""
 
     __slots__ = (
-        "acked_end",
         "consumed_at",
         "consumer",
         "context",
         "defers_acks",
+        "early_acked_end",
         "elr",
         "epoch",
         "epoch_start_offset",
@@ -149,7 +149,7 @@ class Leader:
         self.throttle: Throttle | None = None
         """The replication throttle, if the topic's settings name this replica. Followers that are not in sync wait for
         it."""
-        self.acked_end: Offset = 0
+        self.early_acked_end: Offset = 0
         """The end of the last records whose producer does not wait for their commit (acks=1 or 0), or else 0."""
         self.is_paused = False
         """Whether a hand-over holds back Produce requests (see `hand_over`)."""
@@ -202,7 +202,7 @@ class Leader:
         if self.epoch > self.log.latest_epoch:
             self.log.begin_epoch(self.epoch)
 
-    def metadata(self, state: PartitionState, now: Now, out: Out) -> None:
+    def apply_metadata(self, state: PartitionState, now: Now, out: Out) -> None:
         """Apply the committed metadata of the partition, in the same leader epoch.  Metadata that is not newer than the
         last AlterPartition response adds only the eligible leader replicas."""
         assert state.leader_epoch == self.epoch, (state, self.epoch)
@@ -220,7 +220,7 @@ class Leader:
     def configure(self, min_isr: int, out: Out) -> None:
         """Apply a change of the topic's `min.insync.replicas` or of its durability."""
         self.min_isr = min_isr
-        self._judge(out)
+        self._check_min_isr(out)
         self.moved(out)
 
     def set_min_isr(self, min_isr: int, out: Out) -> None:
@@ -239,9 +239,9 @@ class Leader:
                 out.note("replication begins with appends in flight", level="debug", log=self.log.name)
         if self.followers is not None:
             self.followers.apply_metadata(self.replicas, self.isr, now.mono)
-        self._judge(out)
+        self._check_min_isr(out)
         self.moved(out)
-        self.deleted(out)
+        self.check_low_watermark(out)
 
     def _settled(self, now: Now, out: Out) -> None:
         """Apply the ISR that the controller has confirmed, and check at once whether another change must be proposed.
@@ -250,7 +250,7 @@ class Leader:
         not report its position again.
         """
         self._assigned(now, out)
-        self.review(now, out)
+        self.review_isr(now, out)
 
     @property
     def _effective_min_isr(self) -> int:
@@ -258,7 +258,7 @@ class Leader:
         Kafka."""
         return min(self.min_isr, len(self.replicas))
 
-    def _judge(self, out: Out) -> None:
+    def _check_min_isr(self, out: Out) -> None:
         self.under_min_isr = len(self.isr) < self._effective_min_isr
         if self.under_min_isr:
             # The records are written and may still be committed; the client decides whether to send them again.
@@ -281,14 +281,16 @@ class Leader:
             wait.waiter.reached(wait.number, out)
         followers = self.followers
         if followers is not None:
-            high_watermark = self.high_watermark if self.under_min_isr else followers.bound(high_watermark)
+            high_watermark = (
+                self.high_watermark if self.under_min_isr else followers.limit_high_watermark(high_watermark)
+            )
         if high_watermark > self.high_watermark:
             self.high_watermark = log.committed = high_watermark
             if out.labels is not None:
                 label(log, out, "AdvanceHw", high_watermark)
-            promised = self.context.promised
-            if promised and self in promised and promised[self] <= high_watermark:
-                del promised[self]
+            acked_uncommitted = self.context.acked_uncommitted
+            if acked_uncommitted and self in acked_uncommitted and acked_uncommitted[self] <= high_watermark:
+                del acked_uncommitted[self]
             while self.high_watermark_waits and self.high_watermark_waits[0].upto <= high_watermark:
                 wait = self.high_watermark_waits.pop(0)
                 wait.waiter.reached(wait.number, out)
@@ -301,7 +303,7 @@ class Leader:
                 log.commit(self.high_watermark)
                 followers.committed(high_watermark, out)
         if followers is not None and log.written > followers.end:
-            followers.grown(log.written, out)
+            followers.log_grew(log.written, out)
 
     def consumed(self, consumer: ConnId, fetched_at: Instant) -> None:
         """Record that the fetch of a consumer has found records."""
@@ -332,9 +334,9 @@ class Leader:
         """
         if acks == 1 and not self.defers_acks:
             log = self.log
-            self.acked_end = wait.upto if wait.upto > self.acked_end else self.acked_end
+            self.early_acked_end = wait.upto if wait.upto > self.early_acked_end else self.early_acked_end
             if len(self.isr) == 1 and log.config.durability is SYNC:
-                self.promise(wait.upto)
+                self.record_early_ack(wait.upto)
             if wait.upto <= log.written:
                 wait.waiter.reached(wait.number, out)
             else:
@@ -346,24 +348,24 @@ class Leader:
         else:
             _insert(self.high_watermark_waits, wait)
 
-    def promise(self, upto: Offset) -> None:
+    def record_early_ack(self, upto: Offset) -> None:
         """Record that a client gets an acknowledgement for the records below `upto` before they are committed. Its next
         fetch waits for them."""
-        promised = self.context.promised
-        if upto > promised.get(self, self.high_watermark):
-            promised[self] = upto
+        acked_uncommitted = self.context.acked_uncommitted
+        if upto > acked_uncommitted.get(self, self.high_watermark):
+            acked_uncommitted[self] = upto
 
-    def cut(self, base: Offset, out: Out) -> None:
+    def appends_undone(self, base: Offset, out: Out) -> None:
         """Handle the removal of the records from the offset `base` on, after the disk became full. Waits for those
         records fail with KAFKA_STORAGE_ERROR."""
         assert base >= self.high_watermark, (self.log.name, base, self.high_watermark)
         self._begin_epoch()
         self.epoch_start_offset = min(self.epoch_start_offset, base)
-        self.acked_end = min(self.acked_end, base)
+        self.early_acked_end = min(self.early_acked_end, base)
         if self.followers is not None:
             self.followers.epoch_start_offset = min(self.followers.epoch_start_offset, base)
-        if self.context.promised.pop(self, None) is not None:
-            self.promise(base)
+        if self.context.acked_uncommitted.pop(self, None) is not None:
+            self.record_early_ack(base)
         for queue in (self.write_waits, self.high_watermark_waits):
             self._fail_waits(queue, lambda wait: wait.upto > base, ErrorCode.KAFKA_STORAGE_ERROR, out)
 
@@ -371,7 +373,7 @@ class Leader:
         """Stop serving: the log is damaged, its directory has failed, the topic was deleted, or another node leads
         (NOT_LEADER_OR_FOLLOWER)."""
         self.failure = code
-        self.context.promised.pop(self, None)
+        self.context.acked_uncommitted.pop(self, None)
         for queue in (self.write_waits, self.high_watermark_waits, self.low_watermark_waits, self.sync_waits):
             self._fail_waits(queue, lambda wait: True, code, out)
         self.poke(out)
@@ -393,7 +395,7 @@ class Leader:
         low = self.log.durable_earliest
         return low if self.followers is None else self.followers.low_watermark(low, self.under_min_isr)
 
-    def others_begin_at(self, start: Offset) -> bool:
+    def others_have_deleted(self, start: Offset) -> bool:
         """Whether no other live broker has records below the offset `start`. If so, only this node's own disk can still
         hold back the low watermark."""
         return self.followers is None or self.followers.low_watermark(start, self.under_min_isr) >= start
@@ -401,9 +403,9 @@ class Leader:
     def wait_deleted(self, wait: Wait, out: Out) -> None:
         """Call `wait.waiter.reached` when the low watermark has reached `wait.upto`."""
         self.low_watermark_waits.append(wait)
-        self.deleted(out)
+        self.check_low_watermark(out)
 
-    def deleted(self, out: Out) -> None:
+    def check_low_watermark(self, out: Out) -> None:
         """Release the waits that the low watermark has reached. Call it when a replica has deleted records, or its
         broker no longer counts."""
         if not self.low_watermark_waits:
@@ -447,7 +449,7 @@ class Leader:
         Raises `Refused` if the leader epoch is not the current one (KIP-320), and in the cases in which
         `Followers.admit` does.
         """
-        check(self, leader_epoch)
+        check_leader_epoch(self, leader_epoch)
         if leader_epoch == NO_EPOCH or self.followers is None:
             raise Refused(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"broker {node} does not follow in this epoch")
         return self.followers.admit(node, broker_epoch)
@@ -503,12 +505,12 @@ class Leader:
         if out.labels is not None:
             label(self.log, out, "Fetch", node, follower.broker_epoch, position)
         if self.low_watermark_waits:
-            self.deleted(out)
+            self.check_low_watermark(out)
         has_log = end >= self.high_watermark or position.last_fetched_epoch != NO_EPOCH
         if followers.in_maximal_isr(node) and has_log and follower.accepts_records:
             self.moved(out)
         else:
-            self.review(now, out)
+            self.review_isr(now, out)
 
     def _observe_return(self, follower: Progress, position: FetchPartition, out: Out) -> None:
         """Report a follower whose first fetch shows that it has lost committed records which it had synced. A damaged
@@ -522,14 +524,14 @@ class Leader:
             detail = f"has returned without committed records that it had before: {missing} offsets of one partition"
             out.emit(Observed(follower.node, WENT_BACK, detail, HEALED_FAULT_MS))
 
-    def review(self, now: Now, out: Out) -> None:
+    def review_isr(self, now: Now, out: Out) -> None:
         """Request another ISR if it should change, and determine for which followers the high watermark waits (see
-        `Replicas.review`).  A leader with a damaged log requests an ISR without itself, so that another replica is
+        `Replicas.review_isr`).  A leader with a damaged log requests an ISR without itself, so that another replica is
         elected.  So does an impaired leader, if the others can do better and a hand-over has not replaced it."""
         followers = self.followers
         if followers is None:
             return
-        self.deleted(out)
+        self.check_low_watermark(out)
         if self.failure is not None:
             others = self._others(self.isr)
             if self.failure is ErrorCode.KAFKA_STORAGE_ERROR and others and not followers.proposed_isr:
@@ -539,7 +541,7 @@ class Leader:
         if self.defers_acks and self.context.hand_overs.is_released(self):
             # The controller may elect any member of the ISR now, and the release has not counted one that joins.
             target_isr = tuple(
-                [node for node in target_isr if node in self.isr or copied_end(self, node) >= self.acked_end]
+                [node for node in target_isr if node in self.isr or copied_end(self, node) >= self.early_acked_end]
             )
         target_isr = self.context.without_impaired(target_isr, self.isr, self._effective_min_isr)
         if self.context.id not in target_isr:
@@ -548,7 +550,7 @@ class Leader:
         elif not followers.proposed_isr:
             self.context.hand_overs.cancel(self, Cause.IMPAIRMENT, now)
         if followers.proposed_isr or target_isr == self.isr:
-            followers.weigh(now.mono)
+            followers.update_awaited(now.mono)
         else:
             self._propose_isr(target_isr, followers, now, out)
         self.moved(out)

@@ -36,7 +36,7 @@ CONFIRMATION_TIMEOUT_MS: Final = 10_000
 
 CHECKS_PER_REQUEST: Final = 1_000
 
-NOT_LATER: Final = (ErrorCode.OFFSET_OUT_OF_RANGE, ErrorCode.UNKNOWN_LEADER_EPOCH)
+CONFIRMING_ERRORS: Final = (ErrorCode.OFFSET_OUT_OF_RANGE, ErrorCode.UNKNOWN_LEADER_EPOCH)
 """The error codes with which a replica confirms a leader: they show that the replica is in the leader epoch of the
 request or in an earlier one, and so knows of no later leader."""
 
@@ -98,7 +98,7 @@ class LeadershipCheck:
         return self.read_only or len(missing) < min(self.leader.min_isr, len(self.leader.replicas))
 
 
-class Witness:
+class ConfirmationSender:
     """This class sends one other node the requests that confirm that the leaders on this node have not been replaced.
     One request is in flight at a time; confirmations that begin meanwhile go into the next request."""
 
@@ -186,12 +186,12 @@ class Leadership:
     returns the link to another node.
     """
 
-    __slots__ = ("_link_to", "_open", "_witnesses", "deadline", "session")
+    __slots__ = ("_link_to", "_open", "_senders", "deadline", "session")
 
     def __init__(self, link_to: Callable[[NodeId], NodeLink]) -> None:
         self._link_to = link_to
         self._open: dict[LeadershipCheck, None] = {}
-        self._witnesses: dict[NodeId, Witness] = {}
+        self._senders: dict[NodeId, ConfirmationSender] = {}
         self.deadline: Instant | None = None
         """When `wake` must be called next; None for never."""
         self.session: ControllerSession | None = None
@@ -213,7 +213,7 @@ class Leadership:
         """Return the metadata offset after the last deletion or restore of a topic, as far as the replicas know that
         have responded from the time `since` on. A node whose metadata ends before it may mistake one topic for
         another."""
-        recent = [witness.names_changed_at for witness in self._witnesses.values() if witness.responded_at >= since]
+        recent = [sender.names_changed_at for sender in self._senders.values() if sender.responded_at >= since]
         return max(recent, default=0)
 
     def on_replica_response(
@@ -224,7 +224,7 @@ class Leadership:
             return
         if code is ErrorCode.FENCED_LEADER_EPOCH:
             self._end(check, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
-        elif code in NOT_LATER:
+        elif code in CONFIRMING_ERRORS:
             check.confirmed_by[node] = None
             self._evaluate(check, now, out)
             self._renew(check, now, out)
@@ -242,10 +242,10 @@ class Leadership:
     def _send_requests(self, check: LeadershipCheck, now: Now, out: Out) -> None:
         self._renew(check, now, out)
         for node in check.missing if check.open else ():
-            witness = self._witnesses.get(node)
-            if witness is None:
-                witness = self._witnesses[node] = Witness(node, self._link_to(node), self)
-            witness.send_request(check, now, out)
+            sender = self._senders.get(node)
+            if sender is None:
+                sender = self._senders[node] = ConfirmationSender(node, self._link_to(node), self)
+            sender.send_request(check, now, out)
 
     def _evaluate(self, check: LeadershipCheck, now: Now, out: Out) -> None:
         """End the confirmation if it has succeeded, failed or timed out."""

@@ -104,7 +104,7 @@ class Progress:
         self.leader_end = leader_end
         self.last_fetch_at = now
 
-    def left_behind(self, leader_end: Offset) -> None:
+    def leader_log_grew(self, leader_end: Offset) -> None:
         """Update the caught-up time when the leader's log grows beyond `leader_end`.
 
         A follower that had reached `leader_end` was caught up until the last fetch of its session, even if that fetch

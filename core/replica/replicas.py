@@ -17,9 +17,9 @@ from odradek.core.errors import ErrorCode
 from odradek.core.log.partition.log import Log
 from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.fetcher import FetchLink, NodeLink
+from odradek.core.replica.fetchers import Fetchers
 from odradek.core.replica.follower import Follower, Reads
 from odradek.core.replica.followers import PartitionState
-from odradek.core.replica.following import Following
 from odradek.core.replica.hand_over import awaited_fenced_replicas
 from odradek.core.replica.labels import REMOVE, label
 from odradek.core.replica.leader import Leader
@@ -33,7 +33,7 @@ REVIEWS_PER_LAG_MAX: Final = 30
 REVIEWS_PER_STEP: Final = 1_000
 
 
-class Assigned(PartitionState, Protocol):
+class AssignedState(PartitionState, Protocol):
     """This protocol has the fields of a partition's metadata that decide the role. `leader` is -1 if there is none."""
 
     @property
@@ -55,8 +55,8 @@ class Replicas:
         "by_log",
         "by_partition",
         "context",
+        "fetchers",
         "follower_throttle",
-        "following",
         "leader_throttle",
         "leadership",
     )
@@ -69,7 +69,7 @@ class Replicas:
         reads: Reads,
     ) -> None:
         self.context = context
-        self.following = Following(context, fetch_link_to)
+        self.fetchers = Fetchers(context, fetch_link_to)
         self.leadership = Leadership(request_link_to)
         self.by_partition: dict[TopicPartition, Leader | Follower] = {}
         self.by_log: dict[str, Leader | Follower] = {}
@@ -88,7 +88,7 @@ class Replicas:
         partition: TopicPartition,
         name: str,
         log: Log,
-        state: Assigned,
+        state: AssignedState,
         now: Now,
         out: Out,
         *,
@@ -98,7 +98,8 @@ class Replicas:
         """Apply the committed metadata of a partition that has a replica here, and return its `Leader` or `Follower`.
 
         With `reports_high_watermark`, a new `Leader` reports each change of its high watermark to the rest of the node.
-        After assigning all changed partitions, call `Following.settle`, which sends the fetches of new followers.
+        After assigning all changed partitions, call `Fetchers.send_due_fetches`, which sends the fetches of new
+        followers.
         """
         log.was_in_sync |= self.context.id in state.isr
         log.is_replicated = len(state.isr) > 1
@@ -109,7 +110,7 @@ class Replicas:
             if isinstance(current, Leader):
                 # Nothing may be committed by an old ISR under a lower minimum, or by a new ISR under an old one.
                 current.set_min_isr(max(min_isr, current.min_isr), out)
-                current.metadata(state, now, out)
+                current.apply_metadata(state, now, out)
                 current.set_min_isr(min_isr, out)
                 self._schedule_review(current, now)
             else:
@@ -117,7 +118,7 @@ class Replicas:
             return current
 
         high_watermark = log.committed if current is None else current.high_watermark
-        followed = self.following.by_partition.get(partition)
+        followed = self.fetchers.by_partition.get(partition)
         if isinstance(current, Leader):
             self.context.hand_overs.replaced(current, state.leader, out)
         self._end_role(partition, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
@@ -130,9 +131,9 @@ class Replicas:
         else:
             replica = Follower(partition, name, log, state.leader_epoch, self.context, self._reads)
             if isinstance(current, Follower):
-                replica.succeed(current, now.mono)
-        if current is not None and current.acked_end > high_watermark:
-            replica.acked_end = min(current.acked_end, log.end)
+                replica.inherit_from(current, now.mono)
+        if current is not None and current.early_acked_end > high_watermark:
+            replica.early_acked_end = min(current.early_acked_end, log.end)
         assert log.name not in self.by_log, log.name
         self.by_partition[partition] = self.by_log[log.name] = replica
         if log.latest_epoch > state.leader_epoch:
@@ -143,12 +144,12 @@ class Replicas:
         replica.start(now, out, high_watermark)
         if isinstance(replica, Leader):
             if not self.context.impaired.isdisjoint(state.isr) and self.context.id not in self.context.impaired:
-                replica.review(now, out)  # An impaired leader that hands over stays in the ISR.
+                replica.review_isr(now, out)  # An impaired leader that hands over stays in the ISR.
             self._schedule_review(replica, now)
             return replica
         label(log, out, "LearnFollower", state.partition_epoch, replica.high_watermark)
         if state.leader >= 0:
-            self.following.follow(replica, state.leader)
+            self.fetchers.follow(replica, state.leader)
             self._update_electable(replica, state, now, out)
         return replica
 
@@ -160,7 +161,7 @@ class Replicas:
         elif replica is not None:
             replica.throttle = self.follower_throttle if as_follower else None
 
-    def _update_electable(self, follower: Follower, state: Assigned, now: Now, out: Out) -> None:
+    def _update_electable(self, follower: Follower, state: AssignedState, now: Now, out: Out) -> None:
         """Update whether the controller could elect this follower, and replicate a damaged log again as soon as it
         could not.
 
@@ -177,7 +178,7 @@ class Replicas:
         """Empty the follower's log if it is damaged and nothing depends on it any more."""
         if follower.is_ready_to_recopy(now):
             follower.recopy(now, out)
-            self.following.moved(follower, now, out)
+            self.fetchers.moved(follower, now, out)
 
     def emptying_announced(self, partition: TopicPartition, now: Now, out: Out) -> None:
         """Handle the controller's response to the report that this replica will delete its log. The follower may now do
@@ -198,9 +199,9 @@ class Replicas:
         label(replica.log, out, "Damage")
         replica.fail(ErrorCode.KAFKA_STORAGE_ERROR, out)
         if isinstance(replica, Leader):
-            replica.review(now, out)  # It requests an ISR without itself.
+            replica.review_isr(now, out)  # It requests an ISR without itself.
         else:
-            self.following.moved(replica, now, out)  # It reports an empty log, so the leader removes it from the ISR.
+            self.fetchers.moved(replica, now, out)  # It reports an empty log, so the leader removes it from the ISR.
         return replica
 
     def drop(self, partition: TopicPartition, code: ErrorCode, out: Out) -> None:
@@ -216,7 +217,7 @@ class Replicas:
         replica = self.by_partition.pop(partition, None)
         if replica is not None:
             del self.by_log[replica.log.name]
-            self.following.leave(partition)
+            self.fetchers.leave(partition)
             replica.fail(code, out)
         if isinstance(replica, Leader):
             self.context.hand_overs.ended(replica)
@@ -228,16 +229,16 @@ class Replicas:
         if isinstance(replica, Leader):
             replica.moved(out)
         elif replica is not None:
-            self.following.moved(replica, now, out)
+            self.fetchers.moved(replica, now, out)
 
-    def deleted(self, log: str, now: Now, out: Out) -> None:
+    def start_kept(self, log: str, now: Now, out: Out) -> None:
         """Handle the news that a higher start offset of the log named `log` has become durable (`StartDurable`). A
         leader may then complete DeleteRecords requests; a follower reports its new log start to its leader."""
         replica = self.by_log.get(log)
         if isinstance(replica, Leader):
-            replica.deleted(out)
+            replica.check_low_watermark(out)
         elif replica is not None:
-            self.following.moved(replica, now, out)
+            self.fetchers.moved(replica, now, out)
 
     def space_changed(self, full: bool, now: Now, out: Out) -> None:
         """Review every replica, because the disk has become full or has space again. While it is full, other replicas
@@ -245,9 +246,9 @@ class Replicas:
         self.context.disk_full = full
         for replica in list(self.by_partition.values()):
             if isinstance(replica, Leader):
-                replica.review(now, out)
+                replica.review_isr(now, out)
             else:
-                self.following.moved(replica, now, out)
+                self.fetchers.moved(replica, now, out)
 
     @property
     def leaders(self) -> list[Leader]:
@@ -268,22 +269,22 @@ class Replicas:
         hand_overs_due = self.context.hand_overs.deadline
         if hand_overs_due is not None and (due is None or hand_overs_due < due):
             due = hand_overs_due
-        return self.following.earliest(other if due is None or (other is not None and other < due) else due)
+        return self.fetchers.earliest_deadline(other if due is None or (other is not None and other < due) else due)
 
     def wake(self, now: Now, out: Out) -> None:
         """Continue to fetch and to hand over, and check which followers lag."""
-        self.following.wake(now, out)
+        self.fetchers.wake(now, out)
         hand_overs = self.context.hand_overs
         if hand_overs.deadline is not None and hand_overs.deadline <= now.mono:
             hand_overs.wake(now, out)
         if self.leadership.deadline is not None and self.leadership.deadline <= now.mono:
             self.leadership.wake(now, out)
         if self._review_at is not None and self._review_at <= now.mono:
-            self.review(now, out)
+            self.review_isr(now, out)
         elif self._unreviewed:
             self._review_some(now, out)
 
-    def review(self, now: Now, out: Out) -> None:
+    def review_isr(self, now: Now, out: Out) -> None:
         """Check for every partition led here whether its ISR must change.
 
         Called when half of `replica.lag.time.max.ms` has passed, and when a broker registered, was fenced or unfenced,
@@ -301,7 +302,7 @@ class Replicas:
             del unreviewed[partition]
             replica = self.by_partition.get(partition)
             if isinstance(replica, Leader):
-                replica.review(now, out)
+                replica.review_isr(now, out)
                 self._schedule_review(replica, now)
         self._continue_at = now.mono if unreviewed else None
 

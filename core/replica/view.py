@@ -47,7 +47,7 @@ class Readable(Protocol):
     def unlisten(self, listener: ReadListener) -> None: ...
 
 
-def check(replica: Readable, reader_epoch: int) -> None:
+def check_leader_epoch(replica: Readable, reader_epoch: int) -> None:
     """Raise `Refused` if the replica has stopped serving, or if the reader's leader epoch is set and differs from the
     replica's (KIP-320)."""
     if replica.failure is not None:

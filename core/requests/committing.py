@@ -57,10 +57,10 @@ class CommitWait:
 
     def expire(self, now: Now, out: Out) -> None:
         """Serve the request although some partitions have not committed in time. Their leaders are removed from
-        `ReplicaContext.promised`, so that later fetches do not wait for them too, until they acknowledge another
-        uncommitted record."""
+        `ReplicaContext.acked_uncommitted`, so that later fetches do not wait for them too, until they acknowledge
+        another uncommitted record."""
         for leader in self.awaited.values():
-            leader.context.promised.pop(leader, None)
+            leader.context.acked_uncommitted.pop(leader, None)
         self.abandon(out)
         self._serve(out)
 

@@ -128,7 +128,7 @@ class DeleteRecordsCall:
         """
         disk_until = self.began + COMMIT_WAIT_MS * MS
         if now.mono < disk_until and all(
-            deletion.leader.others_begin_at(deletion.upto) for deletion in self.awaited.values()
+            deletion.leader.others_have_deleted(deletion.upto) for deletion in self.awaited.values()
         ):
             self.broker.timers.set(self.call, disk_until)
             return

@@ -118,7 +118,7 @@ def _state(broker: Broker, visible_name: Callable[[str], str], now: Now) -> dict
             [visible_name(leader.name), leader.partition.partition, node]
             for leader, node in islice(_stalled(broker, now), QUARANTINED_MAX)
         ],
-        "stalled_leaders": broker.replicas.following.stalled_leaders(HUNG_MS // 2, now.mono),
+        "stalled_leaders": broker.replicas.fetchers.stalled_leaders(HUNG_MS // 2, now.mono),
         "waiting": list(islice(_waiting(broker, visible_name), QUARANTINED_MAX)),
     }
 

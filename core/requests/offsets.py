@@ -22,7 +22,7 @@ from odradek.core.log.partition.log import Log, Probe
 from odradek.core.log.partition.lookup import CandidateBatch, RecordSearch
 from odradek.core.log.partition.tier import Awaited
 from odradek.core.replica.leader import Leader
-from odradek.core.replica.view import check
+from odradek.core.replica.view import check_leader_epoch
 from odradek.core.requests.committing import COMMIT_WAIT_MS, MARKER_WAIT_MS, after_markers, when_committed
 from odradek.core.requests.fetch.views import READ_COMMITTED, visible_end
 from odradek.core.types import MS, NO_EPOCH, NO_OFFSET, NO_TIMESTAMP, Now
@@ -318,7 +318,7 @@ def _resolve_partition(
     if timestamp < EARLIEST and (timestamp not in FIRST_VERSION_OF or call.version < FIRST_VERSION_OF[timestamp]):
         raise Refused(ErrorCode.UNSUPPORTED_VERSION)
     leader = broker.leader_of(name, requested.partition_index)
-    check(leader, requested.current_leader_epoch)
+    check_leader_epoch(leader, requested.current_leader_epoch)
     log = leader.log
     read_committed = call.body.isolation_level == READ_COMMITTED
     if read_committed and log.rebuild is not None:
@@ -409,7 +409,7 @@ def _epoch_end(broker: Broker, name: str, requested: OffsetForLeaderPartition) -
     result = EpochEndOffset(partition=requested.partition, leader_epoch=NO_EPOCH, end_offset=NO_OFFSET)
     try:
         leader = broker.leader_of(name, requested.partition)
-        check(leader, requested.current_leader_epoch)
+        check_leader_epoch(leader, requested.current_leader_epoch)
         log, epoch = leader.log, requested.leader_epoch
         epoch_and_end = (
             log.end_of_epoch(epoch) if log.tier is None else broker.features.remote_storage().end_of_epoch(log, epoch)

@@ -45,7 +45,7 @@ class Cuts:
         """The records of the follower at the front are being copied."""
 
     def keep(self, follower: Follower, now: Now, out: Out) -> None:
-        """Save the records of a follower from its offset `cut_to` on. Then call its `records_kept`, so that it
+        """Save the records of a follower from its offset `truncate_to` on. Then call its `records_kept`, so that it
         truncates them."""
         self._followers.append(follower)
         if len(self._followers) == 1:
@@ -57,9 +57,9 @@ class Cuts:
         if not self._followers:
             return
         follower = self._followers[0]
-        assert follower.cut_to is not None
+        assert follower.truncate_to is not None
         log = follower.log
-        first = max(follower.cut_to, log.start)
+        first = max(follower.truncate_to, log.start)
         reason = Reason.LOST if follower.may_be_committed(first) else Reason.CUT
         origin = self._trash.with_unused_folder(EntryOrigin(now.wall, reason, log.name, first, log.end))
         if reason is Reason.LOST:
@@ -162,6 +162,6 @@ class Cuts:
         follower = self._followers[0]
         if follower.is_truncating:
             follower.records_kept(now, out)
-            self._broker.replicas.following.moved(follower, now, out)
+            self._broker.replicas.fetchers.moved(follower, now, out)
         self._followers.popleft()
         self._begin(now, out)

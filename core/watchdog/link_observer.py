@@ -125,7 +125,7 @@ class LinkObserver:
     def _fetch_links(self, now: Now, out: Out) -> Iterator[ObservedLink]:
         """Yield the links whose fetches are slow or stalled. Replace the connection of those that stall although the
         tests pass, because only that connection may be broken."""
-        following = self._broker.replicas.following
+        following = self._broker.replicas.fetchers
         stalled = following.stalled_leaders(STALL_MS, now.mono)
         self._reconnected_at = {node: check for node, check in self._reconnected_at.items() if node in stalled}
         for leader in following.stalled_leaders(SILENT_FETCH_MS, now.mono):
@@ -165,7 +165,7 @@ class LinkObserver:
         replicas.context.left_isr &= members.brokers - {self._id}
         controllers = sorted(members.voters - members.brokers)
         tested_brokers = self._broker_partners.regular + sorted(replicas.context.left_isr) + list(self._blocked_at)
-        tested_brokers += replicas.following.stalled_leaders(SILENT_FETCH_MS, now.mono)
+        tested_brokers += replicas.fetchers.stalled_leaders(SILENT_FETCH_MS, now.mono)
         tested_voters = self._voter_partners.regular + [node for node in controllers if node in suspects]
         partners = [node for group in (*self._broker_partners, *self._voter_partners) for node in group]
         period = PERIOD_CHECKS

@@ -280,7 +280,7 @@ class Watchdog:
         network that this node knows."""
         broker, registration = self._broker, self._registration
         if was_paused:
-            broker.replicas.following.resumed_at = now.mono
+            broker.replicas.fetchers.resumed_at = now.mono
         is_serving = registration is None or (broker.ready and registration.state is RegistrationState.RUNNING)
         is_witness = not broker.ready and self._is_witness_as_voter()
         if not (is_witness or level.reached(broker.metadata.image, level.LINK_JUDGEMENT)):
@@ -377,7 +377,9 @@ class Watchdog:
         context.is_better_as_follower = only_reads_hang or self.impairment in (UNREACHABLE.name, WRONG_CLOCK.name)
         self._publish_impaired(now, out)
         if context.impaired and broker.ready:
-            broker.replicas.review(now, out)  # An election or a new topic may have added leaders since the last check.
+            broker.replicas.review_isr(
+                now, out
+            )  # An election or a new topic may have added leaders since the last check.
         self._depose_blamed(now, out)
         raft.stands_aside = (bool(self.impairment) or context.id in self._deposed) and self._other_voters_suffice()
         if raft.stands_aside:
@@ -408,7 +410,7 @@ class Watchdog:
         if impaired != context.impaired:
             context.impaired = impaired
             if broker.ready:
-                broker.replicas.review(now, out)
+                broker.replicas.review_isr(now, out)
 
     def _other_voters_suffice(self) -> bool:
         """Return whether the voters that are not impaired can elect a leader: one of them and those that it reaches

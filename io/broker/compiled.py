@@ -29,7 +29,9 @@ _MODULES_BY_PACKAGE: Final = {
     "core.log.producers": "producer_table producer_txns producers",
     "core.log.segments": "epochs index segment window",
     "core.records": "batch thin validate",
-    "core.replica": "context fetcher follower followers following leader progress replicas subscription topic view",
+    "core.replica": (
+        "context fetch_session_handler fetcher fetchers follower followers leader progress replicas topic view"
+    ),
     "core.requests": "dispatch forward node_traffic sub_requests",
     "core.requests.fetch": "consumer_tail follower_tail general handler replica_view sessionless tail views",
     "core.requests.produce": "fast general runs",

@@ -126,8 +126,8 @@ def _cut_to_the_high_watermark() -> list[Patch]:
 
     def start(self: Any, now: Any, out: Any, committed: int = 0) -> None:
         original(self, now, out, committed)
-        self.cut_to = self.high_watermark
-        self._cut(now, out)
+        self.truncate_to = self.high_watermark
+        self._truncate(now, out)
 
     return [Patch(Follower, "start", start)]
 
@@ -149,14 +149,14 @@ def _requested_epoch_is_returned() -> list[Patch]:
 
 
 def _fetches_of_any_epoch() -> list[Patch]:
-    return [Patch(leader, "check", lambda of, epoch: view.check(of, NO_EPOCH))]
+    return [Patch(leader, "check_leader_epoch", lambda of, epoch: view.check_leader_epoch(of, NO_EPOCH))]
 
 
 def _joins_before_the_epoch_began() -> list[Patch]:
     def belongs(self: Any, follower: Any, high_watermark: int) -> bool:
         return bool(follower.end >= high_watermark and self.context.may_join(follower.node, follower.broker_epoch))
 
-    return [Patch(Followers, "_belongs", belongs), Patch(Progress, "lags", always(False))]
+    return [Patch(Followers, "_is_caught_up", belongs), Patch(Progress, "lags", always(False))]
 
 
 def _high_watermark_before_the_cut() -> list[Patch]:
@@ -178,24 +178,24 @@ def _empty_epochs_stay() -> list[Patch]:
 
 
 def _only_the_committed_isr_counts() -> list[Patch]:
-    def weigh(self: Any, now: int) -> None:
+    def update_awaited(self: Any, now: int) -> None:
         self.awaited = tuple([follower for follower in self.by_node.values() if follower.node in self.isr])
 
-    return [Patch(Followers, "weigh", weigh)]
+    return [Patch(Followers, "update_awaited", update_awaited)]
 
 
 def _ineligible_replica_is_waited_for() -> list[Patch]:
     return [
         Patch(
             Followers,
-            "_near",
+            "_is_about_to_join",
             lambda self, follower, since: follower.accepts_records and follower.caught_up_at >= since,
         )
     ]
 
 
 def _stale_responses_count() -> list[Patch]:
-    return [Patch(Follower, "stands_at", always(True)), Patch(fetcher, "was_sent_by", always(True))]
+    return [Patch(Follower, "is_still_at", always(True)), Patch(fetcher, "was_sent_by", always(True))]
 
 
 def _fenced_replicas_join() -> list[Patch]:
@@ -223,7 +223,7 @@ def _last_replica_stands() -> list[Patch]:
 
 
 def _small_isr_commits() -> list[Patch]:
-    return [Patch(Leader, "_judge", always(None))]
+    return [Patch(Leader, "_check_min_isr", always(None))]
 
 
 def _coming_back_changes_nothing() -> list[Patch]:

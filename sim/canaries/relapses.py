@@ -357,7 +357,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "truncation-of-an-emptied-log": _without(
         "core.replica.follower",
-        "self.failure is None and self.cut_to is not None",
+        "self.failure is None and self.truncate_to is not None",
         "self.failure is None",
         "AssertionError",
     ),
@@ -559,7 +559,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "deleted-into-a-batch": _without(
         "core.replica.follower",
-        "if log.segments:\n                        self._begin_at(log.end, now, out)",
+        "if log.segments:\n                        self._reset_to(log.end, now, out)",
         "if log.segments:\n                        log.reset(first, now, out)",
         "HighWithinLog",
     ),
@@ -739,7 +739,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "OverloadSlowsClientsDown",
     ),
     "starved-without-a-session": _without(
-        "core.replica.subscription", "del self.positions[partition]", "pass", "EveryoneFinishes"
+        "core.replica.fetch_session_handler", "del self.positions[partition]", "pass", "EveryoneFinishes"
     ),
     "stopped-before-it-was-known": _without(
         "core.metadata.controller_tasks", "upto, *controller.image.live_brokers()", "upto", "StepAllowed"

@@ -105,7 +105,7 @@ class Changes:
                 follower.high_watermark, follower.epoch,
                 follower.fenced,
                 (log.generation, log.cutting, log.rebuild, followed.last.has_unsynced_cut,
-                 follower.leader_high_watermark, follower.cut_to)
+                 follower.leader_high_watermark, follower.truncate_to)
                 if followed.closely else None,
             )  # fmt: skip
             if values != followed.values:

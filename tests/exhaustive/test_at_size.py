@@ -204,11 +204,11 @@ def test_the_periodic_checks_of_many_logs_take_several_steps(monkeypatch: pytest
     create(lab.connect(), "t", 2_500, cleanup_policy="compact,delete")
     lab.gives_turns = False
     seen: Counter[str] = Counter()
-    monkeypatch.setattr(Leader, "review", lambda *args: seen.update(["isr"]))
+    monkeypatch.setattr(Leader, "review_isr", lambda *args: seen.update(["isr"]))
     monkeypatch.setattr(Log, "retain", lambda *args: seen.update(["retention"]))
     monkeypatch.setattr(choice, "dirtiness_of", lambda *args: seen.update(["compaction"]) or choice.NOT_DIRTY)
     lab.mono += 300_000 * MS
-    lab.act(lab.node.broker.replicas.review)
+    lab.act(lab.node.broker.replicas.review_isr)
     assert 0 < max(seen.values()) <= 2_000
 
     lab.sleep(1)

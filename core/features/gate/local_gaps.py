@@ -125,7 +125,7 @@ class LocalGaps:
         replica.set_fills_gaps(self._should_copy_again(replica, state, evidence))
         if replica.fills_gaps:
             out.emit(ReplicaDamaged(replica.partition))
-            self._broker.replicas.following.moved(replica, now, out)  # This makes it act on its new state.
+            self._broker.replicas.fetchers.moved(replica, now, out)  # This makes it act on its new state.
 
     def _should_copy_again(self, follower: Follower, state: PartitionImage, evidence: CopyEvidence) -> bool:
         """Return whether a follower should replace its log by a copy of the leader's. Only one member of the ISR does

@@ -219,11 +219,11 @@ class Tiering:
             log.retain(now, replica.high_watermark, out)
         replica.poke(out)
         if isinstance(replica, Leader):
-            replica.deleted(out)
+            replica.check_low_watermark(out)
         else:
             replica.follow_start(now, out)
             replica.moved(out)
-            broker.replicas.following.moved(replica, now, out)
+            broker.replicas.fetchers.moved(replica, now, out)
 
     def _held_log(self, partition: TopicPartition) -> Log | None:
         """Return the log of a replica that has moved away, if the gate holds it until it has read its records back."""

@@ -55,7 +55,7 @@ def write_marker(
         waiter.lost(number, refused.code, out)
         return
 
-    leader.promise(upto)
+    leader.record_early_ack(upto)
     TRANSACTIONS.of(broker).verifications.marker_appended(leader, marker)
     if groups is not None:
         step = ShardOut()

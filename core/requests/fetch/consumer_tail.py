@@ -25,7 +25,10 @@ class ConsumerTailFetch(TailFetch):
     def is_admitted(self, connection: Session) -> bool:
         """Whether the session still has the isolation level of this object, and no fetch must wait for records that
         were acknowledged before their commit."""
-        return self.session.isolation_level == self._body.isolation_level and not self.broker.replicas.context.promised
+        return (
+            self.session.isolation_level == self._body.isolation_level
+            and not self.broker.replicas.context.acked_uncommitted
+        )
 
     def new_slot(self, leader: Leader, cached: CachedPartition) -> Slot | None:
         """Return a slot, unless the consumer names another leader epoch, or wants its last epoch to be compared."""

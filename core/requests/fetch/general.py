@@ -163,9 +163,11 @@ class FetchCall:
     def serve(self, now: Now, out: Out) -> None:
         """Begin a client's fetch, first waiting until the records that were already acknowledged in its partitions are
         committed (see `committing.py`)."""
-        promised = self.broker.replicas.context.promised
-        ends = promised and {
-            leader: promised[leader] for leader in self.fetched_among(promised) if leader.is_committing
+        acked_uncommitted = self.broker.replicas.context.acked_uncommitted
+        ends = acked_uncommitted and {
+            leader: acked_uncommitted[leader]
+            for leader in self.fetched_among(acked_uncommitted)
+            if leader.is_committing
         }
         if ends:
             when_reached(self.broker, self.call, ends, self.body.max_wait_ms, self._committed, now, out)

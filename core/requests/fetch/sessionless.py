@@ -177,7 +177,7 @@ class SessionlessFetch:
 
     def _respond_or_wait(self, now: Now, out: Out) -> bool:
         """Begin the fetch, or return False if it needs the rules of the general path."""
-        if self.broker.replicas.context.promised:
+        if self.broker.replicas.context.acked_uncommitted:
             # Some leaders have acknowledged records (acks=1) that are not committed yet. The fetch may have to wait.
             return False
         self._check_conditions()

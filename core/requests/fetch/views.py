@@ -14,7 +14,7 @@ from odradek.core.kernel.broker import Broker
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.nearest import nearest
-from odradek.core.replica.view import check
+from odradek.core.replica.view import check_leader_epoch
 from odradek.core.types import Offset, TopicPartition
 from odradek.core.wire.fetch import (
     FetchPartition,
@@ -83,7 +83,7 @@ class ClientView:
         leader epoch would then start again from the beginning, or from the end, and miss records.
         """
         replica = broker.replica_by_key(key) if self._at_followers else broker.leader_by_key(key)
-        check(replica, requested.current_leader_epoch)
+        check_leader_epoch(replica, requested.current_leader_epoch)
         if isinstance(replica, Follower):
             ahead = requested.fetch_offset > replica.high_watermark
         else:

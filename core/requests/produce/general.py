@@ -355,7 +355,7 @@ class ProduceTask:
         if leader.followers is not None:
             self.timeout_ms_min = 0
         if not acks and not leader.defers_acks:
-            leader.acked_end = log.end
+            leader.early_acked_end = log.end
         if not isinstance(staged, int):
             return self._retried(topic, leader, acks, header, staged, now, out)
 

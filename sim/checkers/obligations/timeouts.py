@@ -31,7 +31,7 @@ OBLIGED: Final[dict[str, str]] = {
     "NodeServes": "Raft MetadataLog BrokerRegistration ControllerRegistration FirstElection EraOpening",
     "FencedAtLast": "ControllerTasks",
     "PartitionIsLed": "Elections",
-    "FollowerCopies": "Fetcher Following",
+    "FollowerCopies": "Fetcher Fetchers",
     "ShrunkAtLast": "Replicas",
     "IsrChangeEnds": "IsrChanges HandOvers",
     "DamagedIsCopied": "DamagedReplicas",

@@ -1,6 +1,6 @@
 """This module compares each hand-over of a leader (`core/replica/hand_over.py`) with the specification HandOver.
 
-    acked        `Leader.acked_end`
+    acked        `Leader.early_acked_end`
     has          what the leader has counted for each follower; PartitionReplication checks that against the follower
     phase, open  are compared, after each step, with whether the leader pauses and whether it defers acknowledgements
     electable    the maximal ISR, and at the release also the eligible leader replicas that have not stopped in order
@@ -139,7 +139,7 @@ def _actions(walk: Walk, leader: Leader, reported: tuple[Any, ...]) -> list[tupl
 
 
 def _compare(walk: Walk, leader: Leader) -> None:
-    _follow_acknowledgements(walk, leader.acked_end)
+    _follow_acknowledgements(walk, leader.early_acked_end)
     _follow_admissions(walk, leader)
     defers_acks = bool(walk["open"]) or walk["phase"] in ("draining", "released")
     if (leader.is_paused, leader.defers_acks) != (walk["phase"] == "paused", defers_acks):

@@ -191,7 +191,7 @@ class ObservedReplica:
 
     def _read_follower(self, node: Node, follower: Follower) -> ReplicaState:
         batches, log = self.copy.batches, follower.log
-        followed = node.broker.replicas.following.by_partition.get(follower.partition)
+        followed = node.broker.replicas.fetchers.by_partition.get(follower.partition)
         return ReplicaState(
             phase="up",
             seen=known_metadata(NO_LEADER if followed is None else followed[0], follower.epoch),

@@ -53,7 +53,7 @@ class Desk:
         leader = self.leader(index)
         self.now = Now(self.now.mono + 60_000 * MS, 0)
         self.out.facts.clear()
-        leader.review(self.now, self.out)
+        leader.review_isr(self.now, self.out)
         (wanted,) = [fact for fact in self.out.facts if isinstance(fact, IsrProposed)]
         self.wishes.propose(wanted, self.now, self.out)
         return wanted

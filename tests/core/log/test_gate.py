@@ -13,7 +13,7 @@ from odradek.core.log.files.gap_files import announced_gap, gap_file
 
 CORE = Path(odradek.core.__file__).parent
 REMOVING_CALL = re.compile(
-    r"(.*\.)?(log\.(reset|truncate|raise_start|advance_start|swap)|store\.delete|_start_at|_begin_at)|DeleteObject"
+    r"(.*\.)?(log\.(reset|truncate|raise_start|advance_start|swap)|store\.delete|_start_at|_reset_to)|DeleteObject"
 )
 
 DECISION = "a setting or a request has decided it"
@@ -40,7 +40,7 @@ REMOVALS = {
         "log.raise_start": DECISION,
         "log.truncate": "`_must_keep` demands an unclean election for committed records",
         "log.reset": EVIDENCE,
-        "_begin_at": EVIDENCE,
+        "_reset_to": EVIDENCE,
     },
     "requests/deletion.py": {"log.advance_start": DECISION},
     "trash/trash.py": {"store.delete": DECISION},

@@ -16,8 +16,8 @@ from odradek.core.records.batch import Header, parse
 from odradek.core.replica.config import ReplicaConfig
 from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.fetcher import ReplicaRequester
+from odradek.core.replica.fetchers import Fetchers
 from odradek.core.replica.follower import Follower
-from odradek.core.replica.following import Following
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, NodeId, Now, TopicPartition
 from odradek.core.wire.fetch import FetchPartition
@@ -133,7 +133,7 @@ class Ways:
         self.world = World(3).boot()
         self.asked: list[tuple[NodeId, Any]] = []
         self.askers: dict[NodeId, ReplicaRequester] = {}
-        self.following = Following(ReplicaContext(ME, {}, CONFIG), self.way_to)
+        self.fetchers = Fetchers(ReplicaContext(ME, {}, CONFIG), self.way_to)
 
     def way_to(self, node: NodeId) -> Any:
         ways = self

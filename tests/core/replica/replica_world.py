@@ -294,7 +294,7 @@ class Node:
         step(*args, now, out)
         self._route(now, out)
         if self.registered:
-            self.replicas.following.settle(now, out)
+            self.replicas.fetchers.send_due_fetches(now, out)
         self.store.settle(now, out)
         self._route(now, out)
         for effect in out.effects:
@@ -309,13 +309,13 @@ class Node:
                 case LogMoved(name):
                     self.replicas.moved(name, now, out)
                 case StartDurable(name):
-                    self.replicas.deleted(name, now, out)
+                    self.replicas.start_kept(name, now, out)
                 case SpaceChanged(full):
                     self.replicas.space_changed(full, now, out)
                 case AppendsUndone(name, to):
                     replica = self.replicas.by_log.get(name)
                     if isinstance(replica, Leader):
-                        replica.cut(to, out)
+                        replica.appends_undone(to, out)
                 case IsrProposed():
                     self.world.later(self.world.altering(), None, self.world.alter, self, self.life, fact)
                     known = self.world.controller.partitions[fact.partition].isr
@@ -461,7 +461,7 @@ class Node:
             if isinstance(replica, Leader):
                 self.world.truth[at].led(replica.epoch, self.id, self.life)
             replica.listen(self)
-        self.replicas.review(now, out)
+        self.replicas.review_isr(now, out)
 
     def poke(self, partition: TopicPartition, out: Out) -> None:
         """A consumer waits at every replica, and reads at once what it is told of (see `view.Listener`)."""

@@ -18,23 +18,23 @@ class Flock:
         one = self.followers.admit(node, 7)
         one.broker_epoch = 7
         one.fetched(end, start, self.followers.end, now)
-        self.followers.weigh(now)
+        self.followers.update_awaited(now)
 
 
 def test_a_replica_about_to_join_is_waited_for_unless_it_may_not() -> None:
     flock = Flock(ME)
     flock.at(SECOND, 10)
-    assert flock.followers.bound(20) == 10
+    assert flock.followers.limit_high_watermark(20) == 10
     flock.brokers[SECOND].in_controlled_shutdown = True
-    flock.followers.weigh(0)
-    assert flock.followers.bound(20) == 20
+    flock.followers.update_awaited(0)
+    assert flock.followers.limit_high_watermark(20) == 20
 
 
 def test_a_replica_that_went_silent_on_its_way_is_given_up() -> None:
     flock = Flock(ME)
     flock.at(SECOND, 10)
-    flock.followers.weigh((LAG_MS + 1) * MS)
-    assert flock.followers.bound(20) == 20
+    flock.followers.update_awaited((LAG_MS + 1) * MS)
+    assert flock.followers.limit_high_watermark(20) == 20
 
 
 def test_a_replica_joins_with_all_that_the_leader_had_when_it_began() -> None:
@@ -51,4 +51,4 @@ def test_a_replica_that_was_taken_away_is_forgotten_and_the_others_are_not() -> 
     flock.at(SECOND, 10)
     flock.followers.apply_metadata((ME, SECOND), (ME, SECOND), 0)
     assert list(flock.followers.by_node) == [SECOND]
-    assert flock.followers.bound(20) == 10
+    assert flock.followers.limit_high_watermark(20) == 10

@@ -8,7 +8,7 @@ from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.config import Durability
 from odradek.core.replica.leader import Leader, Wait
-from odradek.core.replica.view import check
+from odradek.core.replica.view import check_leader_epoch
 from odradek.core.types import Now
 from tests.core.replica.replica_bench import HERE, ME, SECOND, THIRD, Bench, state
 from tests.support.exchanges import booted, create
@@ -90,7 +90,7 @@ def test_a_wait_for_records_that_were_cut_away_ends_with_a_storage_error() -> No
     first, second = bench.append(), bench.append()
     bench.leader.wait(-1, Wait(first, bench, 1), bench.out)
     bench.leader.wait(-1, Wait(second, bench, 2), bench.out)
-    bench.leader.cut(1, bench.out)
+    bench.leader.appends_undone(1, bench.out)
     assert bench.told == [("KAFKA_STORAGE_ERROR", 2)]
 
 
@@ -101,7 +101,7 @@ def test_a_leader_that_fails_ends_all_waits_and_serves_nothing_more() -> None:
     bench.leader.fail(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, bench.out)
     assert bench.told == [("UNKNOWN_TOPIC_OR_PARTITION", 1), ("poked", 3)]
     with pytest.raises(Refused):
-        check(bench.leader, -1)
+        check_leader_epoch(bench.leader, -1)
 
 
 def test_what_the_broker_writes_is_one_batch() -> None:
@@ -152,7 +152,7 @@ def test_replicas_are_told_of_records_that_were_being_written_when_the_epoch_beg
 
 def test_a_replica_joins_without_the_records_that_a_full_disk_refused_after_the_epoch_began() -> None:
     bench = begun_while_writing()
-    bench.leader.cut(0, bench.out)
+    bench.leader.appends_undone(0, bench.out)
     bench.fetches(SECOND, 0)
     assert len(bench.wishes) == 1
 
@@ -175,9 +175,9 @@ def test_the_isr_is_another_once_the_controller_says_so() -> None:
     assert bench.leader.isr == (ME,)
     bench.leader.isr_settled(bench.wishes[0], (ME, SECOND), 1, bench.now, bench.out)
     assert (bench.leader.isr, bench.leader.partition_epoch) == ((ME, SECOND), 1)
-    bench.leader.metadata(state(ME, partition_epoch=1), bench.now, bench.out)
+    bench.leader.apply_metadata(state(ME, partition_epoch=1), bench.now, bench.out)
     assert bench.leader.isr == (ME, SECOND)
-    bench.leader.metadata(state(ME, partition_epoch=2), bench.now, bench.out)
+    bench.leader.apply_metadata(state(ME, partition_epoch=2), bench.now, bench.out)
     assert bench.leader.isr == (ME,)
 
 
@@ -190,14 +190,14 @@ def test_a_replica_that_caught_up_during_an_isr_change_is_in_the_next_one(by: st
     if by == "answer":
         bench.leader.isr_settled(bench.wishes[0], (ME, SECOND), 1, bench.now, bench.out)
     else:
-        bench.leader.metadata(state(ME, SECOND, partition_epoch=1), bench.now, bench.out)
+        bench.leader.apply_metadata(state(ME, SECOND, partition_epoch=1), bench.now, bench.out)
     assert bench.wishes[1:] == [IsrProposed(HERE, 0, 1, (IsrMember(ME, 5), IsrMember(SECOND, 7), IsrMember(THIRD, 7)))]
 
 
 def test_an_answer_that_newer_metadata_overtook_changes_nothing() -> None:
     bench = led(ME)
     bench.fetches(SECOND, 0)
-    bench.leader.metadata(state(ME, SECOND, partition_epoch=1), bench.now, bench.out)
+    bench.leader.apply_metadata(state(ME, SECOND, partition_epoch=1), bench.now, bench.out)
     bench.fetches(THIRD, 0)
     old, new = bench.wishes
     bench.leader.isr_settled(old, (ME, SECOND), 1, bench.now, bench.out)
@@ -213,7 +213,7 @@ def test_an_isr_change_that_was_certainly_not_made_is_dropped() -> None:
     bench.fetches(SECOND, 0)
     bench.leader.isr_refused(bench.wishes[0], ErrorCode.INELIGIBLE_REPLICA, bench.now, bench.out)
     bench.brokers[SECOND].fenced = True
-    bench.leader.review(bench.now, bench.out)
+    bench.leader.review_isr(bench.now, bench.out)
     bench.has(1)
     assert bench.leader.high_watermark == 1
 
@@ -226,7 +226,7 @@ def test_where_the_controller_knows_more_the_maximal_isr_holds_until_the_metadat
     bench.has(1)
     assert (bench.leader.high_watermark, len(bench.wishes)) == (0, 1)
     bench.brokers[SECOND].fenced = True
-    bench.leader.metadata(state(ME, partition_epoch=1), bench.now, bench.out)
+    bench.leader.apply_metadata(state(ME, partition_epoch=1), bench.now, bench.out)
     assert bench.leader.high_watermark == 1
 
 
@@ -253,7 +253,7 @@ def test_a_partition_with_one_replica_has_no_followers() -> None:
     bench = Bench()
     with pytest.raises(Refused):
         bench.fetches(SECOND, 0)
-    bench.leader.review(bench.now, bench.out)
+    bench.leader.review_isr(bench.now, bench.out)
     assert bench.wishes == []
 
 
@@ -261,7 +261,7 @@ def test_after_a_full_disk_took_its_first_records_the_epoch_begins_anew() -> Non
     bench = Bench(REPLICATED, state=state(ME, SECOND, epoch=4), records=1)
     bench.append()
     bench.log.truncate(1, bench.now, bench.out)
-    bench.leader.cut(1, bench.out)
+    bench.leader.appends_undone(1, bench.out)
     assert bench.log.end_of_epoch(4) == (4, 1)
 
 
@@ -269,10 +269,10 @@ def test_no_fetch_waits_for_acknowledged_records_that_a_full_disk_has_undone() -
     bench = Bench()
     kept = bench.append(2)
     bench.wrote()
-    bench.leader.promise(bench.append(3))
+    bench.leader.record_early_ack(bench.append(3))
 
     bench.log.truncate(kept, bench.now, bench.out)
-    bench.leader.cut(kept, bench.out)
+    bench.leader.appends_undone(kept, bench.out)
 
     assert bench.member.promised == {bench.leader: kept}
     bench.synced()

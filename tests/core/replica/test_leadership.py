@@ -91,7 +91,7 @@ def test_a_replica_that_cannot_be_reached_is_waited_for_until_it_leaves_the_isr(
     asked.ways.askers[THIRD].on_no_response("closed", asked.bench.now, asked.bench.out)
     asked.later(leadership.RETRY_MS)
     assert [node for node, _ in asked.ways.asked] == [SECOND, THIRD, THIRD]
-    asked.bench.leader.metadata(state(ME, SECOND, partition_epoch=1), asked.bench.now, asked.bench.out)
+    asked.bench.leader.apply_metadata(state(ME, SECOND, partition_epoch=1), asked.bench.now, asked.bench.out)
     asked.later(leadership.RETRY_MS)
     assert asked.told == [("reached", 1)]
 

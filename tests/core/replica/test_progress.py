@@ -20,10 +20,10 @@ def test_a_session_repeats_a_position_until_the_leader_goes_on() -> None:
     one.session = session = Session(100)
     one.fetched(5, 0, 5, 100)
     session.last_used_at = 900
-    one.left_behind(5)
+    one.leader_log_grew(5)
     assert one.caught_up_at == 900
     session.last_used_at = 1000
-    one.left_behind(6)
+    one.leader_log_grew(6)
     assert one.caught_up_at == 900
 
 

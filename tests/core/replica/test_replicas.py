@@ -26,7 +26,7 @@ class Site(Ways):
         known = PartitionImage((ME, SECOND), (ME, SECOND), leader, epoch, partition_epoch)._replace(**more)
         out = Out()
         replica = self.replicas.assign(HERE, "t", self.log, known, self.world.now, out, reports_high_watermark=True)
-        self.replicas.following.settle(self.world.now, out)
+        self.replicas.fetchers.send_due_fetches(self.world.now, out)
         return replica
 
 
@@ -121,7 +121,7 @@ def test_without_followers_there_is_no_check_of_them() -> None:
     site.replicas.assign(HERE, "t", site.log, known, site.world.now, Out())
     assert site.replicas.deadline is not None
     site.replicas.drop(HERE, ErrorCode.NOT_LEADER_OR_FOLLOWER, Out())
-    site.replicas.review(site.world.now, Out())
+    site.replicas.review_isr(site.world.now, Out())
     assert site.replicas.deadline is None
 
 

@@ -114,7 +114,7 @@ def test_a_fetch_waits_for_the_sync_of_an_acknowledged_record(
 
     first = client.take().responses[0].partitions[0]
     assert (first.high_watermark, bool(first.records)) == (1, True)
-    assert not lab.node.broker.replicas.context.promised
+    assert not lab.node.broker.replicas.context.acked_uncommitted
 
 
 def deleting(offset: int) -> DeleteRecordsRequest:

@@ -51,7 +51,7 @@ class Pair:
     def isr(self, *isr: NodeId) -> None:
         self.partition_epoch += 1
         state = PartitionImage((ME, OTHER), isr, ME, self.leader.epoch, self.partition_epoch)
-        self.leader.metadata(state, self.now, Out())
+        self.leader.apply_metadata(state, self.now, Out())
 
     def had_an_unclean_election(self) -> None:
         partitions = self.lab.node.broker.metadata.image.topics["t"].partitions

@@ -15,7 +15,7 @@ OF_PARTS = ("epochs.latest", "active.base", "active.next", "active.has_unsynced_
 OF_BOTH = ("high_watermark", "epoch", *[f"log.{name}" for name in (*OF_LOGS, *OF_PARTS)])
 OWN = {
     Leader: ("isr", "partition_epoch", "replicas", "min_isr", "failure", "followers.proposed_isr"),
-    Follower: ("fenced", "leader_high_watermark", "cut_to"),
+    Follower: ("fenced", "leader_high_watermark", "truncate_to"),
 }
 
 

@@ -84,7 +84,7 @@ NEGLECTS = {
     "FullHandsOver": (cluster, "replica.context", "if self.disk_full else", "if False else"),
     "CopyingEnds": (cluster, "replica.leader", "or last_epoch == NO_EPOCH", "or last_epoch != NO_EPOCH"),
     "DamagedIsCopied": (damaged, REPLICAS, "self._update_electable(current, state, now, out)", "pass"),
-    "DamagedHandsOver": (damaged, REPLICAS, "replica.review(now, out)  # It", "pass  # It"),
+    "DamagedHandsOver": (damaged, REPLICAS, "replica.review_isr(now, out)  # It", "pass  # It"),
 }
 
 

@@ -3,7 +3,7 @@
 from types import SimpleNamespace
 
 from odradek.core.replica.context import ReplicaContext
-from odradek.core.replica.subscription import EPOCH_MAX, HELD_ADDITIONS_MAX, Subscription
+from odradek.core.replica.fetch_session_handler import EPOCH_MAX, HELD_ADDITIONS_MAX, FetchSessionHandler
 from odradek.core.types import TopicPartition
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, ReplicaState
 from tests.core.replica.replica_bench import CONFIG, ME
@@ -13,7 +13,7 @@ MEMBER = ReplicaContext(ME, {}, CONFIG)
 MEMBER.epoch = 7
 
 
-class Asked(Subscription):
+class Asked(FetchSessionHandler):
     """A session that wants (partition, offset) pairs; each partition has one follower."""
 
     def want(self, partition: TopicPartition, offset: int) -> None:
@@ -91,7 +91,7 @@ def test_a_second_fetch_may_leave_before_the_first_is_answered() -> None:
 
 
 def test_a_fetch_carries_the_replica_its_epoch_and_its_bounds() -> None:
-    body = Subscription().request(MEMBER)
+    body = FetchSessionHandler().request(MEMBER)
     assert body.replica_state == ReplicaState(replica_id=ME, replica_epoch=7)
     assert (body.max_wait_ms, body.min_bytes, body.max_bytes) == (500, 1, 10_485_760)
 

@@ -6,8 +6,8 @@ order of the request, so the follower then names last the partitions that got re
 One fetch adds only a bounded number of partitions to a session, so that neither side has a long step. The others wait,
 and follow in fetches that the leader does not hold. A session can therefore have any size.
 
-Invariant: the session at the leader has the same positions as `Subscription.positions`. Otherwise a new session begins,
-to which every partition is added again.
+Invariant: the session at the leader has the same positions as `FetchSessionHandler.positions`. Otherwise a new session
+begins, to which every partition is added again.
 """
 
 from collections.abc import Iterable
@@ -22,7 +22,7 @@ from odradek.core.wire.plain_fetch import FetchForm, FetchPosition
 from odradek.core.wire.schema import maker
 
 NO_SESSION: Final = 0
-BEGIN: Final = 0
+INITIAL_EPOCH: Final = 0
 """The session epoch of a full fetch, which begins a session and names every partition."""
 EPOCH_MAX: Final = 2**31 - 1
 
@@ -42,8 +42,8 @@ class PartitionRequest(NamedTuple):
     belongs to an older position of the partition."""
 
 
-class Subscription:
-    """A subscription holds the state of the fetch session with one leader, and builds the requests."""
+class FetchSessionHandler:
+    """This class holds the state of the fetch session with one leader, and builds the requests."""
 
     __slots__ = (
         "_added",
@@ -62,7 +62,7 @@ class Subscription:
 
     def __init__(self) -> None:
         self.id = NO_SESSION
-        self.epoch = BEGIN
+        self.epoch = INITIAL_EPOCH
         self.sent = 0
         """How many fetches were sent."""
         self.positions: dict[TopicPartition, PartitionRequest] = {}
@@ -100,7 +100,7 @@ class Subscription:
 
     def admit(self, count_max: int) -> None:
         """Add up to `count_max` waiting partitions to the next fetch. A new session begins with at most that many."""
-        if self.epoch == BEGIN and not self.sessionless:
+        if self.epoch == INITIAL_EPOCH and not self.sessionless:
             for partition in list(islice(self.positions, count_max, None)):
                 known = self.positions.pop(partition)
                 self.waiting[partition] = (known.follower, known.position)
@@ -128,7 +128,7 @@ class Subscription:
     def request(self, context: ReplicaContext) -> FetchRequest:
         """Build the next Fetch request, and count it as sent. It names every partition when a session begins, and
         otherwise only the partitions that changed."""
-        begins = self.epoch == BEGIN
+        begins = self.epoch == INITIAL_EPOCH
         body = self._empty_request(context)
         if self._is_growing:
             body.max_wait_ms = 0
@@ -140,7 +140,7 @@ class Subscription:
     def plain_request(self, context: ReplicaContext) -> bytes | None:
         """Return the encoded body of the next Fetch request if that request is plain (see `wire/plain_fetch.py`), and
         otherwise None. If the caller sends it, it must call `count_as_sent`."""
-        if self.epoch == BEGIN or self._dropped or self._is_growing:
+        if self.epoch == INITIAL_EPOCH or self._dropped or self._is_growing:
             return None
         key = (self.id, context.epoch, context.config)
         if self._form is None or key != self._form_key:
@@ -153,7 +153,7 @@ class Subscription:
         self._changed.clear()
         self._dropped.clear()
         self.sent += 1
-        if self.epoch != BEGIN:
+        if self.epoch != INITIAL_EPOCH:
             self.epoch = self.epoch + 1 if self.epoch < EPOCH_MAX else 1
 
     def _empty_request(self, context: ReplicaContext) -> FetchRequest:
@@ -189,15 +189,15 @@ class Subscription:
         leader keeps no session."""
         self.sessionless = session == NO_SESSION
         if self.sessionless:
-            self.epoch = BEGIN
-        elif self.epoch == BEGIN:
+            self.epoch = INITIAL_EPOCH
+        elif self.epoch == INITIAL_EPOCH:
             self.epoch = 1
         self.id = session
 
     def lost(self) -> None:
         """Abandon the fetch session, because it is unknown what the leader has received. The next fetch is a full
         fetch, which ends the old session."""
-        self.epoch = BEGIN
+        self.epoch = INITIAL_EPOCH
 
 
 def _fetch_topic(topic_id: bytes, positions: list[FetchPosition]) -> FetchTopic:

@@ -12,7 +12,7 @@ from odradek.core.replica.follower import Follower
 from odradek.core.types import MS, Instant, NodeId, Now, TopicPartition
 
 
-class Following:
+class Fetchers:
     """This class holds one fetcher for each node that this node has followed a partition on.
 
     `link_to` returns the link to a node; it is called once, when the first partition is followed on that node. A
@@ -30,10 +30,11 @@ class Following:
         self._link_to = link_to
         self._fetchers: dict[NodeId, Fetcher] = {}
         self._fetch_due: dict[NodeId, None] = {}
-        """The leaders whose fetchers got a new partition since the last call of `settle`, which sends their fetches."""
+        """The leaders whose fetchers got a new partition since the last call of `send_due_fetches`, which sends their
+        fetches."""
 
     def follow(self, follower: Follower, leader: NodeId) -> None:
-        """Follow this partition on `leader`, and on no other node.  Call `settle` at the end of the step."""
+        """Follow this partition on `leader`, and on no other node.  Call `send_due_fetches` at the end of the step."""
         self.leave(follower.partition)
         fetcher = self._fetchers.get(leader)
         if fetcher is None:
@@ -57,7 +58,7 @@ class Following:
         if known is not None and known[1] is follower:
             self._fetchers[known[0]].moved(follower, now, out)
 
-    def settle(self, now: Now, out: Out) -> None:
+    def send_due_fetches(self, now: Now, out: Out) -> None:
         """Send the fetches for newly followed partitions. Call it once after a series of `follow` calls, so that the
         partitions of one leader share a fetch."""
         for leader in self._fetch_due:
@@ -80,7 +81,7 @@ class Following:
         rates = {leader: fetcher.slow_response_rate(since, now) for leader, fetcher in self._fetchers.items()}
         return {leader: rate for leader, rate in rates.items() if rate is not None}
 
-    def earliest(self, due: Instant | None) -> Instant | None:
+    def earliest_deadline(self, due: Instant | None) -> Instant | None:
         """The earlier of `due` and the time at which `wake` must be called next; None for never."""
         for fetcher in self._fetchers.values():
             other = fetcher.deadline
