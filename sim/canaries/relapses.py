@@ -432,7 +432,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "AckedSurvives",
     ),
     "ineligible-after-a-misread-marker": _without(
-        "core.log.recovery.recovery", "whole = was_clean or", "whole = states is not None or", "AckedSurvives"
+        "core.log.recovery.recovery", "= was_clean or", "= states is not None or", "AckedSurvives"
     )._replace(later_fixes=(ELECTS_AT_ONCE,)),
     "marker-beside-the-original": _without(
         "core.offline.repair", "if has_replicas else", "if False else", "RepairConfirmsItsCopies"
