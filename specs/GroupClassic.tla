@@ -8,7 +8,7 @@
 
    The coordinator's state is a function of a log with three kinds of record: a generation with its assignment, an offset,
    and the deletion of either.  base is the result of the committed records, and tail holds the later records, which may
-   still be lost.  ledger is the coordinator's own result for the whole log.  Waiting members, and a generation without an
+   still be lost.  stored is the coordinator's own result for the whole log.  Waiting members, and a generation without an
    assignment, are volatile.  After a fail-over the new coordinator serves nothing until it has read the log, and begins
    with the last stored generation.
 
@@ -50,7 +50,7 @@ VARIABLES
     gen,        \* volatile: generation
     leader,     \* volatile: member id, or NoOne
     members,    \* volatile: id -> [instance, joined, waiting, assigned]
-    ledger,     \* volatile: [group, offsets, pending], what the log adds up to
+    stored,     \* volatile: [group, offsets, pending], what the log adds up to
     base,       \* durable: [group, offsets, pending], what the committed records add up to
     tail,       \* records that are not committed
     syncs,      \* volatile: answers to SyncGroup, [to, gen, parts, upto]
@@ -62,7 +62,7 @@ VARIABLES
     nextOffset  \* ghost: the offset that is committed next: offsets only rise
 
 outbox   == <<syncs, commits, reads>>
-volatile == <<serving, state, gen, leader, members, ledger, outbox>>
+volatile == <<serving, state, gen, leader, members, stored, outbox>>
 ghosts   == <<owns, ackedOffset, readOffset, nextOffset>>
 vars     == <<volatile, base, tail, ghosts>>
 
@@ -116,7 +116,7 @@ Fold(image, q) == IF q = <<>> THEN image ELSE Fold(Plus(image, Head(q)), Tail(q)
 (* Records are appended: they apply at once, and are committed later. *)
 Write(q) ==
     /\ tail' = tail \o q
-    /\ ledger' = Fold(ledger, q)
+    /\ stored' = Fold(stored, q)
 
 (* What each member has, as a generation's record holds it: id -> [instance, parts]. *)
 Parts(ms) == [m \in DOMAIN ms |-> [instance |-> ms[m].instance, parts |-> ms[m].assigned]]
@@ -136,7 +136,7 @@ Init ==
     /\ gen = 0
     /\ leader = NoOne
     /\ members = NoMembers
-    /\ ledger = Nothing
+    /\ stored = Nothing
     /\ base = Nothing
     /\ tail = <<>>
     /\ syncs = {} /\ commits = {} /\ reads = {}
@@ -155,7 +155,7 @@ InitStable ==
         /\ gen = 1
         /\ leader = m
         /\ members = ms
-        /\ ledger = image
+        /\ stored = image
         /\ base = image
         /\ tail = <<>>
         /\ syncs = {} /\ commits = {} /\ reads = {}
@@ -176,14 +176,14 @@ Join(m, i) ==
     /\ members' = Rebalance(With(members, m, [instance |-> i, joined |-> TRUE, waiting |-> FALSE, assigned |-> {}]))
     /\ leader' = IF leader = NoOne THEN m ELSE leader
     /\ state' = "Preparing"
-    /\ UNCHANGED <<serving, gen, ledger, base, tail, outbox, ghosts>>
+    /\ UNCHANGED <<serving, gen, stored, base, tail, outbox, ghosts>>
 
 Rejoin(m) ==
     /\ serving     \* defensive: there are no members before the log is read
     /\ m \in In     \* defensive: an unknown member could only start a rebalance
     /\ members' = Rebalance([members EXCEPT ![m].joined = TRUE])
     /\ state' = "Preparing"
-    /\ UNCHANGED <<serving, gen, leader, ledger, base, tail, outbox, ghosts>>
+    /\ UNCHANGED <<serving, gen, leader, stored, base, tail, outbox, ghosts>>
 
 (* A static member restarted: m replaces old, also as leader, and waits for the next generation. *)
 Renamed(old, m, r) == [x \in (In \ {old}) \union {m} |-> IF x = m THEN r ELSE members[x]]
@@ -197,7 +197,7 @@ StaticRejoin(old, m) ==
         /\ members' = Rebalance(Renamed(old, m, r))
         /\ leader' = IF leader = old THEN m ELSE leader
         /\ state' = "Preparing"
-        /\ UNCHANGED <<serving, gen, ledger, base, tail, outbox, ghosts>>
+        /\ UNCHANGED <<serving, gen, stored, base, tail, outbox, ghosts>>
 
 (* In a stable group this needs no rebalance: m takes over the assignment of old, and that is stored. *)
 StaticReplace(old, m) ==
@@ -230,7 +230,7 @@ Complete(l) ==
     /\ leader' = l
     /\ gen' = gen + 1
     /\ state' = "Completing"
-    /\ UNCHANGED <<serving, ledger, base, tail, outbox, ghosts>>
+    /\ UNCHANGED <<serving, stored, base, tail, outbox, ghosts>>
 
 CompleteEmpty ==
     /\ serving     \* defensive: there are no members before the log is read
@@ -254,7 +254,7 @@ DropLate(l) ==
         /\ members' = ms
         /\ NextLeader(ms, l)
         /\ leader' = l
-        /\ UNCHANGED <<serving, state, gen, ledger, base, tail, outbox, ghosts>>
+        /\ UNCHANGED <<serving, state, gen, stored, base, tail, outbox, ghosts>>
 
 -----------------------------------------------------------------------------
 (* The assignment. *)
@@ -268,7 +268,7 @@ Sync(m, g) ==
     /\ g = gen     \* defensive: the answer names the current generation
     /\ state = "Completing"
     /\ members' = [members EXCEPT ![m].waiting = TRUE]
-    /\ UNCHANGED <<serving, state, gen, leader, ledger, base, tail, outbox, ghosts>>
+    /\ UNCHANGED <<serving, state, gen, leader, stored, base, tail, outbox, ghosts>>
 
 (* A member asks again, or late. *)
 SyncAgain(m, g) ==
@@ -277,7 +277,7 @@ SyncAgain(m, g) ==
     /\ g = gen
     /\ state = "Stable"
     /\ syncs' = syncs \union {Told(m, g, members[m].assigned, Len(tail))}
-    /\ UNCHANGED <<serving, state, gen, leader, members, ledger, base, tail, commits, reads, ghosts>>
+    /\ UNCHANGED <<serving, state, gen, leader, members, stored, base, tail, commits, reads, ghosts>>
 
 (* The leader m sends the assignment f.  It is stored, and waiting members are answered when it is committed. *)
 Assign(m, g, f) ==
@@ -304,7 +304,7 @@ Remove(S, l) ==
         /\ NextLeader(ms, l)
         /\ leader' = l
         /\ state' = "Preparing"
-        /\ UNCHANGED <<serving, gen, ledger, base, tail, outbox, ghosts>>
+        /\ UNCHANGED <<serving, gen, stored, base, tail, outbox, ghosts>>
 
 Leave(m, l) == serving /\ Remove({m}, l)     \* defensive: there are no members before the log is read
 
@@ -356,8 +356,8 @@ OffsetIn(f, p) == IF p \in DOMAIN f THEN f[p] ELSE 0
 
 FetchOffset(p) ==
     /\ serving
-    /\ reads' = reads \union {[part |-> p, offset |-> OffsetIn(ledger.offsets, p), atLeast |-> OffsetIn(ackedOffset, p), upto |-> Len(tail)]}
-    /\ UNCHANGED <<serving, state, gen, leader, members, ledger, base, tail, syncs, commits, ghosts>>
+    /\ reads' = reads \union {[part |-> p, offset |-> OffsetIn(stored.offsets, p), atLeast |-> OffsetIn(ackedOffset, p), upto |-> Len(tail)]}
+    /\ UNCHANGED <<serving, state, gen, leader, members, stored, base, tail, syncs, commits, ghosts>>
 
 (* Offsets that no member uses are deleted, by age or by an administrator.  The promises about them end. *)
 InUse == UNION {members[m].assigned : m \in In}
@@ -366,7 +366,7 @@ Expire(S) ==
     /\ serving     \* defensive: no offset is known before the log is read
     /\ state \in {"Empty", "Stable"}     \* defensive: what members will have is not known yet
     /\ S # {}     \* defensive: else nothing changes
-    /\ S \subseteq DOMAIN ledger.offsets \union DOMAIN ledger.pending     \* defensive: it would only waste a record
+    /\ S \subseteq DOMAIN stored.offsets \union DOMAIN stored.pending     \* defensive: it would only waste a record
     /\ S \intersect InUse = {}
     /\ Cardinality(S) = 1     \* defensive: one record is written
     /\ Write(<<ForgetOffset(CHOOSE p \in S : TRUE)>>)
@@ -381,8 +381,8 @@ Expire(S) ==
 ExpireGroup ==
     /\ serving     \* defensive: no group is known before the log is read
     /\ state = "Empty"
-    /\ ledger.group # NoRecord     \* defensive: it would only waste a record
-    /\ ledger.offsets = Nothing.offsets     \* defensive: its offsets would have no group
+    /\ stored.group # NoRecord     \* defensive: it would only waste a record
+    /\ stored.offsets = Nothing.offsets     \* defensive: its offsets would have no group
     /\ Write(<<ForgetGroup>>)
     /\ gen' = 0
     /\ syncs' = {}
@@ -390,12 +390,12 @@ ExpireGroup ==
     /\ UNCHANGED <<serving, state, leader, members, base, commits, reads, ackedOffset, readOffset, nextOffset>>
 
 (* An empty group without a record is removed from memory, and its generation with it. *)
-Void == state = "Empty" /\ ledger = Nothing
+Void == state = "Empty" /\ stored = Nothing
 
 Drop ==
     /\ Void
     /\ gen' = 0
-    /\ UNCHANGED <<serving, state, leader, members, ledger, base, tail, outbox, ghosts>>
+    /\ UNCHANGED <<serving, state, leader, members, stored, base, tail, outbox, ghosts>>
 
 -----------------------------------------------------------------------------
 (* The log. *)
@@ -419,7 +419,7 @@ CommitTail(n) ==
     /\ syncs' = Nearer(syncs, n)
     /\ commits' = Nearer(commits, n)
     /\ reads' = Nearer(reads, n)
-    /\ UNCHANGED <<serving, state, gen, leader, members, ledger, ghosts>>
+    /\ UNCHANGED <<serving, state, gen, leader, members, stored, ghosts>>
 
 (* The log refuses the last n records, because the disk is full.  If a generation was not stored, the group rebalances.
    If the deletion of the group was not stored, the group is restored from the log. *)
@@ -429,13 +429,13 @@ Refused(n) ==
         /\ n > 0     \* defensive: else nothing changes
         /\ n <= Len(tail)     \* defensive: no more can be refused than was written
         /\ tail' = left
-        /\ ledger' = Fold(base, left)
+        /\ stored' = Fold(base, left)
         /\ syncs' = {a \in syncs : a.upto <= Len(left)}
         /\ commits' = {a \in commits : a.upto <= Len(left)}
         /\ reads' = {a \in reads : a.upto <= Len(left)}
         /\ IF Void THEN Restore(Fold(base, left).group)
            ELSE /\ UNCHANGED <<gen, leader, members>>
-                /\ state' = IF state = "Stable" /\ Fold(base, left).group # ledger.group THEN "Preparing" ELSE state
+                /\ state' = IF state = "Stable" /\ Fold(base, left).group # stored.group THEN "Preparing" ELSE state
         /\ UNCHANGED <<serving, base, ghosts>>
 
 Sent(answers) == {a \in answers : a.upto = 0}
@@ -450,7 +450,7 @@ Failover(n) ==
     /\ gen' = 0
     /\ leader' = NoOne
     /\ members' = NoMembers
-    /\ ledger' = Nothing
+    /\ stored' = Nothing
     /\ syncs' = Sent(syncs) /\ commits' = Sent(commits) /\ reads' = Sent(reads)
     /\ UNCHANGED ghosts
 
@@ -458,7 +458,7 @@ Failover(n) ==
 Load ==
     /\ ~serving
     /\ serving' = TRUE
-    /\ ledger' = base
+    /\ stored' = base
     /\ Restore(base.group)
     /\ UNCHANGED <<base, tail, outbox, ghosts>>
 
@@ -470,21 +470,21 @@ ReceiveSync(a) ==
     /\ a.upto = 0
     /\ syncs' = syncs \ {a}
     /\ owns' = With(owns, a.to, [gen |-> a.gen, parts |-> a.parts])
-    /\ UNCHANGED <<serving, state, gen, leader, members, ledger, base, tail, commits, reads, ackedOffset, readOffset, nextOffset>>
+    /\ UNCHANGED <<serving, state, gen, leader, members, stored, base, tail, commits, reads, ackedOffset, readOffset, nextOffset>>
 
 ReceiveCommit(a) ==
     /\ a \in commits     \* defensive: Next takes a from there
     /\ a.upto = 0
     /\ commits' = commits \ {a}
     /\ ackedOffset' = IF OffsetIn(ackedOffset, a.part) > a.offset THEN ackedOffset ELSE With(ackedOffset, a.part, a.offset)
-    /\ UNCHANGED <<serving, state, gen, leader, members, ledger, base, tail, syncs, reads, owns, readOffset, nextOffset>>
+    /\ UNCHANGED <<serving, state, gen, leader, members, stored, base, tail, syncs, reads, owns, readOffset, nextOffset>>
 
 ReceiveRead(a) ==
     /\ a \in reads     \* defensive: Next takes a from there
     /\ a.upto = 0
     /\ reads' = reads \ {a}
     /\ readOffset' = With(readOffset, a.part, [offset |-> a.offset, atLeast |-> a.atLeast])
-    /\ UNCHANGED <<serving, state, gen, leader, members, ledger, base, tail, syncs, commits, owns, ackedOffset, nextOffset>>
+    /\ UNCHANGED <<serving, state, gen, leader, members, stored, base, tail, syncs, commits, owns, ackedOffset, nextOffset>>
 
 -----------------------------------------------------------------------------
 (* Each action with the witnesses that small models try, including those that it must refuse. *)
@@ -548,24 +548,24 @@ NoTwoOwnersInSameGen ==
         \/ \E x \in {m, n} : x \notin In
 
 (* The coordinator's state equals the replay of its log. *)
-StateEqualsReplay == serving => ledger = Fold(base, tail)
+StateEqualsReplay == serving => stored = Fold(base, tail)
 
 OffsetReadNotOlderThanAcked == \A p \in DOMAIN readOffset : readOffset[p].offset >= readOffset[p].atLeast
 
 (* No fail-over undoes an offset that a client saw in the answer to a commit or a fetch. *)
 AckedOffsetIsKept ==
-    serving => /\ \A p \in DOMAIN ackedOffset : OffsetIn(ledger.offsets, p) >= ackedOffset[p]
-               /\ \A p \in DOMAIN readOffset : OffsetIn(ledger.offsets, p) >= readOffset[p].offset
+    serving => /\ \A p \in DOMAIN ackedOffset : OffsetIn(stored.offsets, p) >= ackedOffset[p]
+               /\ \A p \in DOMAIN readOffset : OffsetIn(stored.offsets, p) >= readOffset[p].offset
 
 NoServeWhileLoading ==
-    ~serving => (Sent(syncs) = syncs /\ Sent(commits) = commits /\ Sent(reads) = reads /\ In = {} /\ ledger = Nothing)
+    ~serving => (Sent(syncs) = syncs /\ Sent(commits) = commits /\ Sent(reads) = reads /\ In = {} /\ stored = Nothing)
 
 StaticIdUnique == \A m, n \in In : (m # n /\ Static(m)) => members[m].instance # members[n].instance
 
 (* A stable group is what its last record says, so a fail-over changes nothing for its members. *)
-StableIsStored == (serving /\ state = "Stable") => /\ ledger.group.gen = gen
-                                                   /\ ledger.group.leader = leader
-                                                   /\ ledger.group.assigned = Parts(members)
+StableIsStored == (serving /\ state = "Stable") => /\ stored.group.gen = gen
+                                                   /\ stored.group.leader = leader
+                                                   /\ stored.group.assigned = Parts(members)
 
 -----------------------------------------------------------------------------
 (* Action properties. *)
@@ -588,11 +588,11 @@ TableStep ==
         /\ state' \in MayBecome[state]
         /\ (state = "Preparing" /\ state' # state) <=> gen' = gen + 1
 
-GenStep == (serving /\ serving' /\ ~Restored) => (gen' >= gen \/ (gen' = 0 /\ ledger'.group = NoRecord))
+GenStep == (serving /\ serving' /\ ~Restored) => (gen' >= gen \/ (gen' = 0 /\ stored'.group = NoRecord))
 
 ExpireStep ==
     (serving /\ serving' /\ tail # tail') =>
-        \A p \in DOMAIN ledger.offsets \ DOMAIN ledger'.offsets : p \notin InUse \/ Len(tail') < Len(tail)
+        \A p \in DOMAIN stored.offsets \ DOMAIN stored'.offsets : p \notin InUse \/ Len(tail') < Len(tail)
 
 CommitFencedByGen   == [][CommitStep]_vars
 AllowedTransitions  == [][TableStep]_vars
@@ -614,6 +614,6 @@ GenerationLost     == gen' < gen
 OffsetAcknowledged == DOMAIN ackedOffset # {}
 StaticReturns      == \E m \in In \ In', n \in In' \ In : Static(m) /\ members'[n].instance = members[m].instance
 
-PendingOffsetCommitted == \E i \in DOMAIN tail : tail[i].kind = "marker" /\ ledger.offsets # base.offsets
-PendingOffsetOvertaken == \E i \in DOMAIN tail : tail[i].kind = "offset" /\ ledger.pending # base.pending
+PendingOffsetCommitted == \E i \in DOMAIN tail : tail[i].kind = "marker" /\ stored.offsets # base.offsets
+PendingOffsetOvertaken == \E i \in DOMAIN tail : tail[i].kind = "offset" /\ stored.pending # base.pending
 =============================================================================

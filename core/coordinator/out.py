@@ -23,6 +23,13 @@ Record = tuple[bytes, bytes | None]
 BYTES_PER_WORK: Final = 512
 
 
+class ProducerIdAndEpoch(NamedTuple):
+    """The producer to whose transaction a batch belongs."""
+
+    id: int
+    epoch: int
+
+
 class Reply(NamedTuple):
     """An instruction to send the response `body` to the request `ticket`."""
 
@@ -51,8 +58,8 @@ class ShardAppend(NamedTuple):
     undo: tuple[tuple[Any, Any], ...]
     """The old values that the records replaced in the shard's state. If the log rejects the batch, the shard uses them
     to undo it; nothing else reads them."""
-    producer: tuple[int, int] | None = None
-    """The producer id and epoch, if the batch belongs to a transaction."""
+    producer: ProducerIdAndEpoch | None = None
+    """The producer, if the batch belongs to a transaction."""
 
 
 class ShardOut:
@@ -87,7 +94,7 @@ class ShardOut:
         timestamp: WallMs,
         replies: tuple[tuple[Ticket, Any], ...],
         undo: tuple[tuple[Any, Any], ...],
-        producer: tuple[int, int] | None = None,
+        producer: ProducerIdAndEpoch | None = None,
     ) -> None:
         """Append records to the shard's partition."""
         assert records

@@ -55,7 +55,7 @@ _troubled = _bugs(
 RIGHTS, FORGED, UNSERVED, TOKENS = "RightsAsGranted", "ForgedLoginIsRefused", "NoServiceWithoutLogin", "TokensAsIssued"
 GUARD, SCRAM, LOGIN = "requests.guard", "security.sasl.scram", "connections.login"
 WEB, THROTTLING, THROTTLED = "security.sasl.web_tokens", "connections.throttling", "ThrottledByQuota"
-COMMITS, LEDGER = "features.groups.classic.commits", "features.groups.ledger.ledger"
+COMMITS, STORED_GROUPS = "features.groups.classic.commits", "features.groups.stored.stored_groups"
 NONCE: Final = "final[3] not in (client_nonce + self._nonce, client_nonce + client_nonce + self._nonce)"
 SAME_USER: Final = "(identity.principal, identity.by_token) != (session.principal, session.by_token)"
 OWN_GENERATION: Final = "    if generation != group.generation:\n        raise Refused(ErrorCode.ILLEGAL_GENERATION)\n"
@@ -124,10 +124,10 @@ MISBEHAVIOUR_CANARIES: Final = (
                 'return "topics changed"', "pass"),
     _subscriber("G-pattern", "an expression matches topics without a right", "EveryoneFinishes",
                 "features.groups.modern.consumer.regexes", "if cluster.may_describe(viewer, name):", "if True:"),
-    _interleaver("T21", "a transaction overwrites a later plain commit", "LastCommitCounts", LEDGER,
-                 "if name.group in self.pending:", "if False:"),
+    _interleaver("T21", "a transaction overwrites a later plain commit", "LastCommitCounts", STORED_GROUPS,
+                 "if key.group in self.pending:", "if False:"),
     _interleaver("T22", "a commit drops the later offset of another transaction",
-                 "LastCommitCounts StableReadHasNoPending", LEDGER,
-                 "offers[index + 1 :] if commit else", "() if commit else"),
+                 "LastCommitCounts StableReadHasNoPending", STORED_GROUPS,
+                 "txn_offsets[index + 1 :] if commit else", "() if commit else"),
 )
 # fmt: on

@@ -316,7 +316,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "offsets-outlive-their-topic": _without(
         "core.features.groups.shard.shard",
         "self.misplaced.groups.update(groups)",
-        "self.misplaced = MisplacedOffsets(self.ledger, self.cluster.image)",
+        "self.misplaced = MisplacedOffsets(self.stored_groups, self.cluster.image)",
         "RefusedRecordsChangeNoGroup",
     ),
     "offsets-of-a-namesake": _without(

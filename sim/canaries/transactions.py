@@ -113,7 +113,7 @@ def _offsets_applied_late() -> list[Patch]:
 
 def _unstable_offsets_served() -> list[Patch]:
     original = commits.fetch
-    return [Patch(commits, "fetch", lambda ledger, request, _: original(ledger, request))]
+    return [Patch(commits, "fetch", lambda offsets, request, _: original(offsets, request))]
 
 
 def _lookup_beyond_the_stable_offset() -> list[Patch]:

@@ -19,7 +19,7 @@ from odradek.core.coordinator.checkpoint import HEADER_NAME, checkpoint_in
 from odradek.core.coordinator.host import ShardHost
 from odradek.core.coordinator.memory import CoordinatorMemory
 from odradek.core.coordinator.out import Budget, ShardOut
-from odradek.core.features.groups.ledger.ledger import GroupLedger
+from odradek.core.features.groups.stored.stored_groups import StoredGroups
 from odradek.core.features.share_partitions.coordinator_shard import ShareShard
 from odradek.core.features.transactions.schema import entry_record
 from odradek.core.log.config import Durability
@@ -61,7 +61,7 @@ class Replays:
         self.read = b""
         self.base = (0, b"")
         """The end and the bytes of the snapshot with which `image` began."""
-        self.ledgers: dict[tuple[str, int], tuple[GroupLedger, bytes]] = {}
+        self.replayed_groups: dict[tuple[str, int], tuple[StoredGroups, bytes]] = {}
         """A cache of the group state that a replay has given, with the bytes that were replayed. The key is the log's
         name and the limit `foreign_records_per_shard` that the replay used."""
 
@@ -100,8 +100,10 @@ class Replays:
             if batches is None:
                 continue
             if host.kind.topic == OFFSETS_TOPIC:
-                ledger = self._ledger(f"{host.name} {rule}", node.limits.foreign_records_per_shard, batches)
-                is_equal = _content(ledger) == _content(host.shard.ledger)
+                stored_groups = self._replay_groups(
+                    f"{host.name} {rule}", node.limits.foreign_records_per_shard, batches
+                )
+                is_equal = _content(stored_groups) == _content(host.shard.stored_groups)
             elif host.kind.topic == TRANSACTIONS_TOPIC:
                 live = dict([entry_record(txn_id, host.shard.entries[txn_id]) for txn_id in host.shard.entries])
                 newest = {record.key: record.value for _, record in records_in(batches)}
@@ -153,22 +155,28 @@ class Replays:
         self.read = data
         return self.image
 
-    def _ledger(self, name: str, foreign_max: int, data: bytes) -> GroupLedger:
-        ledger, read = self.ledgers.get((name, foreign_max), (None, b""))
-        if ledger is None or not data.startswith(read):
-            ledger, read = GroupLedger(foreign_max, CoordinatorMemory(1 << 60)), b""
+    def _replay_groups(self, name: str, foreign_max: int, data: bytes) -> StoredGroups:
+        stored_groups, read = self.replayed_groups.get((name, foreign_max), (None, b""))
+        if stored_groups is None or not data.startswith(read):
+            stored_groups, read = StoredGroups(foreign_max, CoordinatorMemory(1 << 60)), b""
         for header, record in records_in(data[len(read) :]):
             assert record.key is not None
             if header.is_control:
-                ledger.end_txn(header.producer_id, record.key != ABORT_KEY)
+                stored_groups.end_txn(header.producer_id, record.key != ABORT_KEY)
             else:
-                ledger.apply(record.key, record.value, header.producer_id)
-        self.ledgers[name, foreign_max] = (ledger, data)
-        return ledger
+                stored_groups.apply(record.key, record.value, header.producer_id)
+        self.replayed_groups[name, foreign_max] = (stored_groups, data)
+        return stored_groups
 
 
-def _content(ledger: GroupLedger) -> tuple[object, ...]:
-    return ledger.metadata, ledger.records, ledger.offsets, ledger.pending, ledger.by_topic
+def _content(stored_groups: StoredGroups) -> tuple[object, ...]:
+    return (
+        stored_groups.metadata,
+        stored_groups.records,
+        stored_groups.offsets,
+        stored_groups.pending,
+        stored_groups.by_topic,
+    )
 
 
 def _share_states(data: bytes) -> object:

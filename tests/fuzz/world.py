@@ -268,7 +268,7 @@ class World:
             for group in host.shard.groups.values():
                 assert len(group.members) <= SMALL.group_members_max
                 assert len(_pending(group)) <= SMALL.group_members_max
-            for held in host.shard.ledger.offsets.values():
+            for held in host.shard.stored_groups.offsets.values():
                 assert len(held) <= SMALL.offsets_per_group
 
     def check_answers(self, asked, answers):

@@ -396,7 +396,7 @@ def test_offsets_of_a_group_stop_at_their_cap(victim):
 
     assert any(codes)
     hosts = GROUPS.of(victim.lab.node.broker).hosts
-    kept = [len(held) for host in hosts.values() for held in host.shard.ledger.offsets.values()]
+    kept = [len(held) for host in hosts.values() for held in host.shard.stored_groups.offsets.values()]
     assert sum(kept) == codes.count(0) <= SMALL.offsets_per_group
 
 

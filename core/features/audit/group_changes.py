@@ -11,7 +11,7 @@ from odradek.core.features.audit.changes import Change, ChangeReader, Results, b
 from odradek.core.features.audit.lines import ITEMS_MAX
 from odradek.core.features.audit.ports import AuditServices
 from odradek.core.features.groups.key import GROUPS
-from odradek.core.features.groups.ledger.schema import OffsetCommitValue
+from odradek.core.features.groups.stored.schema import OffsetCommitValue
 from odradek.core.types import batched
 from odradek.core.wire.keys import ApiKey
 

@@ -49,7 +49,7 @@ COORDINATOR = Table(
 def committed(source: Source) -> Iterator[Sized]:
     """The committed offsets of each group that this node coordinates."""
     for host in tuple(GROUPS.of(source.node.broker).hosts.values()):
-        yield from tuple(host.shard.ledger.offsets.values())
+        yield from tuple(host.shard.stored_groups.offsets.values())
 
 
 OFFSETS = Table(

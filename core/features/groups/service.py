@@ -13,7 +13,7 @@ from odradek.core.coordinator.host import ShardKind
 from odradek.core.coordinator.hosts import ShardHosts
 from odradek.core.coordinator.routing import shard_of
 from odradek.core.features.groups.context.config import GroupConfig
-from odradek.core.features.groups.ledger.memory_budget import GroupMemory
+from odradek.core.features.groups.stored.memory_budget import GroupMemory
 from odradek.core.replica.leader import Leader
 from odradek.core.types import Now, TopicId
 

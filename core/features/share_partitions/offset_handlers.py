@@ -17,8 +17,8 @@ from odradek.core.features.groups.handlers.provision import Provision
 from odradek.core.features.groups.handlers.shard_calls import ShardRequests
 from odradek.core.features.groups.handlers.share_handlers import check_shares
 from odradek.core.features.groups.key import GROUPS
-from odradek.core.features.groups.ledger.consumer_schema import by_topic
 from odradek.core.features.groups.modern.share.group import ShareGroup
+from odradek.core.features.groups.stored.consumer_schema import by_topic
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.start_offsets import LATEST
 from odradek.core.kernel.broker import Broker

@@ -106,7 +106,7 @@ class MarkerWait:
         return entry is not None and entry.state in PREPARED
 
     def _may_end(self, shard: "Shard", producer_id: int) -> bool:
-        if not shard.serving or producer_id not in shard.ledger.by_producer:
+        if not shard.serving or producer_id not in shard.stored_groups.by_producer:
             return False
         if producer_id in shard.txn_ids:
             return self._is_ending(shard.txn_ids[producer_id]) is not False

@@ -14,7 +14,7 @@ from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
-from odradek.core.coordinator.out import ShardOut
+from odradek.core.coordinator.out import ProducerIdAndEpoch, ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.handlers.offset_handlers import PartitionOutcomes, fetch_at_once, pending_producers
 from odradek.core.features.groups.key import GROUPS
@@ -24,7 +24,7 @@ from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.features.transactions.marker_waits import MarkerWait
 from odradek.core.features.transactions.verification import TxnVerification
 from odradek.core.kernel.broker import Broker
-from odradek.core.types import Now
+from odradek.core.types import Now, made
 from odradek.core.wire.commits import OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic
 from odradek.core.wire.transactions import (
     TxnOffsetCommitRequest,
@@ -76,9 +76,10 @@ def _verified(broker: Broker, verification: TxnVerification, now: Now, out: Out)
     commit_version = (
         GROUP_ID_MISSING_SINCE if version >= TOPIC_IDS_SINCE else version
     )  # The shard counts as OffsetCommit does.
-    host.shard.commit(request, commit_version, ticket, now, step, (verification.producer_id, verification.epoch))
+    producer = made(ProducerIdAndEpoch, (verification.producer_id, verification.epoch))
+    host.shard.commit(request, commit_version, ticket, now, step, producer)
     host.perform(step, now, out)
-    if verification.producer_id in host.shard.ledger.by_producer:
+    if verification.producer_id in host.shard.stored_groups.by_producer:
         host.shard.txn_ids[verification.producer_id] = verification.txn_id
 
 

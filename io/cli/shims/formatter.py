@@ -105,7 +105,7 @@ def _layout(name: str) -> str:
 def _committed_offset(partition: TopicPartition, record: Record) -> bytes:
     """Format a record of `__consumer_offsets` as Kafka's JSON. The result is empty if the record is not a committed
     offset."""
-    from odradek.core.features.groups.ledger import schema  # noqa: PLC0415 - start-up time
+    from odradek.core.features.groups.stored import schema  # noqa: PLC0415 - start-up time
 
     try:
         key = None if record.key is None else schema.read_key(record.key)

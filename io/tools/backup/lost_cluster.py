@@ -11,7 +11,7 @@ from odradek.core.config.values import parse_stored, topic_config, with_dynamic
 from odradek.core.controller.state.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE, Image, is_true
 from odradek.core.controller.state.names import INTERNAL_TOPICS, OFFSETS_TOPIC, SHARE_STATE_TOPIC
 from odradek.core.errors import Refused
-from odradek.core.features.groups.ledger import schema
+from odradek.core.features.groups.stored import schema
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare, read_state_key, state_after
 from odradek.core.features.tiering.layout.backup_objects import CopiedLog, LeaderOffsets, MetadataBackup
 from odradek.core.log.producers.producer_txns import read_marker

@@ -16,8 +16,8 @@ from odradek.core.controller.state import records as metadata
 from odradek.core.controller.state.identity import id_text
 from odradek.core.controller.state.names import METADATA_TOPIC, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.errors import Refused
-from odradek.core.features.groups.ledger import schema as groups
-from odradek.core.features.groups.ledger import state_records
+from odradek.core.features.groups.stored import schema as groups
+from odradek.core.features.groups.stored import state_records
 from odradek.core.features.share_partitions import states as shares
 from odradek.core.features.share_partitions.state_pages import read_page_key
 from odradek.core.features.transactions import schema as txns

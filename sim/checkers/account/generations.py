@@ -17,7 +17,7 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.controller.state.image import TOPIC_RESOURCE
 from odradek.core.controller.state.names import OFFSETS_TOPIC
-from odradek.core.features.groups.ledger.schema import GroupKey, read_group, read_key
+from odradek.core.features.groups.stored.schema import GroupKey, read_group, read_key
 from odradek.sim.checkers.account.evidence import Evidence, Partition
 from odradek.sim.checkers.account.leader_logs import LeaderLog, LeaderLogs
 from odradek.sim.checkers.account.stored import Records, StoredRecord, written_from

@@ -19,9 +19,9 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.features.groups.context.output import GroupAction
 from odradek.core.features.groups.key import GROUPS
-from odradek.core.features.groups.ledger.streams_schema import ACTIVE, Task
 from odradek.core.features.groups.modern.consumer.group import ConsumerGroup
 from odradek.core.features.groups.modern.streams.group import StreamsGroup
+from odradek.core.features.groups.stored.streams_schema import ACTIVE, Task
 from odradek.core.types import TopicPartition
 from odradek.sim.checkers.refinement.modules import load_module
 from odradek.sim.checkers.refinement.tie import Tie

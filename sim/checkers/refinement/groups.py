@@ -4,12 +4,12 @@ The coordinator reports what it does as *labels*. This module repeats them as ac
 the result with the coordinator's *shard*: its state for one partition of `__consumer_offsets`. The variables are:
 
     state, gen, leader, members    the `Group`; a member is joined or waiting while its JoinGroup or SyncGroup is parked
-    ledger                         the group's generation and offsets, as a replay of the whole log would give them
+    stored                         the group's generation and offsets, as a replay of the whole log would give them
     tail                           the records beyond the high watermark; each takes one offset of the log, in order
     owns, ackedOffset              what members have received in responses
     base, syncs, commits, reads    not observable: only the actions change them
 
-`base` is the ledger after the committed records only. `syncs`, `commits` and `reads` are the responses to SyncGroup,
+`base` is `stored` after the committed records only. `syncs`, `commits` and `reads` are the responses to SyncGroup,
 OffsetCommit and OffsetFetch that are under way. The field `upto` of each counts the records of `tail` that it awaits.
 
 Which records have survived a failover is known only when the next shard has read its log, so the action is taken then.
@@ -98,9 +98,9 @@ def members(group: Group | None) -> Value:
     )
 
 
-def ledger(shard: Shard, group: str) -> Value:
-    """Return the variable `ledger`: the group's stored generation, its offsets, and those of open transactions."""
-    stored = shard.ledger.metadata.get(group)
+def stored_variable(shard: Shard, group: str) -> Value:
+    """Return the variable `stored`: the group's stored generation, its offsets, and those of open transactions."""
+    stored = shard.stored_groups.metadata.get(group)
     generation = Fn(gen=0, leader=NO_ONE, assigned=())
     if stored is not None:
         assigned = {
@@ -108,10 +108,10 @@ def ledger(shard: Shard, group: str) -> Value:
             for member in stored.members
         }
         generation = Fn(gen=stored.generation, leader=stored.leader or NO_ONE, assigned=function(assigned))
-    offsets = {tuple(where): value.offset for where, value in shard.ledger.offsets_of(group).items()}
+    offsets = {tuple(where): value.offset for where, value in shard.stored_groups.offsets_of(group).items()}
     pending = {
-        partition: tuple([Fn(pid=producer_id, offset=value.offset) for producer_id, value in offers])
-        for partition, offers in shard.ledger.pending_of(group).items()
+        partition: tuple([Fn(pid=producer_id, offset=value.offset) for producer_id, value in txn_offsets])
+        for partition, txn_offsets in shard.stored_groups.pending_of(group).items()
     }
     return Fn(group=generation, offsets=function(offsets), pending=function(pending))
 
@@ -145,7 +145,7 @@ class Loaded(NamedTuple):
     records."""
 
     base: Value
-    """The specification's `ledger`, the group's stored state, before the uncommitted records that the coordinator has
+    """The specification's `stored`, the group's stored state, before the uncommitted records that the coordinator has
     loaded."""
     tail: tuple[Value, ...]
     ends: list[int]
@@ -223,7 +223,7 @@ class GroupWalk:
 
     def has_pending_offsets(self, producer_id: int) -> bool:
         """Return whether the specification holds offsets of this producer's open transaction."""
-        pending = dict(self.walk["ledger"]["pending"])
+        pending = dict(self.walk["stored"]["pending"])
         return any(offset["pid"] == producer_id for offsets in pending.values() for offset in offsets)
 
     def undone(self, to: int) -> None:
@@ -252,7 +252,7 @@ class GroupWalk:
             "gen": group.generation if group is not None else 0,
             "leader": (group.leader if group is not None else None) or NO_ONE,
             "members": members(group),
-            "ledger": ledger(shard, self.group),
+            "stored": stored_variable(shard, self.group),
         }
 
     def has_sent(self, action: str, response: Value) -> bool:
@@ -270,7 +270,7 @@ class GroupWalk:
         """Checks what a new shard has loaded from the log. The records that have survived must be a prefix of the
         tail."""
         base, loaded, ends = self.loaded or (self.walk["base"], (), [])
-        tail, found = (*loaded, *self.walk["tail"]), ledger(shard, self.group)
+        tail, found = (*loaded, *self.walk["tail"]), stored_variable(shard, self.group)
         for kept in range(len(tail), -1, -1):
             if self._replay(base, tail[:kept]) == found:
                 break
@@ -292,7 +292,7 @@ class GroupWalk:
             self.loaded = Loaded(self._replay(base, tail[:done]), tail[done:], ends[done:]) if ends[done:] else None
 
     def _replay(self, base: Value, tail: Value) -> Value:
-        """Return the ledger that results from applying the records `tail` to the ledger `base`."""
+        """Return the value of `stored` that results from applying the records `tail` to `base`."""
         return self.walk.spec.evaluate("Fold", args=(base, tail))
 
 
@@ -427,7 +427,7 @@ class ShardWalk:
                     taken.setdefault(group, []).extend(actions(label))
                     ends.setdefault(group, []).append(end)
                 continue
-            if label.action in NOT_MODELLED or label.group in shard.ledger.records:
+            if label.action in NOT_MODELLED or label.group in shard.stored_groups.records:
                 self.coordinators.exclude(label.group)
             for action in actions(label):
                 taken.setdefault(label.group, []).append(action)

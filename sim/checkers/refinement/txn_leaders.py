@@ -6,7 +6,7 @@ specification derives an `image`: the state of the transactions after all record
 compared with the node's own state on the right:
 
     image.open, image.aborted, Lso     `Producers.txns`, `Log.last_stable_offset`
-    image.visible, Unstable            `GroupLedger.offsets`, `.pending`
+    image.visible, Unstable            `StoredGroups.offsets`, `.pending`
     gen, members                       the `Group`, when offsets of a transaction are appended
 
 Invariant: a walk belongs to one leader in one epoch. It begins with the image that earlier walks derived for the same
@@ -17,8 +17,8 @@ from collections.abc import Callable
 from functools import cache
 from typing import Any, Final
 
-from odradek.core.features.groups.ledger.schema import OffsetKey, read_key, read_offset
 from odradek.core.features.groups.shard.shard import Shard
+from odradek.core.features.groups.stored.schema import OffsetKey, read_key, read_offset
 from odradek.core.replica.leader import Leader
 from odradek.sim.checkers.atomicity import GROUP
 from odradek.sim.checkers.refinement.groups import classic
@@ -130,10 +130,10 @@ def offsets_labels(batch: Link, shard: Shard) -> list[Label]:
 
 def compare_offsets(walk: Walk, shard: Shard) -> None:
     """Compare the group's committed offsets, and those of its open transactions, with the specification."""
-    visible = {(partition, value.offset) for partition, value in shard.ledger.offsets_of(GROUP).items()}
+    visible = {(partition, value.offset) for partition, value in shard.stored_groups.offsets_of(GROUP).items()}
     expected = {(entry["part"], entry["offset"]) for entry in walk["image"]["visible"] if entry["offset"] >= 0}
     _require_equal(walk, "MaterializedBeforeMarkerAck", visible, expected)
-    pending_offsets = shard.ledger.pending_of(GROUP)
+    pending_offsets = shard.stored_groups.pending_of(GROUP)
     pending = {
         (pid, partition, value.offset) for partition in pending_offsets for pid, value in pending_offsets[partition]
     }

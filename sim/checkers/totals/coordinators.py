@@ -11,14 +11,14 @@ from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.member import weight_of as member_weight
 from odradek.core.features.groups.context.kinds import AnyGroup
 from odradek.core.features.groups.history import events
-from odradek.core.features.groups.ledger.ledger import GroupLedger, weight_of
-from odradek.core.features.groups.ledger.memory_budget import MEMBER_OVERHEAD, GroupMemory, empty_weight
-from odradek.core.features.groups.ledger.schema import GroupKey, OffsetKey
 from odradek.core.features.groups.modern.consumer.group import ConsumerGroup
 from odradek.core.features.groups.modern.share.group import ShareGroup
 from odradek.core.features.groups.modern.streams.group import StreamsGroup
 from odradek.core.features.groups.modern.streams.members import OFFSET_BYTES
 from odradek.core.features.groups.shard.shard import Shard
+from odradek.core.features.groups.stored.memory_budget import MEMBER_OVERHEAD, GroupMemory, empty_weight
+from odradek.core.features.groups.stored.schema import GroupKey, OffsetKey
+from odradek.core.features.groups.stored.stored_groups import StoredGroups, weight_of
 from odradek.core.features.share_partitions import coordinator_shard
 from odradek.core.features.share_partitions.service import Shares
 from odradek.core.features.share_partitions.spans import SpanTable
@@ -53,7 +53,7 @@ def _hosted(instances: Instances, kind: type[S]) -> list[S]:
 def group_memory(instances: Instances) -> Iterator[Total]:
     shards = _hosted(instances, Shard)
     groups = [group for shard in shards for group in shard.table.groups.values()]
-    stored_bytes = sum(sum(shard.ledger.weights.values()) for shard in shards)
+    stored_bytes = sum(sum(shard.stored_groups.weights.values()) for shard in shards)
     histories = [entry for shard in shards for entry in shard.table.histories.items()]
     for memory in instances.of(GroupMemory):
         families = tally([family_of(group.id) for group in groups])
@@ -67,23 +67,31 @@ def group_memory(instances: Instances) -> Iterator[Total]:
         yield Total(f"the bytes of the events of {group_id}", history._events_weight, event_bytes)
 
 
-@recounts("features/groups/ledger/ledger.record_weights", "features/groups/ledger/ledger.groups")
-def stored_groups(instances: Instances) -> Iterator[Total]:
+@recounts("features/groups/stored/stored_groups.record_weights", "features/groups/stored/stored_groups.groups")
+def stored_bytes_of_groups(instances: Instances) -> Iterator[Total]:
     for shard in _hosted(instances, Shard):
-        ledger = shard.ledger
-        for group_id in sorted({*ledger.weights, *ledger.metadata, *ledger.offsets, *ledger.pending, *ledger.records}):
-            yield from _stored_group(ledger, group_id)
+        stored_groups = shard.stored_groups
+        for group_id in sorted(
+            {
+                *stored_groups.weights,
+                *stored_groups.metadata,
+                *stored_groups.offsets,
+                *stored_groups.pending,
+                *stored_groups.records,
+            }
+        ):
+            yield from _stored_group(stored_groups, group_id)
 
 
-def _stored_group(ledger: GroupLedger, group_id: str) -> Iterator[Total]:
-    committed, pending = ledger.group_offsets(group_id)
-    offsets = [*committed.items(), *[(key, value) for key, offers in pending.items() for _, value in offers]]
-    record_bytes = sum(weight_of(key, record) for key, record in ledger.records_of(group_id).items())
+def _stored_group(stored_groups: StoredGroups, group_id: str) -> Iterator[Total]:
+    committed, pending = stored_groups.group_offsets(group_id)
+    offsets = [*committed.items(), *[(key, value) for key, txn_offsets in pending.items() for _, value in txn_offsets]]
+    record_bytes = sum(weight_of(key, record) for key, record in stored_groups.records_of(group_id).items())
     other_bytes = sum(weight_of(OffsetKey(group_id, *partition), value) for partition, value in offsets)
-    other_bytes += weight_of(GroupKey(group_id), ledger.metadata.get(group_id))
-    by_topic = {topic: counts[group_id] for topic, counts in ledger.by_topic.items() if group_id in counts}
-    yield Total(f"the bytes of the records of {group_id}", ledger.record_weights.get(group_id, 0), record_bytes)
-    yield Total(f"the stored bytes of {group_id}", ledger.weights.get(group_id, 0), record_bytes + other_bytes)
+    other_bytes += weight_of(GroupKey(group_id), stored_groups.metadata.get(group_id))
+    by_topic = {topic: counts[group_id] for topic, counts in stored_groups.by_topic.items() if group_id in counts}
+    yield Total(f"the bytes of the records of {group_id}", stored_groups.record_weights.get(group_id, 0), record_bytes)
+    yield Total(f"the stored bytes of {group_id}", stored_groups.weights.get(group_id, 0), record_bytes + other_bytes)
     yield Total(f"the offsets of {group_id} by topic", by_topic, tally([topic for topic, _ in (*committed, *pending)]))
 
 

@@ -182,7 +182,8 @@ class GroupClient(SandboxClient):
         for node in self.cluster.running.values():
             for host in GROUPS.of(node.broker).hosts.values():
                 shard = host.shard
-                tables = [getattr(shard.ledger, name) for name in shard.ledger.__slots__] + [shard.uncommitted.by_group]
+                stored = shard.stored_groups
+                tables = [getattr(stored, name) for name in stored.__slots__] + [shard.uncommitted.by_group]
                 self.sandbox.expect(
                     "the tables of a shard without groups",
                     [table for table in tables if isinstance(table, dict) and table],

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from odradek.core.features.groups.ledger.schema import (
+from odradek.core.features.groups.stored.schema import (
     GroupMetadataKey,
     GroupMetadataValue,
     MemberMetadata,

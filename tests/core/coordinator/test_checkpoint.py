@@ -3,8 +3,8 @@
 import pytest
 
 from odradek.core.coordinator.checkpoint import HEADER_NAME, ShardCheckpoint, checkpoint_batch, checkpoint_in
-from odradek.core.features.groups.ledger.schema import OffsetKey, read_key
 from odradek.core.features.groups.service import CHECKPOINT_KEY
+from odradek.core.features.groups.stored.schema import OffsetKey, read_key
 from odradek.core.records.batch import parse, place
 from odradek.core.records.build import Record, build
 from odradek.core.records.read import records

@@ -10,7 +10,7 @@ from odradek.core.log.partition.log import Log
 from odradek.core.wire.groups import DeleteGroupsRequest
 from tests.support.exchanges import commit, create, fetch, find
 from tests.support.lab import Client, Lab
-from tests.support.ledgers import restated
+from tests.support.stored_groups import restated
 from tests.support.transacting import hold_appends, release_appends
 
 CONFIG = {"offsets.topic.num.partitions": "1", "offsets.topic.segment.bytes": "8000"}
@@ -33,7 +33,9 @@ def bench(cleans: bool = True, **limits: int) -> tuple[Lab, Client, Log]:
 def survives_a_restart(lab: Lab) -> bool:
     again = Lab(files=lab.files, config=CONFIG, limits=lab.node.limits).boot()
     again.sleep(1_000)
-    before, after = [restated(GROUPS.of(each_lab.node.broker).hosts[0].shard.ledger) for each_lab in (lab, again)]
+    before, after = [
+        restated(GROUPS.of(each_lab.node.broker).hosts[0].shard.stored_groups) for each_lab in (lab, again)
+    ]
     return before == after
 
 

@@ -28,7 +28,7 @@ from tests.support.exchanges import (
     offset_fetching,
 )
 from tests.support.lab import Client, Lab
-from tests.support.ledgers import restated
+from tests.support.stored_groups import restated
 
 ONE_SHARD = {"offsets.topic.num.partitions": "1"}
 SMALL = Limits(shard_history_min=12)
@@ -46,8 +46,8 @@ def host(lab: Lab) -> ShardHost:
     return GROUPS.of(lab.node.broker).hosts[0]
 
 
-def ledger(lab: Lab) -> list[tuple[bytes, bytes | None]]:
-    return restated(host(lab).shard.ledger)
+def live_records(lab: Lab) -> list[tuple[bytes, bytes | None]]:
+    return restated(host(lab).shard.stored_groups)
 
 
 def restart(lab: Lab, clean: bool, **more: Any) -> Lab:
@@ -160,8 +160,8 @@ def test_replaying_the_log_is_the_same_as_having_lived(clean: bool) -> None:
     create(client, "gone")
     commit(client, "g1", "gone", 5)
     client.request(deletion("gone"))
-    before = ledger(lab)
-    assert ledger(restart(lab, clean)) == before
+    before = live_records(lab)
+    assert live_records(restart(lab, clean)) == before
 
 
 @pytest.mark.parametrize("count", [11, 12, 13, 14, 15, 16, 30, 61])
@@ -170,8 +170,8 @@ def test_wherever_a_restatement_was_a_restart_finds_the_same(count: int, clean: 
     lab, client = bench(limits=SMALL)
     for number in range(count):
         commit(client, f"g{number % 4}", "t", number, number % 3)
-    before = ledger(lab)
-    assert ledger(restart(lab, clean, limits=SMALL)) == before
+    before = live_records(lab)
+    assert live_records(restart(lab, clean, limits=SMALL)) == before
 
 
 def test_a_kill_in_the_middle_of_a_restatement_loses_nothing() -> None:
@@ -193,7 +193,7 @@ def test_a_restatement_that_finds_no_room_changes_nothing() -> None:
     lab, client = bench(limits=SMALL)
     for number in range(10):
         commit(client, f"g{number}", "t", number)
-    before = ledger(lab)
+    before = live_records(lab)
     lab.fail = lambda effect: "ENOSPC" if isinstance(effect, ef.Append) else None
     while not lab.noted("shard log restated"):
         if commit(client, "g", "t", 1):
@@ -201,9 +201,9 @@ def test_a_restatement_that_finds_no_room_changes_nothing() -> None:
             break
     lab.fail = lambda effect: None
     lab.sleep(10_000)
-    assert ledger(lab) == before
+    assert live_records(lab) == before
     assert commit(client, "g", "t", 7) == 0
-    assert ledger(restart(lab, False)) == ledger(lab)
+    assert live_records(restart(lab, False)) == live_records(lab)
 
 
 def test_commits_that_were_not_stored_are_not_remembered() -> None:
@@ -272,8 +272,8 @@ def test_a_log_longer_than_one_read_is_loaded_whole() -> None:
     lab, client = bench()
     for number in range(100):
         commit(client, f"g{number}", "t", number, metadata="x" * 50)
-    before = ledger(lab)
-    assert ledger(restart(lab, True, limits=Limits(recovery_read_bytes=700))) == before
+    before = live_records(lab)
+    assert live_records(restart(lab, True, limits=Limits(recovery_read_bytes=700))) == before
 
 
 def test_offsets_expire_by_time_and_for_good() -> None:
@@ -283,7 +283,7 @@ def test_offsets_expire_by_time_and_for_good() -> None:
     commit(client, "g", "t", 5)
     lab.sleep(3_600_000)
     assert committed(lab.connect(), "g", "t").committed_offset == -1
-    assert ledger(restart(lab, False)) == []
+    assert live_records(restart(lab, False)) == []
 
 
 def test_a_replaced_shard_does_not_wait_for_the_garbage_collector() -> None:

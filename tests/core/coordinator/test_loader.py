@@ -12,7 +12,7 @@ from odradek.core.limits import Limits
 from odradek.core.wire.commits import OffsetCommitRequestPartition
 from tests.support.exchanges import booted, commit, committed, committing, create, find, offset_fetching
 from tests.support.lab import Client, Lab
-from tests.support.ledgers import restated
+from tests.support.stored_groups import restated
 from tests.support.transacting import restarted, shard, with_idle_ids, with_producer
 
 ONE_SHARD = {"offsets.topic.num.partitions": "1"}
@@ -27,7 +27,7 @@ def commit_all(client: Client, group: str, partitions: int, offset: int) -> None
 
 
 def states(lab: Lab) -> list[object]:
-    return [restated(host.shard.ledger) for _, host in sorted(GROUPS.of(lab.node.broker).hosts.items())]
+    return [restated(host.shard.stored_groups) for _, host in sorted(GROUPS.of(lab.node.broker).hosts.items())]
 
 
 def reloaded(lab: Lab, config: dict[str, str], limits: Limits, monkeypatch: pytest.MonkeyPatch) -> tuple[Lab, Counter]:

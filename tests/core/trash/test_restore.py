@@ -50,7 +50,7 @@ def deleted_topic(**more):
 
 def stored_offsets(lab):
     hosts = lab.node.broker.coordinators["__consumer_offsets"].hosts.values()
-    return [name for host in hosts for name in host.shard.ledger.by_topic]
+    return [name for host in hosts for name in host.shard.stored_groups.by_topic]
 
 
 @pytest.mark.parametrize("name", ["t", "other"])

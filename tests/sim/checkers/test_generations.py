@@ -5,7 +5,7 @@ from types import SimpleNamespace as Fake
 import pytest
 
 from odradek.core.controller.state.names import OFFSETS_TOPIC
-from odradek.core.features.groups.ledger.schema import GroupMetadataValue, group_record
+from odradek.core.features.groups.stored.schema import GroupMetadataValue, group_record
 from odradek.sim.checkers.account.copies import Cause
 from odradek.sim.checkers.account.evidence import Evidence, Partition
 from odradek.sim.checkers.account.generations import LostGenerations

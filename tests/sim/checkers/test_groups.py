@@ -17,12 +17,14 @@ GROUP = Group("g", 0, 0, CoordinatorMemory(0))
 
 
 def shard(generation=None, stored=None):
-    """A shard with an empty group of this generation in memory, and of that one in its ledger."""
+    """A shard with an empty group of this generation in memory, and of that one in its stored state."""
     group = Group("g", 0, 0, CoordinatorMemory(0))
     group.generation = generation
     record = SimpleNamespace(generation=stored, leader=None, members=())
-    ledger = SimpleNamespace(metadata={"g": record} if stored else {}, offsets_of=lambda _: {}, pending_of=lambda _: {})
-    return SimpleNamespace(serving=True, groups={"g": group} if generation else {}, ledger=ledger)
+    stored_groups = SimpleNamespace(
+        metadata={"g": record} if stored else {}, offsets_of=lambda _: {}, pending_of=lambda _: {}
+    )
+    return SimpleNamespace(serving=True, groups={"g": group} if generation else {}, stored_groups=stored_groups)
 
 
 @pytest.fixture
@@ -71,10 +73,10 @@ def test_an_answer_may_arrive_after_its_group_expired_if_it_was_given(group):
 
 
 def holding(offset):
-    """A shard whose ledger has this offset of `PLACE`."""
+    """A shard whose stored state has this offset of `PLACE`."""
     found = shard()
     found.groups["g"] = GROUP
-    found.ledger.offsets_of = lambda _: {PLACE: SimpleNamespace(offset=offset)}
+    found.stored_groups.offsets_of = lambda _: {PLACE: SimpleNamespace(offset=offset)}
     return found
 
 
@@ -109,11 +111,11 @@ def test_an_offset_of_a_transaction_is_pending_until_its_marker(group, commits, 
     group.walk.take([("Marker", (7, commits))], {})
 
     assert not group.has_pending_offsets(7)
-    assert dict(group.walk["ledger"]["offsets"]) == offsets
+    assert dict(group.walk["stored"]["offsets"]) == offsets
 
 
 def test_a_marker_that_overwrites_a_later_commit_is_found(group):
     labels = [("TxnCommit", ("", -1, PLACE, 12, 7)), commit(13), ("Marker", (7, True))]
 
-    with pytest.raises(Violation, match="ledger is"):
+    with pytest.raises(Violation, match="stored is"):
         group.take_step(labels, [1, 2, 3], 3, holding(12))

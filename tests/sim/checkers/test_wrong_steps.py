@@ -8,7 +8,7 @@ from odradek.core.cluster.links import Links
 from odradek.core.controller.brokers import brokers, in_sync
 from odradek.core.coordinator.host import ShardHost
 from odradek.core.features.groups.classic.group import Group
-from odradek.core.features.groups.ledger.ledger import GroupLedger
+from odradek.core.features.groups.stored.stored_groups import StoredGroups
 from odradek.core.log.partition.log import Log
 from odradek.core.log.producers.producers import Producers
 from odradek.core.log.segments.epochs import Epochs
@@ -155,8 +155,8 @@ def load_drops_the_generations(monkeypatch):
 
     def forgetful(self, *arguments):
         is_loading = load(self, *arguments)
-        if isinstance(getattr(self.shard, "ledger", None), GroupLedger) and not is_loading:
-            self.shard.ledger.metadata.clear()
+        if isinstance(getattr(self.shard, "stored_groups", None), StoredGroups) and not is_loading:
+            self.shard.stored_groups.metadata.clear()
         return is_loading
 
     monkeypatch.setattr(ShardHost, "_load", forgetful)

@@ -1,7 +1,7 @@
 """This module holds one classic group in memory: its members, their parked requests, and the current generation.
 
-Nothing here is durable: what must survive a fail-over is in the ledger, where only a record puts it.  Timers, records
-and responses are the job of `joining`, `syncing` and `rebalance`.
+Nothing here is durable: what must survive a fail-over is in the stored state, where only a record puts it.  Timers,
+records and responses are the job of `joining`, `syncing` and `rebalance`.
 
 Invariant: a generation has at most one protocol and one leader.  An instance id (KIP-345) belongs to at most one
 member.  `supporters`, `joining` and `weight` always agree with the members.
@@ -13,9 +13,9 @@ from odradek.core.features.groups.classic.states import MAY_BECOME, GroupState
 from odradek.core.features.groups.context.classic_requests import Client, ParkedRequest, Protocols
 from odradek.core.features.groups.context.kinds import CLASSIC
 from odradek.core.features.groups.history.events import GroupHistory
-from odradek.core.features.groups.ledger.memory_budget import MEMBER_OVERHEAD
-from odradek.core.features.groups.ledger.schema import GroupMetadataValue
-from odradek.core.features.groups.ledger.subscription import CONSUMER, subscribed_topics
+from odradek.core.features.groups.stored.memory_budget import MEMBER_OVERHEAD
+from odradek.core.features.groups.stored.schema import GroupMetadataValue
+from odradek.core.features.groups.stored.subscription import CONSUMER, subscribed_topics
 from odradek.core.types import Instant, WallMs
 
 

@@ -30,9 +30,9 @@ from odradek.core.features.groups.classic.states import GroupState
 from odradek.core.features.groups.context.classic_requests import Join, Protocols
 from odradek.core.features.groups.context.shard_context import PENDING, SESSION, ShardContext, Timer
 from odradek.core.features.groups.history import events
-from odradek.core.features.groups.ledger.memory_budget import empty_weight
-from odradek.core.features.groups.ledger.schema import GroupKey, group_change
-from odradek.core.features.groups.ledger.subscription import CONSUMER, subscribed_topics
+from odradek.core.features.groups.stored.memory_budget import empty_weight
+from odradek.core.features.groups.stored.schema import GroupKey, group_change
+from odradek.core.features.groups.stored.subscription import CONSUMER, subscribed_topics
 from odradek.core.wire.membership import JoinGroupRequest
 
 KNOWN_ID_SINCE = 4

@@ -4,8 +4,8 @@ Invariant: at most one JoinGroup and one SyncGroup of a member are parked at any
 """
 
 from odradek.core.features.groups.context.classic_requests import Client, ParkedRequest, Protocols
-from odradek.core.features.groups.ledger.memory_budget import MEMBER_OVERHEAD
-from odradek.core.features.groups.ledger.schema import MemberMetadata
+from odradek.core.features.groups.stored.memory_budget import MEMBER_OVERHEAD
+from odradek.core.features.groups.stored.schema import MemberMetadata
 from odradek.core.wire.membership import JoinGroupRequest
 
 

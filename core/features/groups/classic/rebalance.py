@@ -18,8 +18,8 @@ from odradek.core.features.groups.classic.states import REBALANCES, GroupState
 from odradek.core.features.groups.context.shard_context import PENDING, REJOIN, SESSION, SYNC, ShardContext, Timer
 from odradek.core.features.groups.history import events
 from odradek.core.features.groups.history.member_notes import member_event
-from odradek.core.features.groups.ledger.schema import GroupKey, group_change
-from odradek.core.features.groups.ledger.subscription import CONSUMER, assigned_partitions, owned_partitions
+from odradek.core.features.groups.stored.schema import GroupKey, group_change
+from odradek.core.features.groups.stored.subscription import CONSUMER, assigned_partitions, owned_partitions
 from odradek.core.types import MS
 
 NEW_MEMBER_JOIN_MS: Final = 300_000

@@ -11,15 +11,15 @@ from odradek.core.features.groups.classic.states import GroupState
 from odradek.core.features.groups.context.classic_requests import ClassicRequest, Join, ParkedRequest
 from odradek.core.features.groups.context.kinds import GroupRules
 from odradek.core.features.groups.context.shard_context import PENDING, REJOIN, SESSION, SYNC, ShardContext, Timer
-from odradek.core.features.groups.ledger.schema import GroupKey
-from odradek.core.features.groups.ledger.uncommitted import Undo
+from odradek.core.features.groups.stored.schema import GroupKey
+from odradek.core.features.groups.stored.uncommitted import Undo
 from odradek.core.wire.commits import OffsetCommitRequest, OffsetFetchRequestGroup
 from odradek.core.wire.membership import HeartbeatRequest, SyncGroupRequest
 
 
 def blank(ctx: ShardContext, group_id: str) -> Group:
     """Create a group without members."""
-    return Group(group_id, ctx.now.wall, ctx.limits.group_history, ctx.ledger.memory_budget)
+    return Group(group_id, ctx.now.wall, ctx.limits.group_history, ctx.stored_groups.memory_budget)
 
 
 class ClassicRules(GroupRules[Group]):
@@ -35,7 +35,7 @@ class ClassicRules(GroupRules[Group]):
         The group rebalances if it has too many members.  It also rebalances if it has no leader, which means that its
         generation was converted from another type of group.
         """
-        stored = ctx.ledger.metadata.get(group.id)
+        stored = ctx.stored_groups.metadata.get(group.id)
         if stored is None:
             return
         group.restore(stored, ctx.now.wall)

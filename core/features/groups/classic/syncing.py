@@ -24,7 +24,7 @@ from odradek.core.features.groups.classic.states import GroupState
 from odradek.core.features.groups.context.classic_requests import ParkedRequest
 from odradek.core.features.groups.context.shard_context import SYNC, ShardContext, Timer
 from odradek.core.features.groups.history import events
-from odradek.core.features.groups.ledger.schema import GroupKey, group_change
+from odradek.core.features.groups.stored.schema import GroupKey, group_change
 from odradek.core.wire.membership import (
     HeartbeatRequest,
     HeartbeatResponse,
@@ -72,7 +72,7 @@ def sync(ctx: ShardContext, group: Group, request: SyncGroupRequest, waiting: Pa
 
 
 def _check_assignments(ctx: ShardContext, group: Group, request: SyncGroupRequest) -> None:
-    stored = ctx.ledger.weights.get(group.id, 0)
+    stored = ctx.stored_groups.weights.get(group.id, 0)
     extra_bytes = sum([len(assigned.assignment) for assigned in request.assignments]) - stored
     if extra_bytes > 0 and not group.memory_budget.has(extra_bytes):
         raise ctx.memory_exceeded(ErrorCode.MESSAGE_TOO_LARGE, extra_bytes)
@@ -113,7 +113,7 @@ def _assign(ctx: ShardContext, group: Group, request: SyncGroupRequest) -> None:
     group.move(GroupState.STABLE, ctx.now.wall)
     assignments = {assignee.id: assignee.assignment for assignee in group.members.values()}
     ctx.label(group.id, "Assign", group.leader, group.generation, assignments)
-    stored = ctx.ledger.metadata.get(group.id)
+    stored = ctx.stored_groups.metadata.get(group.id)
     before = (
         {stored_member.member_id: bytes(stored_member.assignment) for stored_member in stored.members}
         if stored is not None

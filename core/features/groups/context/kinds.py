@@ -14,13 +14,13 @@ from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar
 
 from odradek.core.coordinator.out import Budget
 from odradek.core.features.groups.history.events import GroupHistory
-from odradek.core.features.groups.ledger.state_records import RecordKey
+from odradek.core.features.groups.stored.state_records import RecordKey
 from odradek.core.types import WallMs
 
 if TYPE_CHECKING:
     from odradek.core.features.groups.context.classic_requests import ClassicRequest
     from odradek.core.features.groups.context.shard_context import ShardContext, Timer
-    from odradek.core.features.groups.ledger.uncommitted import Undo
+    from odradek.core.features.groups.stored.uncommitted import Undo
     from odradek.core.wire.commits import OffsetCommitRequest, OffsetFetchRequestGroup
 
 CLASSIC: Final = "classic"
@@ -38,7 +38,7 @@ class AnyGroup(Protocol):
     history: GroupHistory
     weight: int
     """The bytes that the group in memory has charged to the node's memory budget. The shard's copy of its stored
-    records (the ledger) is charged separately."""
+    records (`StoredGroups`) is charged separately."""
 
     @property
     def members(self) -> Sized:
@@ -71,7 +71,7 @@ class AnyGroup(Protocol):
 
 
 class RecordGroup(AnyGroup, Protocol):
-    """A group whose durable state is stored as rows: one keyed record for each part of the group (see `state_records`,
+    """A group whose durable state is stored as one keyed record for each part of the group (see `state_records`,
     `drafts`)."""
 
     def apply(self, key: RecordKey, value: Any) -> None:
@@ -100,8 +100,8 @@ class GroupRules(ABC, Generic[GroupOfType]):
 
     @abstractmethod
     def refused(self, ctx: ShardContext, group: GroupOfType, undo: Undo) -> None:
-        """Repair the group after the log has rejected a batch. The ledger and the group's records are already restored
-        to their earlier values."""
+        """Repair the group after the log has rejected a batch. The stored state and the group in memory are already
+        restored to their earlier values."""
 
     @abstractmethod
     def retire(self, ctx: ShardContext, group: GroupOfType, resigning: bool) -> None:

@@ -2,14 +2,14 @@
 
 Through it the rules read the time, the settings and the cluster, set timers, report events, and write records.
 
-Invariant: a record is both applied to the ledger and added to the batch to append, or neither.
+Invariant: a record is both applied to the stored state and added to the batch to append, or neither.
 """
 
 from random import Random
 from typing import Any, Final, NamedTuple
 
 from odradek.core.base.timers import Timers
-from odradek.core.coordinator.out import Record, ShardOut, Ticket
+from odradek.core.coordinator.out import ProducerIdAndEpoch, Record, ShardOut, Ticket
 from odradek.core.errors import BoundExceeded, ErrorCode
 from odradek.core.features.groups.context.cluster_view import ClusterView
 from odradek.core.features.groups.context.config import BATCH_BYTES_DEFAULT, GroupConfig
@@ -17,10 +17,10 @@ from odradek.core.features.groups.context.kinds import CLASSIC, AnyGroup
 from odradek.core.features.groups.context.output import GroupAction
 from odradek.core.features.groups.context.table import GroupTable
 from odradek.core.features.groups.history.events import MOVES, REBALANCE, STORED, GroupEvent
-from odradek.core.features.groups.ledger.ledger import GroupLedger, OffersKey
-from odradek.core.features.groups.ledger.schema import LedgerChange, OffsetCommitValue, OffsetKey
-from odradek.core.features.groups.ledger.state_records import RecordKey
-from odradek.core.features.groups.ledger.uncommitted import UncommittedChanges, Undo
+from odradek.core.features.groups.stored.schema import OffsetCommitValue, OffsetKey, StoredChange
+from odradek.core.features.groups.stored.state_records import RecordKey
+from odradek.core.features.groups.stored.stored_groups import PendingTxnKey, StoredGroups
+from odradek.core.features.groups.stored.uncommitted import UncommittedChanges, Undo
 from odradek.core.limits import Limits
 from odradek.core.types import MS, Now
 
@@ -60,11 +60,11 @@ class ShardContext:
         "cluster",
         "config",
         "labels",
-        "ledger",
         "limits",
         "now",
         "out",
         "rng",
+        "stored_groups",
         "table",
         "timers",
         "uncommitted",
@@ -75,7 +75,7 @@ class ShardContext:
         config: GroupConfig,
         limits: Limits,
         rng: Random,
-        ledger: GroupLedger,
+        stored_groups: StoredGroups,
         uncommitted: UncommittedChanges,
         timers: Timers,
         now: Now,
@@ -87,7 +87,7 @@ class ShardContext:
         self.config = config
         self.limits = limits
         self.rng = rng
-        self.ledger = ledger
+        self.stored_groups = stored_groups
         self.uncommitted = uncommitted
         self.timers = timers
         self.now = now
@@ -130,7 +130,7 @@ class ShardContext:
 
     def memory_exceeded(self, code: ErrorCode, extra_bytes: int) -> BoundExceeded:
         """Return the refusal of a change that needs more memory than its group, or all groups together, may have."""
-        if self.ledger.memory_budget.has(extra_bytes):
+        if self.stored_groups.memory_budget.has(extra_bytes):
             return BoundExceeded(code, f"A group may take {self.limits.group_bytes_max} bytes.", "limits.group.bytes")
         bound = f"The groups of a broker may take {self.limits.group_bytes_total} bytes."
         return BoundExceeded(code, bound, "limits.groups.bytes")
@@ -140,54 +140,57 @@ class ShardContext:
         bound = f"{subject} is too large for a batch of {self.config.batch_bytes_max} bytes."
         return BoundExceeded(code, bound, "max.message.bytes of __consumer_offsets")
 
-    def fits(self, changes: list[LedgerChange]) -> bool:
+    def fits(self, changes: list[StoredChange]) -> bool:
         """Whether the changes fit in one batch."""
         return BATCH_OVERHEAD + sum([record_bytes(change.record) for change in changes]) <= self.config.batch_bytes_max
 
     def write(
         self,
-        changes: list[LedgerChange],
+        changes: list[StoredChange],
         replies: list[tuple[Ticket, Any]] | None = None,
-        producer: tuple[int, int] | None = None,
+        producer: ProducerIdAndEpoch | None = None,
     ) -> None:
         """Apply the changes and append them as one batch; the replies wait until it is committed.  With a `producer`
-        (id and epoch) they are offsets in its transaction."""
+        they are offsets in its transaction."""
         # The tombstone or the empty generation of a group with a long id may not fit, and cannot be rejected.
         assert len(changes) == 1 or self.fits(changes)
-        ledger = self.ledger
+        stored_groups = self.stored_groups
         undo: list[tuple[Any, Any]] = []
-        for name, value, _ in changes:
-            if (producer is not None or name.group in ledger.pending) and isinstance(name, OffsetKey):
-                undo.append((OffersKey(name.group, name), ledger.offers(name)))
+        for key, value, _ in changes:
+            if (producer is not None or key.group in stored_groups.pending) and isinstance(key, OffsetKey):
+                undo.append((PendingTxnKey(key.group, key), stored_groups.pending_txn_offsets(key)))
                 if producer is not None:
                     assert isinstance(value, OffsetCommitValue)
-                    ledger.offer(name, value, producer[0])
+                    stored_groups.add_pending_txn_offset(key, value, producer.id)
                     continue
-            undo.append((name, ledger.held(name)))
-            ledger.put(name, value)
+            undo.append((key, stored_groups.value_of(key)))
+            stored_groups.put(key, value)
         records = tuple([change.record for change in changes])
         self.out.append(records, self.now.wall, tuple(replies or ()), self._replaced(tuple(undo)), producer)
 
     def end_txn(self, producer_id: int, commit: bool) -> list[OffsetKey]:
         """Apply a transaction marker that the node has appended.  Returns the keys of the offsets that it commits or
         aborts."""
-        ledger = self.ledger
+        stored_groups = self.stored_groups
         undo: list[tuple[Any, Any]] = []
-        for name in ledger.by_producer.get(producer_id, ()):
-            undo += [(OffersKey(name.group, name), ledger.offers(name)), (name, ledger.held(name))]
+        for key in stored_groups.by_producer.get(producer_id, ()):
+            undo += [
+                (PendingTxnKey(key.group, key), stored_groups.pending_txn_offsets(key)),
+                (key, stored_groups.value_of(key)),
+            ]
         if undo:
             self._replaced(tuple(undo))
-        return ledger.end_txn(producer_id, commit)
+        return stored_groups.end_txn(producer_id, commit)
 
     def _replaced(self, undo: Undo) -> Undo:
         self.uncommitted.add(undo)
         self.out.steps.append(undo)
         return undo
 
-    def write_split(self, changes: list[LedgerChange], replies: list[tuple[Ticket, Any]] | None = None) -> None:
+    def write_split(self, changes: list[StoredChange], replies: list[tuple[Ticket, Any]] | None = None) -> None:
         """Apply and append changes that need not be atomic, in as many batches as they need. The replies wait until the
         last batch is committed."""
-        batch: list[LedgerChange] = []
+        batch: list[StoredChange] = []
         size = BATCH_OVERHEAD
         for change in changes:
             self._label_change(change)
@@ -204,12 +207,12 @@ class ShardContext:
             for ticket, body in replies or ():
                 self.out.reply(ticket, body, after_commit=True, current=True)
 
-    def _label_change(self, change: LedgerChange) -> None:
-        name = change.name
-        if isinstance(name, OffsetKey):
-            self.label(name.group, "Expire", (name.topic, name.partition))
+    def _label_change(self, change: StoredChange) -> None:
+        key = change.key
+        if isinstance(key, OffsetKey):
+            self.label(key.group, "Expire", (key.topic, key.partition))
         else:
-            self.label(name.group, "Row" if isinstance(name, RecordKey) else "ExpireGroup")
+            self.label(key.group, "Row" if isinstance(key, RecordKey) else "ExpireGroup")
 
 
 def record_bytes(record: Record) -> int:

@@ -12,7 +12,7 @@ from odradek.core.errors import BoundExceeded, ErrorCode
 from odradek.core.features.groups.context.kinds import AnyGroup, GroupRules
 from odradek.core.features.groups.history import events
 from odradek.core.features.groups.history.histories import ShardHistories
-from odradek.core.features.groups.ledger.memory_budget import GroupMemory, empty_weight
+from odradek.core.features.groups.stored.memory_budget import GroupMemory, empty_weight
 
 if TYPE_CHECKING:
     from odradek.core.features.groups.context.shard_context import ShardContext
@@ -58,9 +58,9 @@ class GroupTable:
         self._release_memory(self.groups.pop(group.id))
 
     def drop_if_unused(self, ctx: ShardContext, group_id: str) -> None:
-        """Remove a group if it has no members, expects none, and has nothing in the ledger."""
+        """Remove a group if it has no members, expects none, and has no stored record."""
         group = self.groups.get(group_id)
-        if group is not None and group.is_idle and not ctx.ledger.knows(group_id):
+        if group is not None and group.is_idle and not ctx.stored_groups.has_group(group_id):
             self.remove(ctx, group)
 
     def resign(self, ctx: ShardContext) -> dict[str, AnyGroup]:

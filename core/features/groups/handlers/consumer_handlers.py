@@ -22,10 +22,10 @@ from odradek.core.features.groups.handlers.protocol_handlers import (
     drops_delayed,
 )
 from odradek.core.features.groups.handlers.shard_calls import ShardCall, client_of, run_in_shard
-from odradek.core.features.groups.ledger.subscription import CONSUMER
 from odradek.core.features.groups.modern.consumer import describe as viewing
 from odradek.core.features.groups.modern.consumer import heartbeats, members
 from odradek.core.features.groups.shard.shard import Shard
+from odradek.core.features.groups.stored.subscription import CONSUMER
 from odradek.core.kernel.broker import Broker
 from odradek.core.types import Now
 from odradek.core.wire.consumer_groups import (

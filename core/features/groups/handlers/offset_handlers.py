@@ -262,8 +262,10 @@ def pending_producers(broker: Broker, call: Call) -> dict[tuple[Shard, int], Non
     for group_id in {group.group_id: None for group in body.groups} or (body.group_id,):
         with suppress(Refused):
             host = GROUPS.of(broker).host_of(group_id)
-            for offers in () if host.leader.under_min_isr else host.shard.ledger.pending_of(group_id).values():
-                producers.update({(host.shard, producer_id): None for producer_id, _ in offers})
+            if host.leader.under_min_isr:
+                continue
+            for txn_offsets in host.shard.stored_groups.pending_of(group_id).values():
+                producers.update({(host.shard, producer_id): None for producer_id, _ in txn_offsets})
     return producers
 
 

@@ -21,12 +21,12 @@ from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused, received_code
 from odradek.core.features.groups.context.shard_context import ShardContext
 from odradek.core.features.groups.key import GROUPS
-from odradek.core.features.groups.ledger.consumer_schema import by_topic
 from odradek.core.features.groups.modern import epochs
 from odradek.core.features.groups.modern.drafts import Draft
 from odradek.core.features.groups.modern.share import heartbeats, targets
 from odradek.core.features.groups.modern.share.group import SHARE, ShareGroup
 from odradek.core.features.groups.modern.share.members import MEMBERSHIP
+from odradek.core.features.groups.stored.consumer_schema import by_topic
 from odradek.core.types import NO_OFFSET, Now, Offset, TopicId, TopicPartition
 from odradek.core.wire import share_state as wire
 from odradek.core.wire.membership import HeartbeatResponse

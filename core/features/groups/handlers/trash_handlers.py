@@ -14,8 +14,8 @@ from odradek.core.base.work import Sweep
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.key import GROUPS
-from odradek.core.features.groups.ledger.offset_deletion import trash_name
 from odradek.core.features.groups.shard.shard import Shard
+from odradek.core.features.groups.stored.offset_deletion import trash_name
 from odradek.core.kernel.broker import Broker
 from odradek.core.types import Now
 from odradek.core.wire.trash import GROUPS_MAX, DescribeTrashRequest, DescribeTrashResponse
@@ -73,9 +73,9 @@ class ReaderSearch:
 
 def _has_offsets(shard: Shard, group_id: str, topics: list[str]) -> bool:
     if group_id in shard.misplaced.groups:
-        homes = shard.misplaced.homes(group_id, shard.ledger.group_offsets(group_id))
+        homes = shard.misplaced.homes(group_id, shard.stored_groups.group_offsets(group_id))
         return any(home in topics for home in homes.values())
-    return any(group_id in shard.ledger.by_topic.get(topic, ()) for topic in topics)
+    return any(group_id in shard.stored_groups.by_topic.get(topic, ()) for topic in topics)
 
 
 def describe_readers(broker: Broker, call: Call, now: Now, out: Out) -> None:

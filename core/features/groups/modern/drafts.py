@@ -1,9 +1,9 @@
 """A draft collects the changes that one request or timer makes to a consumer, share or streams group.
 
-Such a group is stored as *rows*: one keyed record for each part of it, such as one member's assignment (see
-`state_records`). The ledger is the shard's copy of the latest value of each record.
+Such a group is stored as one keyed record for each part of it, such as one member's assignment (see
+`state_records`). `StoredGroups` is the shard's copy of the latest value of each record.
 
-Invariant: after `write` or `discard`, the group in memory matches the rows in the ledger.
+Invariant: after `write` or `discard`, the group in memory matches its records in `StoredGroups`.
 """
 
 from typing import Any
@@ -13,8 +13,8 @@ from odradek.core.coordinator.out import Ticket
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.context.kinds import RecordGroup
 from odradek.core.features.groups.context.shard_context import ShardContext
-from odradek.core.features.groups.ledger.schema import LedgerChange, record_change
-from odradek.core.features.groups.ledger.state_records import (
+from odradek.core.features.groups.stored.schema import StoredChange, record_change
+from odradek.core.features.groups.stored.state_records import (
     RecordKey,
     decode_record_value,
     encode_record_value,
@@ -25,7 +25,7 @@ from odradek.core.features.groups.ledger.state_records import (
 class Draft:
     """A set of changes to one group that are not written yet.
 
-    Each record is applied to the group at once, so that the next decision sees it. The ledger and the log get the
+    Each record is applied to the group at once, so that the next decision sees it. `StoredGroups` and the log get the
     records only in `write`.
     """
 
@@ -34,10 +34,10 @@ class Draft:
     def __init__(self, ctx: ShardContext, group: RecordGroup) -> None:
         self.ctx = ctx
         self.group = group
-        self.first: list[LedgerChange] = []
+        self.first: list[StoredChange] = []
         """Further records that are written before `changes`, in the same batch, such as the tombstones of a group that
         this one replaces."""
-        self.changes: dict[RecordKey, LedgerChange] = {}
+        self.changes: dict[RecordKey, StoredChange] = {}
         """The unwritten changes: the latest one for each record whose value now differs from the stored value."""
         self.events: list[tuple[str, dict[str, Any]]] = []
         """The events of these changes, each with its fields.  A draft that is discarded reports none of them."""
@@ -64,7 +64,7 @@ class Draft:
         self.group.apply(key, value)
         self.changes.pop(key, None)
         data = None if value is None else encode_record_value(value)
-        if data != self.ctx.ledger.held(key):
+        if data != self.ctx.stored_groups.value_of(key):
             self.changes[key] = record_change(key, data)
 
     @property
@@ -74,7 +74,7 @@ class Draft:
 
     def extra_bytes(self) -> int:
         """Return the memory that the changes add to the group."""
-        held = self.ctx.ledger.records_of(self.group.id)
+        held = self.ctx.stored_groups.records_of(self.group.id)
         return sum(
             [
                 record_weight(key, change.record[1]) - record_weight(key, held.get(key))
@@ -84,10 +84,10 @@ class Draft:
 
     def fits_budget(self) -> bool:
         """Return whether the changes fit within the memory limits of the group and of the node."""
-        ledger = self.ctx.ledger
+        stored_groups = self.ctx.stored_groups
         more = self.extra_bytes()
-        within = ledger.record_weights.get(self.group.id, 0) + more <= self.ctx.limits.group_bytes_max
-        return more <= 0 or (within and ledger.memory_budget.has(more))
+        within = stored_groups.record_weights.get(self.group.id, 0) + more <= self.ctx.limits.group_bytes_max
+        return more <= 0 or (within and stored_groups.memory_budget.has(more))
 
     def write(self, replies: list[tuple[Ticket, Any]] | None = None) -> None:
         """Append the changes in the order in which they were made, in several batches if necessary. The replies wait
@@ -118,7 +118,7 @@ class Draft:
 
     def discard(self) -> None:
         """Undo the unwritten changes in the group in memory, by restoring the stored value of each changed record."""
-        stored_records = self.ctx.ledger.records_of(self.group.id)
+        stored_records = self.ctx.stored_groups.records_of(self.group.id)
         for key in reversed(self.changes):
             apply_record(self.group, key, stored_records.get(key))
         self.first, self.changes = [], {}
@@ -127,8 +127,8 @@ class Draft:
 
 
 def apply_record(group: RecordGroup, key: RecordKey, data: bytes | None) -> bool:
-    """Decode a record from the bytes that the ledger keeps, and apply it to a group. Returns False if the bytes cannot
-    be decoded; the record then counts as missing."""
+    """Decode a record from the bytes that `StoredGroups` keeps, and apply it to a group. Returns False if the bytes
+    cannot be decoded; the record then counts as missing."""
     value = None if data is None else decode_record_value(key.kind, data)
     group.apply(key, value)
     return data is None or value is not None

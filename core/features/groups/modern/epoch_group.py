@@ -14,7 +14,7 @@ from typing import Any, ClassVar, Final, Generic, NamedTuple, TypeVar
 
 from odradek.core.features.groups.context.settings import EpochSettings
 from odradek.core.features.groups.history.events import GroupHistory
-from odradek.core.features.groups.ledger.state_records import RecordKey
+from odradek.core.features.groups.stored.state_records import RecordKey
 from odradek.core.types import WallMs
 
 FIRST_EPOCH: Final = 1
@@ -43,11 +43,11 @@ class EpochMember(Generic[Metadata]):
     values of its fields are replaced, and never mutated.
     """
 
-    __slots__ = ("epoch", "id", "metadata", "previous_epoch", "revoking", "rows")
+    __slots__ = ("epoch", "id", "metadata", "previous_epoch", "record_kinds", "revoking")
 
     def __init__(self, member_id: str, metadata: Metadata) -> None:
         self.id = member_id
-        self.rows: dict[int, None] = {}
+        self.record_kinds: dict[int, None] = {}
         """Which of its three records the member has now, as an ordered set of numbers from `RecordKinds`.  The member
         is removed when the set becomes empty."""
         self.metadata = metadata
@@ -140,10 +140,10 @@ class EpochGroup(ABC, Generic[Member]):
         else:
             self._apply_assignment(member, value)
         if value is not None:
-            member.rows[key.kind] = None
+            member.record_kinds[key.kind] = None
             return
-        member.rows.pop(key.kind, None)
-        if not member.rows:
+        member.record_kinds.pop(key.kind, None)
+        if not member.record_kinds:
             del self.members[member.id]
 
     def _apply_epoch(self, value: Any) -> None:

@@ -11,11 +11,11 @@ from odradek.core.features.groups.context.classic_requests import ClassicRequest
 from odradek.core.features.groups.context.kinds import GroupRules
 from odradek.core.features.groups.context.shard_context import SESSION, ShardContext, Timer
 from odradek.core.features.groups.history import events
-from odradek.core.features.groups.ledger.state_records import RecordKey
-from odradek.core.features.groups.ledger.uncommitted import Undo
 from odradek.core.features.groups.modern import epochs
 from odradek.core.features.groups.modern.drafts import Draft
 from odradek.core.features.groups.modern.membership import Group, Membership
+from odradek.core.features.groups.stored.state_records import RecordKey
+from odradek.core.features.groups.stored.uncommitted import Undo
 from odradek.core.wire.commits import OffsetFetchRequestGroup
 
 

@@ -17,9 +17,9 @@ from odradek.core.features.groups.context.kinds import AnyGroup
 from odradek.core.features.groups.context.settings import EpochSettings
 from odradek.core.features.groups.context.shard_context import SESSION, ShardContext, Timer
 from odradek.core.features.groups.history import events
-from odradek.core.features.groups.ledger.state_records import new_record_value
 from odradek.core.features.groups.modern.drafts import Draft
 from odradek.core.features.groups.modern.epoch_group import AnyEpochGroup, EpochGroup, EpochMember, Member
+from odradek.core.features.groups.stored.state_records import new_record_value
 from odradek.core.types import WallMs
 from odradek.core.wire.commits import OffsetCommitRequest, OffsetFetchRequestGroup
 
@@ -131,7 +131,7 @@ def check_budget(draft: Draft, group: AnyGroup) -> None:
     """Raise `Refused` if the memory budget for groups does not allow the unwritten records in `draft`, which add or
     change a member."""
     if not draft.fits_budget():
-        draft.ctx.report(group, "member would make groups too large", total=draft.ctx.ledger.memory_budget.used)
+        draft.ctx.report(group, "member would make groups too large", total=draft.ctx.stored_groups.memory_budget.used)
         raise draft.ctx.memory_exceeded(ErrorCode.GROUP_MAX_SIZE_REACHED, draft.extra_bytes())
 
 
@@ -190,7 +190,7 @@ def delay_ms(ctx: ShardContext, group: AnyEpochGroup) -> int:
 def target_fits_budget(draft: Draft, group: AnyGroup, more_bytes: int, partitions: int) -> bool:
     """Return whether the node's memory budget for groups has `more_bytes` left for the next target assignment. If not,
     report a warning event, unless the group's history of events already has one."""
-    budget = draft.ctx.ledger.memory_budget
+    budget = draft.ctx.stored_groups.memory_budget
     if more_bytes <= 0 or budget.has(more_bytes):
         return True
     if all(event.text != OVER_BUDGET for event in group.history):

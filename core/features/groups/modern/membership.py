@@ -24,10 +24,10 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.context.shard_context import ShardContext
 from odradek.core.features.groups.history import events
 from odradek.core.features.groups.history.member_notes import member_event
-from odradek.core.features.groups.ledger.state_records import RecordKey
 from odradek.core.features.groups.modern import epochs
 from odradek.core.features.groups.modern.drafts import Draft
 from odradek.core.features.groups.modern.epoch_group import AnyEpochGroup, Member, Metadata
+from odradek.core.features.groups.stored.state_records import RecordKey
 
 Group = TypeVar("Group", bound=AnyEpochGroup)
 

@@ -6,14 +6,14 @@ with generation -1.
 Invariant: a commit by a member of a past generation, or by a fenced member, is rejected.
 """
 
-from odradek.core.coordinator.out import Ticket
+from odradek.core.coordinator.out import ProducerIdAndEpoch, Ticket
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
 from odradek.core.features.groups.context.kinds import CLASSIC, AnyGroup
 from odradek.core.features.groups.context.shard_context import ShardContext
-from odradek.core.features.groups.ledger.ledger import GroupOffsets, TopicAndPartition, weight_of
-from odradek.core.features.groups.ledger.memory_budget import empty_weight
-from odradek.core.features.groups.ledger.schema import LedgerChange, OffsetCommitValue, OffsetKey, offset_change
-from odradek.core.features.groups.ledger.subscription import CONSUMER
+from odradek.core.features.groups.stored.memory_budget import empty_weight
+from odradek.core.features.groups.stored.schema import OffsetCommitValue, OffsetKey, StoredChange, offset_change
+from odradek.core.features.groups.stored.stored_groups import GroupOffsets, TopicAndPartition, weight_of
+from odradek.core.features.groups.stored.subscription import CONSUMER
 from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_TIMESTAMP, TopicId
 from odradek.core.wire.commits import (
     OffsetCommitRequest,
@@ -76,11 +76,11 @@ def commit(
     group: AnyGroup,
     request: OffsetCommitRequest,
     ticket: Ticket,
-    producer: tuple[int, int] | None = None,
+    producer: ProducerIdAndEpoch | None = None,
 ) -> None:
     """Commit offsets, or write them into the transaction of `producer`. Each partition gets its own error code, and the
     accepted offsets are appended as one batch. The caller must already have validated the member. Raises `Refused`."""
-    changes: list[LedgerChange] = []
+    changes: list[StoredChange] = []
     growth = Growth(0 if group.weight else empty_weight(group.id), producer is None)
     topics = []
     for topic in request.topics:
@@ -100,7 +100,7 @@ def commit(
         if producer is None:
             ctx.label(group.id, "CommitOffset", *witnesses)
         else:
-            ctx.label(group.id, "TxnCommit", *witnesses, producer[0])
+            ctx.label(group.id, "TxnCommit", *witnesses, producer.id)
         ctx.write(changes, [(ticket, body)], producer)
     else:
         ctx.report(group, "offset commit too large", partitions=len(changes))
@@ -119,7 +119,7 @@ def _commit_partition(
     topic: str,
     topic_id: TopicId,
     part: OffsetCommitRequestPartition,
-    changes: list[LedgerChange],
+    changes: list[StoredChange],
     growth: Growth,
 ) -> ErrorCode:
     """Validate the commit for one partition and, if it is accepted, add its change to `changes`. Returns the
@@ -128,7 +128,7 @@ def _commit_partition(
     if metadata and _is_too_long(metadata, ctx.config.offset_metadata_max_bytes):
         bound = f"The metadata of an offset has at most {ctx.config.offset_metadata_max_bytes} characters."
         return growth.refuse(BoundExceeded(ErrorCode.OFFSET_METADATA_TOO_LARGE, bound, "offset.metadata.max.bytes"))
-    committed = ctx.ledger.offsets_of(request.group_id)
+    committed = ctx.stored_groups.offsets_of(request.group_id)
     topic_partition = (topic, part.partition_index)
     is_fresh = topic_partition not in committed and topic_partition not in growth.fresh
     if is_fresh and len(committed) + len(growth.fresh) >= ctx.limits.offsets_per_group:
@@ -149,10 +149,11 @@ def _commit_partition(
     extra_bytes = weight_of(key, value) - weight_of(key, committed.get(topic_partition) if growth.replaces else None)
     if extra_bytes > 0:
         # A partition that is named twice counts twice here: the sum may be too high, never too low.
-        used = ctx.ledger.weights.get(request.group_id, 0) - ctx.ledger.record_weights.get(request.group_id, 0)
+        stored = ctx.stored_groups
+        used = stored.weights.get(request.group_id, 0) - stored.record_weights.get(request.group_id, 0)
         if used + growth.bytes + extra_bytes > ctx.limits.group_bytes_max:
             return growth.refuse(ctx.memory_exceeded(ErrorCode.OFFSET_METADATA_TOO_LARGE, 0))
-        if not ctx.ledger.memory_budget.has(growth.bytes + extra_bytes):
+        if not stored.memory_budget.has(growth.bytes + extra_bytes):
             return growth.refuse(ctx.memory_exceeded(ErrorCode.INVALID_COMMIT_OFFSET_SIZE, growth.bytes + extra_bytes))
         growth.bytes += extra_bytes
     if is_fresh:
@@ -191,7 +192,7 @@ def fetch(offsets: GroupOffsets, request: OffsetFetchRequestGroup, stable: bool 
     A partition without a committed offset, and every partition of an unknown group, has offset -1 and no error.  With
     `stable`, a partition for which an open transaction has an offset gets UNSTABLE_OFFSET_COMMIT (KIP-447).
     """
-    committed = offsets.held
+    committed = offsets.committed
     unstable = offsets.pending if stable else {}
     topics = []
     if request.topics is None:
@@ -303,8 +304,8 @@ def delete(ctx: ShardContext, group: AnyGroup, request: OffsetDeleteRequest, tic
 
     topics_read = group.topics()
     subscribed = None if topics_read is None else frozenset(topics_read)
-    committed, pending = ctx.ledger.group_offsets(group.id)
-    changes: list[LedgerChange] = []
+    committed, pending = ctx.stored_groups.group_offsets(group.id)
+    changes: list[StoredChange] = []
     topics = []
     for topic in request.topics:
         is_subscribed = topic.name in subscribed if subscribed is not None else not group.is_empty

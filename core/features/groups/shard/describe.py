@@ -12,9 +12,9 @@ from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.states import GroupState
 from odradek.core.features.groups.context.kinds import AnyGroup
 from odradek.core.features.groups.context.shard_context import ShardContext
-from odradek.core.features.groups.ledger.state_records import RECORD_KINDS
 from odradek.core.features.groups.modern.drafts import apply_record
 from odradek.core.features.groups.shard.rules import rules_of
+from odradek.core.features.groups.stored.state_records import RECORD_KINDS
 from odradek.core.wire.groups import (
     DescribedGroup,
     DescribedGroupMember,
@@ -105,7 +105,7 @@ def committed(ctx: ShardContext, group_id: str) -> tuple[AnyGroup, Enum] | None:
     """Return a group and its state as the committed records give them; None if it does not exist there. The members of
     a group that is still classic are the current ones."""
     group = ctx.table.groups.get(group_id)
-    records = ctx.uncommitted.records(ctx.ledger, group_id)
+    records = ctx.uncommitted.records(ctx.stored_groups, group_id)
     if records:
         kind = RECORD_KINDS[next(iter(records)).kind].group_type
         earlier = rules_of(kind).blank(ctx, group_id)
@@ -113,17 +113,17 @@ def committed(ctx: ShardContext, group_id: str) -> tuple[AnyGroup, Enum] | None:
             if RECORD_KINDS[key.kind].group_type == kind:
                 apply_record(earlier, key, data)
         return earlier, earlier.state
-    if group_id not in ctx.uncommitted.by_group or (records is None and group_id in ctx.ledger.records):
+    if group_id not in ctx.uncommitted.by_group or (records is None and group_id in ctx.stored_groups.records):
         return None if group is None else (group, group.state)
     return _committed_classic(ctx, group_id, group if isinstance(group, Group) else None)
 
 
 def _committed_classic(ctx: ShardContext, group_id: str, group: Group | None) -> tuple[Group, GroupState] | None:
-    stored = ctx.uncommitted.generation(ctx.ledger, group_id)
+    stored = ctx.uncommitted.generation(ctx.stored_groups, group_id)
     if group is not None and (group.members or group.pending):
         unsynced = group.state is GroupState.STABLE and (stored is None or stored.generation != group.generation)
         return group, GroupState.COMPLETING if unsynced else group.state
-    if stored is None and not ctx.uncommitted.offsets(ctx.ledger, group_id).held:
+    if stored is None and not ctx.uncommitted.offsets(ctx.stored_groups, group_id).committed:
         return None
     if group is None:
         # The group was deleted or has changed its type.  This copy is not charged to the node's memory budget.

@@ -10,9 +10,9 @@ from odradek.core.base.client_notes import ClientEvent, NoteKind, OffsetChange
 from odradek.core.coordinator.out import Budget
 from odradek.core.features.groups.context.kinds import AnyGroup
 from odradek.core.features.groups.context.shard_context import ShardContext
-from odradek.core.features.groups.ledger.ledger import TopicAndPartition
-from odradek.core.features.groups.ledger.offset_deletion import TRASH_PREFIX
-from odradek.core.features.groups.ledger.schema import LedgerChange, OffsetCommitValue, OffsetKey, offset_change
+from odradek.core.features.groups.stored.offset_deletion import TRASH_PREFIX
+from odradek.core.features.groups.stored.schema import OffsetCommitValue, OffsetKey, StoredChange, offset_change
+from odradek.core.features.groups.stored.stored_groups import TopicAndPartition
 from odradek.core.types import NO_TIMESTAMP
 
 
@@ -33,14 +33,14 @@ class ExpiryRound:
         """Whether every offset was checked."""
         return not self._groups and not self._partitions
 
-    def take(self, ctx: ShardContext, groups: dict[str, AnyGroup], budget: Budget) -> list[LedgerChange]:
+    def take(self, ctx: ShardContext, groups: dict[str, AnyGroup], budget: Budget) -> list[StoredChange]:
         """Check offsets until the budget is spent, and return the tombstones of the expired ones. They must be written
         before the next call."""
         changes = []
         while budget.left > 0 and not self.complete:
             if not self._partitions:
                 self._group = self._groups.pop()
-                self._partitions = list(ctx.ledger.offsets_of(self._group))
+                self._partitions = list(ctx.stored_groups.offsets_of(self._group))
             partitions = self._partitions[-budget.left :]
             del self._partitions[-budget.left :]
             budget.spend(1 + len(partitions))
@@ -51,10 +51,10 @@ class ExpiryRound:
         return changes
 
 
-def _expired(ctx: ShardContext, group: AnyGroup, partitions: list[TopicAndPartition]) -> list[LedgerChange]:
+def _expired(ctx: ShardContext, group: AnyGroup, partitions: list[TopicAndPartition]) -> list[StoredChange]:
     """Return tombstones for the expired offsets among `partitions`. The group itself gets tombstones too if it has no
     offset, member or pending member id left."""
-    committed, pending = ctx.ledger.group_offsets(group.id)
+    committed, pending = ctx.stored_groups.group_offsets(group.id)
     changes = [
         offset_change(OffsetKey(group.id, *where), None)
         for where in _candidates(group, partitions)
@@ -63,13 +63,13 @@ def _expired(ctx: ShardContext, group: AnyGroup, partitions: list[TopicAndPartit
     log_dropped_offsets(ctx, changes, "offsets.retention.minutes has passed")
     _note_expired(ctx, group.id, changes)
     if len(changes) == len(committed) and group.is_idle and not pending:
-        return ctx.ledger.tombstones(group.id)
+        return ctx.stored_groups.tombstones(group.id)
     return changes
 
 
-def _note_expired(ctx: ShardContext, group_id: str, tombstones: list[LedgerChange]) -> None:
+def _note_expired(ctx: ShardContext, group_id: str, tombstones: list[StoredChange]) -> None:
     """Add the offsets that these tombstones will delete to the node's notes about clients."""
-    committed = ctx.ledger.offsets_of(group_id)
+    committed = ctx.stored_groups.offsets_of(group_id)
     by_topic: dict[str, list[OffsetChange]] = {}
     for key, _, _ in tombstones:
         assert isinstance(key, OffsetKey)
@@ -82,15 +82,15 @@ def _note_expired(ctx: ShardContext, group_id: str, tombstones: list[LedgerChang
     ]
 
 
-def log_dropped_offsets(ctx: ShardContext, tombstones: list[LedgerChange], why: str) -> None:
+def log_dropped_offsets(ctx: ShardContext, tombstones: list[StoredChange], why: str) -> None:
     """Log the committed offsets that these tombstones will delete, in one line for each group and topic, as
     `partition:offset`.  An operator can commit them again from that."""
     dropped: dict[tuple[str, str], list[str]] = {}
     for change in tombstones:
-        key = change.name
+        key = change.key
         if not isinstance(key, OffsetKey) or key.topic.startswith(TRASH_PREFIX):  # It was logged at the deletion.
             continue
-        if value := ctx.ledger.offsets_of(key.group).get((key.topic, key.partition)):
+        if value := ctx.stored_groups.offsets_of(key.group).get((key.topic, key.partition)):
             dropped.setdefault((key.group, key.topic), []).append(f"{key.partition}:{value.offset}")
     for (group_id, topic), offsets in dropped.items():
         ctx.out.note("committed offsets dropped", group=group_id[:255], topic=topic, offsets=",".join(offsets), why=why)

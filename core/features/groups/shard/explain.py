@@ -18,7 +18,7 @@ from odradek.core.features.groups.classic.states import GroupState
 from odradek.core.features.groups.context.kinds import AnyGroup
 from odradek.core.features.groups.history.events import GroupEvent, GroupHistory
 from odradek.core.features.groups.history.standstills import PARTITIONS_MAX
-from odradek.core.features.groups.ledger.ledger import Offers, TopicAndPartition
+from odradek.core.features.groups.stored.stored_groups import PendingTxnOffsets, TopicAndPartition
 from odradek.core.types import HISTORY_QUERY, WallMs
 from odradek.core.wire.group_history import DescribeGroupHistoryResponse
 from odradek.core.wire.groups import DescribedGroup, DescribedGroupMember
@@ -41,15 +41,15 @@ PendingOffset = tuple[str, int, int, int, str]
 
 
 def pending_offsets(
-    pending: Mapping[TopicAndPartition, Offers], txn_ids: Mapping[int, str], viewer: HistoryViewer
+    pending: Mapping[TopicAndPartition, PendingTxnOffsets], txn_ids: Mapping[int, str], viewer: HistoryViewer
 ) -> list[PendingOffset]:
     """Return the latest offset that an open transaction holds for each partition of a group, as the client may see it.
     A transactional id is listed only with the first of its offsets, because it may be long."""
     listed = []
     named: set[int] = set()
-    for (topic, partition), offers in islice(pending.items(), PARTITIONS_MAX):
+    for (topic, partition), txn_offsets in islice(pending.items(), PARTITIONS_MAX):
         if viewer.may_describe_topic(topic):
-            producer_id, value = offers[-1]
+            producer_id, value = txn_offsets[-1]
             txn_id = "" if producer_id in named else txn_ids.get(producer_id, "")
             txn_id = viewer.visible_transactional_id(txn_id) if len(txn_id) <= NAME_BYTES_MAX else ""
             named.add(producer_id)

@@ -1,15 +1,15 @@
 """A group shard is the group coordinator for one partition of `__consumer_offsets`.
 
-Its state has two parts. The *ledger* is what the records of the partition say (see `ledger`). The groups in memory are
-built from the ledger, and add sessions and parked requests. The shard itself handles offsets, expiry, deletion, listing
-and loading; it leaves membership to the rules of each type of group (see `kinds`). It does no I/O: its host appends the
-records and sends the responses (see `coordinator.host`).
+Its state has two parts. The *stored state* is what the records of the partition say (see `StoredGroups`). The groups in
+memory are built from the stored state, and add sessions and parked requests. The shard itself handles offsets, expiry,
+deletion, listing and loading; it leaves membership to the rules of each type of group (see `kinds`). It does no I/O:
+its host appends the records and sends the responses (see `coordinator.host`).
 
 The host calls `replayed` for the records of the partition, then `loaded`. Then the shard serves requests, until
 `resign` says that another node leads the partition.
 
-Invariant: only records change the ledger: a record appended in the same step (`ShardContext.write`), or one read from
-the log (`replayed`). A response that depends on the ledger is sent only after the records are committed.
+Invariant: only records change the stored state: a record appended in the same step (`ShardContext.write`), or one read
+from the log (`replayed`). A response that depends on the stored state is sent only after the records are committed.
 """
 
 from collections import Counter
@@ -24,7 +24,7 @@ import attrs
 
 from odradek.core.base.notes import GROUP_REMOVED
 from odradek.core.base.timers import Timers
-from odradek.core.coordinator.out import Budget, Record, ShardAppend, ShardOut, Ticket
+from odradek.core.coordinator.out import Budget, ProducerIdAndEpoch, Record, ShardAppend, ShardOut, Ticket
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.classic import joining, rebalance, responses, syncing
 from odradek.core.features.groups.classic import rules as classic
@@ -38,30 +38,30 @@ from odradek.core.features.groups.context.output import GroupAction, refuse
 from odradek.core.features.groups.context.shard_context import DELETE, ERASE, EXPIRY, ShardContext, Timer
 from odradek.core.features.groups.context.table import GroupTable
 from odradek.core.features.groups.history.events import GroupEvent
-from odradek.core.features.groups.ledger.ledger import GroupLedger, OffersKey, TopicAndPartition
-from odradek.core.features.groups.ledger.live_records import LedgerRestatement
-from odradek.core.features.groups.ledger.memory_budget import GroupMemory
-from odradek.core.features.groups.ledger.offset_deletion import (
-    TRASH_PREFIX,
-    MisplacedOffsets,
-    has_only_trash,
-    trash_name,
-)
-from odradek.core.features.groups.ledger.schema import (
-    ForeignKey,
-    Key,
-    LedgerChange,
-    OffsetCommitValue,
-    OffsetKey,
-    offset_change,
-)
-from odradek.core.features.groups.ledger.state_records import RECORD_KINDS, RecordKey
-from odradek.core.features.groups.ledger.uncommitted import UncommittedChanges, Undo
 from odradek.core.features.groups.modern.drafts import apply_record
 from odradek.core.features.groups.shard import commits, expiry
 from odradek.core.features.groups.shard import describe as viewing
 from odradek.core.features.groups.shard.explain import HistoryViewer, explained, pending_offsets
 from odradek.core.features.groups.shard.rules import rules_of
+from odradek.core.features.groups.stored.live_records import GroupRestatement
+from odradek.core.features.groups.stored.memory_budget import GroupMemory
+from odradek.core.features.groups.stored.offset_deletion import (
+    TRASH_PREFIX,
+    MisplacedOffsets,
+    has_only_trash,
+    trash_name,
+)
+from odradek.core.features.groups.stored.schema import (
+    ForeignKey,
+    Key,
+    OffsetCommitValue,
+    OffsetKey,
+    StoredChange,
+    offset_change,
+)
+from odradek.core.features.groups.stored.state_records import RECORD_KINDS, RecordKey
+from odradek.core.features.groups.stored.stored_groups import PendingTxnKey, StoredGroups, TopicAndPartition
+from odradek.core.features.groups.stored.uncommitted import UncommittedChanges, Undo
 from odradek.core.limits import Limits
 from odradek.core.log.producers.producer_txns import outcome_in
 from odradek.core.records.batch import Header
@@ -125,13 +125,13 @@ class Shard:
         "config",
         "deleting",
         "labels",
-        "ledger",
         "limits",
         "memory_budget",
         "misplaced",
         "partition",
         "rng",
         "serving",
+        "stored_groups",
         "table",
         "timers",
         "txn_ids",
@@ -156,7 +156,7 @@ class Shard:
         self.limits = limits
         self.rng = rng
         self.memory_budget = memory_budget
-        self.ledger = GroupLedger(limits.foreign_records_per_shard, memory_budget)
+        self.stored_groups = StoredGroups(limits.foreign_records_per_shard, memory_budget)
         self.table = GroupTable(limits.groups_per_shard, memory_budget, rules_of)
         self.cluster = cluster or ClusterView()
         self.timers = Timers()
@@ -172,7 +172,7 @@ class Shard:
         self.txn_ids: dict[int, str] = {}
         """The transactional id of each producer with pending offsets. It is missing if the offsets were loaded from the
         log."""
-        self.misplaced = MisplacedOffsets(self.ledger, self.cluster.image)
+        self.misplaced = MisplacedOffsets(self.stored_groups, self.cluster.image)
         self._moves: list[tuple[Undo, dict[str, dict[str, TopicId]]]] = []
         """The undo values of the latest batches that move offsets, by which `refused` knows them. Each comes with the
         entries of `MisplacedOffsets.groups` that are valid again if the log rejects it."""
@@ -184,11 +184,11 @@ class Shard:
         self._deleted_meanwhile: dict[str, TopicId | None] = {}
         """Topics that were deleted during the load."""
         self._groups_to_build: list[str] | None = None
-        """The groups that are in the replayed ledger and not yet built in memory; None before that work begins."""
+        """The groups that are replayed and not yet built in memory; None before that work begins."""
         self._keys_to_apply: list[RecordKey] = []
         """The keys of the records that are not yet applied to the last group of `_groups_to_build`."""
         self._expiring: expiry.ExpiryRound | None = None
-        self._restating: LedgerRestatement | None = None
+        self._restating: GroupRestatement | None = None
 
     @property
     def groups(self) -> dict[str, AnyGroup]:
@@ -228,7 +228,7 @@ class Shard:
             return self._new_group(ctx, request.group_id)
         if not request.protocol_type or not request.protocols:
             raise Refused(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
-        ctx.write_split(self.ledger.membership_tombstones(group.id))
+        ctx.write_split(self.stored_groups.membership_tombstones(group.id))
         self.table.enter(ctx, group := classic.blank(ctx, group.id))
         return group
 
@@ -270,9 +270,9 @@ class Shard:
         ticket: Ticket,
         now: Now,
         out: ShardOut,
-        producer: tuple[int, int] | None = None,
+        producer: ProducerIdAndEpoch | None = None,
     ) -> None:
-        """Handle OffsetCommit, versions 2 to 10, or TxnOffsetCommit if `producer` (id and epoch) is given. The caller
+        """Handle OffsetCommit, versions 2 to 10, or TxnOffsetCommit if `producer` is given. The caller
         has already resolved the topic ids of version 10 to names."""
         ctx = self.context(now, out)
         try:
@@ -287,7 +287,7 @@ class Shard:
         except Refused as refused:
             refuse(out, ticket, commits.commit_refused(request, refused.code), refused)
             return
-        if self.ledger.knows(group.id):
+        if self.stored_groups.has_group(group.id):
             self.table.enter(ctx, group)
 
     def _group_to_commit_to(self, ctx: ShardContext, request: OffsetCommitRequest, version: int) -> Group:
@@ -306,7 +306,7 @@ class Shard:
         ctx = self.context(now, out)
         ctx.label("", "Marker", producer_id, commit)
         self.txn_ids.pop(producer_id, None)
-        for group_id in dict.fromkeys([name.group for name in ctx.end_txn(producer_id, commit)]):
+        for group_id in dict.fromkeys([key.group for key in ctx.end_txn(producer_id, commit)]):
             self._resume_moves(ctx, group_id)
             self.table.drop_if_unused(ctx, group_id)
 
@@ -320,7 +320,7 @@ class Shard:
             body = OffsetFetchResponseGroup(group_id=request.group_id, error_code=refused.code)
             refuse(out, ticket, body, refused)
             return
-        offsets = self.ledger.group_offsets(request.group_id)
+        offsets = self.stored_groups.group_offsets(request.group_id)
         if request.group_id in self.misplaced.groups or request.topics is None:
             offsets = self.misplaced.visible_in(request.group_id, offsets)
         out.show(ticket, commits.fetch(offsets, request, stable), partial(self._fetched_committed, request, stable))
@@ -328,14 +328,14 @@ class Shard:
     def committed_offsets(self, group_id: str) -> Mapping[TopicAndPartition, OffsetCommitValue]:
         """Return a group's committed offsets, with none under a name that now belongs to another topic."""
         if group_id in self.misplaced.groups:
-            return self.misplaced.visible_in(group_id, self.ledger.group_offsets(group_id)).held
-        return self.ledger.offsets_of(group_id)
+            return self.misplaced.visible_in(group_id, self.stored_groups.group_offsets(group_id)).committed
+        return self.stored_groups.offsets_of(group_id)
 
     def _fetched_committed(self, request: OffsetFetchRequestGroup, stable: bool) -> OffsetFetchResponseGroup:
         group_id = request.group_id
         if self.unconfirmed is None or group_id in self.unconfirmed:
             return OffsetFetchResponseGroup(group_id=group_id, error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
-        offsets = self.misplaced.visible_in(group_id, self.uncommitted.offsets(self.ledger, group_id))
+        offsets = self.misplaced.visible_in(group_id, self.uncommitted.offsets(self.stored_groups, group_id))
         return commits.fetch(offsets, request, stable)
 
     def delete_offsets(self, request: OffsetDeleteRequest, ticket: Ticket, now: Now, out: ShardOut) -> None:
@@ -381,8 +381,8 @@ class Shard:
     def trash_changed(self, topic_id: TopicId | None, now: Now) -> bool:
         """Move or delete the offsets of a topic that may have left the trash, or with None, those of all such topics.
         Returns whether there are any. A shard that is loading finds them when it has finished."""
-        candidates = list(self.ledger.by_topic) if topic_id is None else [trash_name(topic_id)]
-        names = [name for name in candidates if name.startswith(TRASH_PREFIX) and name in self.ledger.by_topic]
+        candidates = list(self.stored_groups.by_topic) if topic_id is None else [trash_name(topic_id)]
+        names = [name for name in candidates if name.startswith(TRASH_PREFIX) and name in self.stored_groups.by_topic]
         for name in names:
             self.topic_deleted(name, now)
         return bool(names)
@@ -394,9 +394,9 @@ class Shard:
         self._moves = [(undo, before) for undo in self._move(ctx, self.misplaced.take_leaving(group_id, topics))]
         self._move(ctx, self.misplaced.take_returning(group_id, topics))
 
-    def _move(self, ctx: ShardContext, changes: list[LedgerChange]) -> list[Undo]:
+    def _move(self, ctx: ShardContext, changes: list[StoredChange]) -> list[Undo]:
         """Write changes of `MisplacedOffsets`, and return the undo values of their batches."""
-        for group_id in dict.fromkeys([change.name.group for change in changes]):
+        for group_id in dict.fromkeys([change.key.group for change in changes]):
             ctx.label(group_id, "TopicDeleted")
         tombstones = [change for change in changes if change.value is None]
         expiry.log_dropped_offsets(ctx, tombstones, "the topic was deleted")
@@ -424,7 +424,7 @@ class Shard:
             )
             return
         history = self.table.histories.get(group_id)
-        pending = pending_offsets(self.ledger.pending_of(group_id), self.txn_ids, viewer)
+        pending = pending_offsets(self.stored_groups.pending_of(group_id), self.txn_ids, viewer)
         out.reply(ticket, explained(group_id, self.groups.get(group_id), history, pending, viewer, now.wall))
 
     def _described_committed(self, ctx: ShardContext, group_id: str, version: int) -> DescribedGroup:
@@ -471,7 +471,9 @@ class Shard:
             out.reply(ticket, ListGroupsResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS))
             return
         groups = [
-            group for group in self.groups.values() if not (group.is_idle and has_only_trash(self.ledger, group.id))
+            group
+            for group in self.groups.values()
+            if not (group.is_idle and has_only_trash(self.stored_groups, group.id))
         ]
         body = viewing.listed([(group, group.state) for group in groups], request)
         out.show(
@@ -497,13 +499,13 @@ class Shard:
 
     def _delete(self, ctx: ShardContext, group_id: str, budget: Budget) -> None:
         """Write the next tombstones of a group that is being deleted; the response waits for the last of them."""
-        offsets = self.ledger.offsets_of(group_id)
+        offsets = self.stored_groups.offsets_of(group_id)
         if len(offsets) > budget.left:
             changes = [offset_change(OffsetKey(group_id, *where), None) for where in islice(offsets, budget.left)]
             ctx.write_split(changes)
             ctx.arm(Timer(DELETE, group_id), 1)
         else:
-            changes = self.ledger.tombstones(group_id)
+            changes = self.stored_groups.tombstones(group_id)
             ctx.write_split(changes, [(self.deleting.pop(group_id), DeletableGroupResult(group_id=group_id))])
             self.memory_budget.histories.forget(self.table.histories, group_id)
             self._resume_moves(ctx, group_id)
@@ -513,7 +515,7 @@ class Shard:
     def size_of(self, group_id: str) -> int:
         """Count a group's members and offsets, which estimates the work of showing or deleting it."""
         group = self.groups.get(group_id)
-        return 0 if group is None else len(group.members) + len(self.ledger.offsets_of(group_id))
+        return 0 if group is None else len(group.members) + len(self.stored_groups.offsets_of(group_id))
 
     def history(self, group_id: str) -> tuple[GroupEvent, ...]:
         """The latest events of a group, oldest first; empty for an unknown group."""
@@ -554,9 +556,9 @@ class Shard:
         self._erase(ctx, changes)
         ctx.arm(Timer(EXPIRY, ""), self.config.offsets_retention_check_interval_ms if self._expiring.complete else 1)
 
-    def _erase(self, ctx: ShardContext, changes: list[LedgerChange]) -> None:
+    def _erase(self, ctx: ShardContext, changes: list[StoredChange]) -> None:
         ctx.write_split(changes)
-        for group_id in dict.fromkeys([change.name.group for change in changes]):
+        for group_id in dict.fromkeys([change.key.group for change in changes]):
             if group_id not in self.groups:
                 continue
             self.table.drop_if_unused(ctx, group_id)
@@ -565,19 +567,19 @@ class Shard:
 
     # Loading and giving up ---------------------------------------------------------------------------------------
     def replayed(self, header: Header, records: list[LogRecord]) -> None:
-        """Replay records of one batch.  Raises `Refused`: see `GroupLedger.apply`."""
+        """Replay records of one batch.  Raises `Refused`: see `StoredGroups.apply`."""
         assert not self.serving
         if not self._replayed and header.base_offset > self._high_watermark:
             self.unconfirmed = None
         self._replayed = True
-        names: Sequence[Key]
+        keys: Sequence[Key]
         if header.is_control:
             outcome = outcome_in(records[0])
-            names = self.ledger.end_txn(header.producer_id, outcome is not None and outcome.commit)
+            keys = self.stored_groups.end_txn(header.producer_id, outcome is not None and outcome.commit)
         else:
-            names = [self.ledger.apply(record.key or b"", record.value, header.producer_id) for record in records]
+            keys = [self.stored_groups.apply(record.key or b"", record.value, header.producer_id) for record in records]
         if header.next_offset > self._high_watermark and self.unconfirmed is not None:
-            self.unconfirmed |= {name.group: None for name in names if not isinstance(name, ForeignKey)}
+            self.unconfirmed |= {key.group: None for key in keys if not isinstance(key, ForeignKey)}
 
     def loaded(self, budget: Budget, now: Now, out: ShardOut) -> bool:
         """The log is replayed: build the groups, then serve requests.  Members of loaded groups begin new sessions;
@@ -585,7 +587,7 @@ class Shard:
         assert not self.serving
         ctx = self.context(now, out)
         if self._groups_to_build is None:
-            self._groups_to_build = list(reversed(self.ledger.weights))
+            self._groups_to_build = list(reversed(self.stored_groups.weights))
         while self._groups_to_build and budget.left > 0:
             if self._build_group(ctx, self._groups_to_build[-1], budget):
                 self.misplaced.review(self._groups_to_build.pop(), budget)
@@ -596,7 +598,9 @@ class Shard:
         ctx.arm(Timer(EXPIRY, ""), self.config.offsets_retention_check_interval_ms)
         # For an offset without a topic id, only a missing name shows that the last coordinator has left it behind.
         missing = [
-            name for name in filterfalse(self._has_topic, self.ledger.by_topic) if not name.startswith(TRASH_PREFIX)
+            name
+            for name in filterfalse(self._has_topic, self.stored_groups.by_topic)
+            if not name.startswith(TRASH_PREFIX)
         ]
         for topic in [*self._deleted_meanwhile, *missing]:
             self.misplaced.add(topic, self._deleted_meanwhile.get(topic))
@@ -605,8 +609,9 @@ class Shard:
         return True
 
     def _build_group(self, ctx: ShardContext, group_id: str, budget: Budget) -> bool:
-        """Build a group from the ledger, as far as the budget allows.  Returns whether it is complete."""
-        rules, records = rules_of(self.ledger.type_of(group_id) or CLASSIC), self.ledger.records_of(group_id)
+        """Build a group from the stored state, as far as the budget allows.  Returns whether it is complete."""
+        rules = rules_of(self.stored_groups.type_of(group_id) or CLASSIC)
+        records = self.stored_groups.records_of(group_id)
         if not self._keys_to_apply:
             self.table.enter(ctx, rules.blank(ctx, group_id))
             self._keys_to_apply = sorted(records, reverse=True)
@@ -627,7 +632,7 @@ class Shard:
     def restate(self, first: bool, budget: Budget) -> tuple[list[Record], bool]:
         """Return the next live records to append again, and whether that is all (see `HostedShard.restate`)."""
         if first or self._restating is None:
-            self._restating = LedgerRestatement(self.ledger)
+            self._restating = GroupRestatement(self.stored_groups)
         return self._restating.take(budget), self._restating.complete
 
     def committed(self, steps: list[Undo | None], now: Now, out: ShardOut) -> None:
@@ -646,9 +651,15 @@ class Shard:
         groups = self.table.resign(ctx)
         for group_id in list(self.deleting):
             self._stop_deleting(ctx, group_id, ErrorCode.NOT_COORDINATOR)
-        self.ledger.release_memory()
+        self.stored_groups.release_memory()
         self.timers = Timers()
-        return [groups, self.ledger.metadata, self.ledger.records, self.ledger.offsets, self.ledger.by_topic]
+        return [
+            groups,
+            self.stored_groups.metadata,
+            self.stored_groups.records,
+            self.stored_groups.offsets,
+            self.stored_groups.by_topic,
+        ]
 
     def refused(self, appended: ShardAppend, code: ErrorCode, now: Now, out: ShardOut) -> None:
         """The log rejected a batch: restore the values that it replaced, and fail its requests with the error that
@@ -659,11 +670,11 @@ class Shard:
         """
         ctx = self.context(now, out)
         self.uncommitted.remove(appended.undo)
-        for name, value in reversed(appended.undo):
-            if isinstance(name, OffersKey):
-                self.ledger.set_offers(name.name, value)
+        for key, value in reversed(appended.undo):
+            if isinstance(key, PendingTxnKey):
+                self.stored_groups.set_pending_txn_offsets(key.offset_key, value)
             else:
-                self.ledger.put(name, value)
+                self.stored_groups.put(key, value)
         for undo, groups in self._moves:
             if undo is appended.undo:
                 self.misplaced.groups.update(groups)
@@ -672,8 +683,8 @@ class Shard:
             out.reply(ticket, responses.failed(body, code))
         out.note("records refused", partition=self.partition, code=code.name, records=len(appended.records))
         # Outside a transaction, an entry about pending offsets stands beside the entry of its record.
-        keys = [name for name, _ in appended.undo if appended.producer is not None or not isinstance(name, OffersKey)]
-        for group_id, count in Counter([name.group for name in keys]).items():
+        keys = [key for key, _ in appended.undo if appended.producer is not None or not isinstance(key, PendingTxnKey)]
+        for group_id, count in Counter([key.group for key in keys]).items():
             ctx.label(group_id, "Refused", count)
             if group_id in self.deleting:
                 self._stop_deleting(ctx, group_id, code)
@@ -682,16 +693,12 @@ class Shard:
 
     def _undo_group(self, ctx: ShardContext, group_id: str, undo: Undo) -> None:
         group = self.groups.get(group_id)
-        if group is None or group.kind != (self.ledger.type_of(group_id) or CLASSIC):
+        if group is None or group.kind != (self.stored_groups.type_of(group_id) or CLASSIC):
             self._build_group(ctx, group_id, Budget(1 << 60))
             return
-        for name, value in reversed(undo):
-            if (
-                isinstance(name, RecordKey)
-                and name.group == group_id
-                and RECORD_KINDS[name.kind].group_type == group.kind
-            ):
-                apply_record(cast("RecordGroup", group), name, value)
+        for key, value in reversed(undo):
+            if isinstance(key, RecordKey) and key.group == group_id and RECORD_KINDS[key.kind].group_type == group.kind:
+                apply_record(cast("RecordGroup", group), key, value)
         rules_of(group.kind).refused(ctx, group, undo)
 
     def _stop_deleting(self, ctx: ShardContext, group_id: str, code: ErrorCode) -> None:
@@ -707,7 +714,7 @@ class Shard:
     def context(self, now: Now, out: ShardOut) -> ShardContext:
         """Return the context that the rules of groups get for one step."""
         return ShardContext(
-            self.config, self.limits, self.rng, self.ledger, self.uncommitted, self.timers, now, out, self.table,
+            self.config, self.limits, self.rng, self.stored_groups, self.uncommitted, self.timers, now, out, self.table,
             self.cluster, self.labels,
         )  # fmt: skip
 

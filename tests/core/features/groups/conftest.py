@@ -14,8 +14,8 @@ from odradek.core.coordinator.out import Budget, ShardAppend, ShardOut
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.context.classic_requests import Client
 from odradek.core.features.groups.context.config import GroupConfig
-from odradek.core.features.groups.ledger.memory_budget import GroupMemory
 from odradek.core.features.groups.shard.shard import Shard
+from odradek.core.features.groups.stored.memory_budget import GroupMemory
 from odradek.core.limits import Limits
 from odradek.core.types import MS, Now
 from odradek.core.wire.commits import (
@@ -40,7 +40,7 @@ from odradek.core.wire.membership import (
     SyncGroupRequestAssignment,
 )
 from odradek.core.wire.structs import encode_versioned
-from tests.support.ledgers import restated
+from tests.support.stored_groups import restated
 
 START_WALL = 1_700_000_000_000
 
@@ -120,11 +120,11 @@ class Lab:
         self.step(self.shard.resign)
         self.shard = self.new_shard()
         for key, value in records:
-            self.shard.ledger.apply(key, value)
+            self.shard.stored_groups.apply(key, value)
         self.step(self.shard.loaded, Budget(1 << 30))
 
     def snapshot(self) -> list[tuple[bytes, bytes | None]]:
-        return restated(self.shard.ledger)
+        return restated(self.shard.stored_groups)
 
     def wake(self) -> None:
         self.step(self.shard.wake, Budget(self.limits.shard_work_per_step))

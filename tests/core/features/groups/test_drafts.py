@@ -3,9 +3,9 @@ import pytest
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import Refused
 from odradek.core.features.groups.history.events import GroupHistory
-from odradek.core.features.groups.ledger.schema import GroupMetadataValue
-from odradek.core.features.groups.ledger.state_records import RECORD_KINDS, GroupRecordKind
 from odradek.core.features.groups.modern.drafts import Draft
+from odradek.core.features.groups.stored.schema import GroupMetadataValue
+from odradek.core.features.groups.stored.state_records import RECORD_KINDS, GroupRecordKind
 
 
 class Names:

@@ -38,7 +38,7 @@ def test_a_group_that_a_member_is_about_to_join_is_not_forgotten(lab: Any) -> No
     lab.leave(first)
     pending = lab.joined(version=4, session_ms=30 * MINUTE).member_id
     lab.wait(2 * MINUTE)
-    assert "g" in lab.shard.ledger.metadata
+    assert "g" in lab.shard.stored_groups.metadata
     assert lab.joined(member=pending, version=4).error_code == 0
 
 

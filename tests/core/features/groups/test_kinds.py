@@ -2,8 +2,8 @@ import pytest
 
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.features.groups.context.kinds import GROUP_TYPES
-from odradek.core.features.groups.ledger.state_records import RECORD_KINDS
 from odradek.core.features.groups.shard.rules import rules_of
+from odradek.core.features.groups.stored.state_records import RECORD_KINDS
 
 
 @pytest.mark.parametrize("kind", GROUP_TYPES)

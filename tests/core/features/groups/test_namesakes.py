@@ -187,7 +187,7 @@ def shard_of(lab):
 
 
 def stored(lab):
-    return shard_of(lab).ledger.offsets_of("g")["t", 0]
+    return shard_of(lab).stored_groups.offsets_of("g")["t", 0]
 
 
 @pytest.mark.parametrize(("version", "retention_ms"), [(2, 60_000), (2, -1), (9, -1)])

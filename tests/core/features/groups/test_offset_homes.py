@@ -9,9 +9,9 @@ from odradek.core.controller.state.image import Image
 from odradek.core.controller.state.records import EraseTopicRecord, RemoveTopicRecord, TopicRecord
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.context.cluster_view import ClusterView
-from odradek.core.features.groups.ledger.memory_budget import GroupMemory
-from odradek.core.features.groups.ledger.offset_deletion import trash_name
 from odradek.core.features.groups.shard.shard import ERASE_RETRY_MS, Shard
+from odradek.core.features.groups.stored.memory_budget import GroupMemory
+from odradek.core.features.groups.stored.offset_deletion import trash_name
 from odradek.core.limits import Limits
 
 NAMES = ("t", "u")
@@ -92,7 +92,7 @@ class Model:
         names = {topic.topic_id: topic.name for topic in self.image.topics.values()}
         names |= {topic_id: trash_name(topic_id) for topic_id in self.image.trash}
         for group in GROUPS:
-            stored = self.lab.shard.ledger.offsets_of(group)
+            stored = self.lab.shard.stored_groups.offsets_of(group)
             assert {where: value.offset for where, value in stored.items()} == self.expected(group, names)
         assert not self.lab.shard.misplaced.groups
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.features.groups.ledger.schema import (
+from odradek.core.features.groups.stored.schema import (
     ForeignKey,
     GroupKey,
     GroupMetadataValue,

@@ -7,16 +7,16 @@ from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.coordinator.out import Budget, ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.context.config import GroupConfig
-from odradek.core.features.groups.ledger.memory_budget import GroupMemory
-from odradek.core.features.groups.ledger.state_records import RecordKey, encode_record_key
 from odradek.core.features.groups.shard.shard import Shard
+from odradek.core.features.groups.stored.memory_budget import GroupMemory
+from odradek.core.features.groups.stored.state_records import RecordKey, encode_record_key
 from odradek.core.limits import Limits
 from odradek.core.records.batch import parse
 from odradek.core.records.build import Record, build
 from odradek.core.types import MS, Now
 from tests.support.consumers import Scene
 from tests.support.exchanges import commit, committed
-from tests.support.ledgers import restated
+from tests.support.stored_groups import restated
 
 
 def test_members_of_a_loaded_group_begin_new_sessions(lab: Any) -> None:
@@ -56,10 +56,10 @@ def test_the_log_the_snapshot_and_the_living_shard_agree(lab: Any) -> None:
     for records in (lab.log, lab.snapshot()):
         other = lab.new_shard()
         for key, value in records:
-            other.ledger.apply(key, value)
-        assert other.ledger.metadata == lab.shard.ledger.metadata
-        assert other.ledger.offsets == lab.shard.ledger.offsets
-        assert sorted(restated(other.ledger)) == sorted(lab.snapshot())
+            other.stored_groups.apply(key, value)
+        assert other.stored_groups.metadata == lab.shard.stored_groups.metadata
+        assert other.stored_groups.offsets == lab.shard.stored_groups.offsets
+        assert sorted(restated(other.stored_groups)) == sorted(lab.snapshot())
 
 
 @pytest.mark.parametrize(
@@ -75,7 +75,7 @@ def test_the_log_the_snapshot_and_the_living_shard_agree(lab: Any) -> None:
 )
 def test_records_of_known_kinds_that_cannot_be_read_are_refused(lab: Any, key: bytes, value: bytes | None) -> None:
     with pytest.raises(Refused) as refused:
-        lab.new_shard().ledger.apply(key, value)
+        lab.new_shard().stored_groups.apply(key, value)
     assert refused.value.code == ErrorCode.CORRUPT_MESSAGE
 
 

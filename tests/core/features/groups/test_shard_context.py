@@ -14,15 +14,15 @@ from odradek.core.features.groups.context.shard_context import (
     record_bytes,
 )
 from odradek.core.features.groups.context.table import GroupTable
-from odradek.core.features.groups.ledger.ledger import GroupLedger
-from odradek.core.features.groups.ledger.memory_budget import GroupMemory
-from odradek.core.features.groups.ledger.schema import LedgerChange, OffsetCommitValue, OffsetKey, offset_change
-from odradek.core.features.groups.ledger.uncommitted import UncommittedChanges
 from odradek.core.features.groups.shard.rules import rules_of
+from odradek.core.features.groups.stored.memory_budget import GroupMemory
+from odradek.core.features.groups.stored.schema import OffsetCommitValue, OffsetKey, StoredChange, offset_change
+from odradek.core.features.groups.stored.stored_groups import StoredGroups
+from odradek.core.features.groups.stored.uncommitted import UncommittedChanges
 from odradek.core.limits import Limits
 from odradek.core.records.build import Record, build
 from odradek.core.types import MS, Now
-from tests.support.ledgers import restated
+from tests.support.stored_groups import restated
 
 
 def turn(batch_bytes_max: int = 10_000) -> ShardContext:
@@ -31,7 +31,7 @@ def turn(batch_bytes_max: int = 10_000) -> ShardContext:
         config,
         Limits(),
         Random(1),
-        GroupLedger(10, GroupMemory(1 << 20)),
+        StoredGroups(10, GroupMemory(1 << 20)),
         UncommittedChanges(),
         Timers(),
         Now(7 * MS, 1_000),
@@ -41,7 +41,7 @@ def turn(batch_bytes_max: int = 10_000) -> ShardContext:
     )
 
 
-def change(partition: int, offset: int | None = 1) -> LedgerChange:
+def change(partition: int, offset: int | None = 1) -> StoredChange:
     value = None if offset is None else OffsetCommitValue(offset=offset)
     return offset_change(OffsetKey("g", "t", partition), value)
 
@@ -49,7 +49,7 @@ def change(partition: int, offset: int | None = 1) -> LedgerChange:
 def test_what_is_written_is_true_at_once_and_appended_with_its_replies() -> None:
     t = turn()
     t.write([change(0), change(1)], [("ticket", "body")])
-    assert sorted(t.ledger.offsets_of("g")) == [("t", 0), ("t", 1)]
+    assert sorted(t.stored_groups.offsets_of("g")) == [("t", 0), ("t", 1)]
     (act,) = t.out.acts
     assert isinstance(act, ShardAppend)
     assert (act.records, act.timestamp) == ((change(0).record, change(1).record), 1_000)
@@ -59,13 +59,13 @@ def test_what_is_written_is_true_at_once_and_appended_with_its_replies() -> None
 def test_undoing_newest_first_gives_back_what_was() -> None:
     t = turn()
     t.write([change(0, 1)])
-    before = restated(t.ledger)
+    before = restated(t.stored_groups)
     t.write([change(0, 2), change(0, 3), change(1, 4)])
     act = t.out.acts[-1]
     assert isinstance(act, ShardAppend)
     for name, value in reversed(act.undo):
-        t.ledger.put(name, value)
-    assert restated(t.ledger) == before
+        t.stored_groups.put(name, value)
+    assert restated(t.stored_groups) == before
 
 
 def test_what_does_not_fit_one_batch_is_split_and_the_last_one_carries_the_replies() -> None:
@@ -87,7 +87,7 @@ def test_a_batch_that_does_not_fit_is_a_bug() -> None:
     t = turn(batch_bytes_max=BATCH_OVERHEAD)
     with pytest.raises(AssertionError):
         t.write([change(0), change(1)])
-    assert restated(t.ledger) == []
+    assert restated(t.stored_groups) == []
 
 
 def test_a_tombstone_that_fits_into_no_batch_is_written_alone() -> None:

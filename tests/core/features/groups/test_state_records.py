@@ -1,13 +1,13 @@
 import pytest
 
-from odradek.core.features.groups.ledger.schema import ForeignKey, read_key
-from odradek.core.features.groups.ledger.state_records import (
+from odradek.core.features.groups.stored.schema import ForeignKey, read_key
+from odradek.core.features.groups.stored.state_records import (
     RECORD_KINDS,
     GroupRecordKind,
     RecordKey,
     encode_record_key,
 )
-from tests.support.ledgers import ledger_with, restated
+from tests.support.stored_groups import restated, stored_groups_with
 
 KEY = RecordKey("gä", 999, "m")
 
@@ -27,10 +27,14 @@ def test_a_key_is_its_kind_and_two_strings_and_any_other_bytes_are_foreign():
 
 
 def test_a_row_is_restated_as_it_was_read_until_its_tombstone():
-    ledger = ledger_with({})
-    ledger.apply(encode_record_key(KEY), b"newer")
-    assert (restated(ledger), ledger.type_of(KEY.group)) == ([(encode_record_key(KEY), b"newer")], "test")
+    stored_groups = stored_groups_with({})
+    stored_groups.apply(encode_record_key(KEY), b"newer")
+    assert (restated(stored_groups), stored_groups.type_of(KEY.group)) == ([(encode_record_key(KEY), b"newer")], "test")
 
-    ledger.apply(encode_record_key(KEY), None)
+    stored_groups.apply(encode_record_key(KEY), None)
 
-    assert (restated(ledger), ledger.memory_budget.used, ledger.knows(KEY.group)) == ([], 0, False)
+    assert (restated(stored_groups), stored_groups.memory_budget.used, stored_groups.has_group(KEY.group)) == (
+        [],
+        0,
+        False,
+    )

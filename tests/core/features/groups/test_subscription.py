@@ -2,7 +2,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from odradek.core.features.groups.ledger.subscription import assigned_partitions, owned_partitions, subscribed_topics
+from odradek.core.features.groups.stored.subscription import assigned_partitions, owned_partitions, subscribed_topics
 from odradek.core.wire.embedded import (
     ConsumerProtocolAssignment,
     ConsumerProtocolSubscription,

@@ -15,4 +15,4 @@ def test_a_group_that_replaces_another_continues_its_history_and_nothing_else(la
     assert lab.answers[parked].error_code == ErrorCode.REBALANCE_IN_PROGRESS
     assert (timers, len(lab.shard.timers)) == (4, 1)
     assert [event.text for event in new.history][:: len(new.history.events) - 1] == [events.JOINED, events.CONVERTED]
-    assert lab.shard.memory_budget.used == new.weight + lab.shard.ledger.weights["g"]
+    assert lab.shard.memory_budget.used == new.weight + lab.shard.stored_groups.weights["g"]

@@ -4,14 +4,14 @@ import pytest
 
 from odradek.core.controller.state.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.ledger.schema import OffsetCommitValue, OffsetKey
-from odradek.core.features.groups.ledger.uncommitted import UncommittedChanges
+from odradek.core.features.groups.stored.schema import OffsetCommitValue, OffsetKey
+from odradek.core.features.groups.stored.uncommitted import UncommittedChanges
 from odradek.core.wire.consumer_groups import ConsumerGroupDescribeRequest
 from odradek.core.wire.groups import DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest
 from odradek.core.wire.transactions import ListTransactionsRequest
 from tests.support.exchanges import committing, offset_fetching
 from tests.support.lab_cluster import LabCluster
-from tests.support.ledgers import ledger_with
+from tests.support.stored_groups import stored_groups_with
 from tests.support.transacting import Transactor, create_assigned
 
 
@@ -104,7 +104,7 @@ def test_each_group_of_an_uncommitted_batch_is_shown_its_own_earlier_offset() ->
     earlier = {"a": OffsetCommitValue(offset=1), "b": OffsetCommitValue(offset=2)}
     changes = UncommittedChanges()
     changes.add(tuple((OffsetKey(group, "t", 0), value) for group, value in earlier.items()))
-    assert {group: changes.offsets(ledger_with({}), group).held["t", 0] for group in earlier} == earlier
+    assert {group: changes.offsets(stored_groups_with({}), group).committed["t", 0] for group in earlier} == earlier
 
 
 def test_a_rejected_batch_that_is_removed_again_does_not_expose_the_next_one() -> None:
@@ -114,4 +114,4 @@ def test_a_rejected_batch_that_is_removed_again_does_not_expose_the_next_one() -
     changes.remove(rejected)
     changes.add(appended)
     changes.remove(rejected)
-    assert changes.offsets(ledger_with({("g", "t", 1): 5}), "g").held == {}
+    assert changes.offsets(stored_groups_with({("g", "t", 1): 5}), "g").committed == {}

@@ -135,7 +135,7 @@ def test_version_6_names_topics_by_id_and_an_unknown_group_by_its_own_code() -> 
     assert p.offset(5, generation_id=3) == E.ILLEGAL_GENERATION
     assert commit(unknown, known) == [(unknown, E.UNKNOWN_TOPIC_ID), (known, 0)]
     assert p.end() == 0
-    assert GROUPS.of(lab.node.broker).host_of("g").shard.ledger.offsets_of("g")["t", 0].offset == 5
+    assert GROUPS.of(lab.node.broker).host_of("g").shard.stored_groups.offsets_of("g")["t", 0].offset == 5
 
 
 @pytest.mark.parametrize("v2", [False, True])

@@ -15,14 +15,14 @@ from odradek.core.features.groups.classic.syncing import BATCHED_LEAVE_SINCE
 from odradek.core.features.groups.context.classic_requests import Join
 from odradek.core.features.groups.context.shard_context import ShardContext, Timer
 from odradek.core.features.groups.history import events
-from odradek.core.features.groups.ledger import consumer_schema as schema
-from odradek.core.features.groups.ledger.subscription import CONSUMER
 from odradek.core.features.groups.modern import epochs
 from odradek.core.features.groups.modern.consumer import migration, targets
 from odradek.core.features.groups.modern.consumer.group import ConsumerGroup, ConsumerMember
 from odradek.core.features.groups.modern.consumer.members import MEMBERSHIP
 from odradek.core.features.groups.modern.consumer.reconciling import reconcile, wanted_by
 from odradek.core.features.groups.modern.drafts import Draft
+from odradek.core.features.groups.stored import consumer_schema as schema
+from odradek.core.features.groups.stored.subscription import CONSUMER
 from odradek.core.wire.membership import (
     HeartbeatRequest,
     HeartbeatResponse,

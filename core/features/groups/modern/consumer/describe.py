@@ -4,11 +4,11 @@ from collections.abc import Iterable
 
 from odradek.core.features.groups.context.cluster_view import ClusterView
 from odradek.core.features.groups.context.kinds import AnyGroup
-from odradek.core.features.groups.ledger import consumer_schema as schema
-from odradek.core.features.groups.ledger.subscription import CONSUMER
 from odradek.core.features.groups.modern import epochs
 from odradek.core.features.groups.modern.consumer import targets
 from odradek.core.features.groups.modern.consumer.group import ConsumerGroup, ConsumerMember
+from odradek.core.features.groups.stored import consumer_schema as schema
+from odradek.core.features.groups.stored.subscription import CONSUMER
 from odradek.core.types import TopicPartition
 from odradek.core.wire.consumer_groups import (
     ConsumerGroupDescribeResponseAssignment,

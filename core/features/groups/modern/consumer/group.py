@@ -13,11 +13,11 @@ from typing import Any, Final
 
 from odradek.core.features.groups.context.cluster_view import Viewer
 from odradek.core.features.groups.context.settings import CONSUMER_SETTINGS
-from odradek.core.features.groups.ledger import consumer_schema as schema
-from odradek.core.features.groups.ledger.consumer_schema import ConsumerGroupMemberMetadataValue, Held
-from odradek.core.features.groups.ledger.state_records import RecordKey
-from odradek.core.features.groups.ledger.subscription import CONSUMER
 from odradek.core.features.groups.modern.epoch_group import EpochGroup, EpochMember, RecordKinds
+from odradek.core.features.groups.stored import consumer_schema as schema
+from odradek.core.features.groups.stored.consumer_schema import ConsumerGroupMemberMetadataValue, Held
+from odradek.core.features.groups.stored.state_records import RecordKey
+from odradek.core.features.groups.stored.subscription import CONSUMER
 from odradek.core.types import TopicPartition
 
 NO_METADATA: Final = ConsumerGroupMemberMetadataValue()

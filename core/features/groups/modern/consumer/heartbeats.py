@@ -14,8 +14,6 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.context.classic_requests import Client
 from odradek.core.features.groups.context.cluster_view import Viewer
 from odradek.core.features.groups.context.shard_context import ShardContext
-from odradek.core.features.groups.ledger import consumer_schema as schema
-from odradek.core.features.groups.ledger.subscription import CONSUMER
 from odradek.core.features.groups.modern import epochs
 from odradek.core.features.groups.modern.consumer import members, migration, regexes, targets
 from odradek.core.features.groups.modern.consumer.group import NO_METADATA, ConsumerGroup, ConsumerMember
@@ -23,6 +21,8 @@ from odradek.core.features.groups.modern.consumer.members import MEMBERSHIP
 from odradek.core.features.groups.modern.consumer.reconciling import reconcile
 from odradek.core.features.groups.modern.drafts import Draft
 from odradek.core.features.groups.modern.epochs import LEAVING, PAUSED
+from odradek.core.features.groups.stored import consumer_schema as schema
+from odradek.core.features.groups.stored.subscription import CONSUMER
 from odradek.core.wire.consumer_groups import (
     ConsumerGroupHeartbeatRequest,
     ConsumerGroupHeartbeatResponse,

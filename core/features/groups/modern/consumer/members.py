@@ -9,14 +9,14 @@ from odradek.core.errors import BoundExceeded, ErrorCode
 from odradek.core.features.groups.context.cluster_view import ClusterView
 from odradek.core.features.groups.context.shard_context import ShardContext
 from odradek.core.features.groups.history import events
-from odradek.core.features.groups.ledger import consumer_schema as schema
-from odradek.core.features.groups.ledger.consumer_schema import ConsumerGroupMemberMetadataValue
 from odradek.core.features.groups.modern import epochs
 from odradek.core.features.groups.modern.consumer import targets
 from odradek.core.features.groups.modern.consumer.group import NO_METADATA, ConsumerGroup, ConsumerMember
 from odradek.core.features.groups.modern.consumer.reconciling import report_moved, set_assignment
 from odradek.core.features.groups.modern.drafts import Draft
 from odradek.core.features.groups.modern.membership import ExclusiveMembership, Inheritance
+from odradek.core.features.groups.stored import consumer_schema as schema
+from odradek.core.features.groups.stored.consumer_schema import ConsumerGroupMemberMetadataValue
 
 RESOLVE: Final = "resolve"
 """The kind of the timer that resolves the regular expressions of a group's subscriptions to topic names."""

@@ -19,14 +19,14 @@ from odradek.core.features.groups.context.classic_requests import Client, Protoc
 from odradek.core.features.groups.context.kinds import AnyGroup
 from odradek.core.features.groups.context.settings import CONSUMER_SETTINGS
 from odradek.core.features.groups.context.shard_context import ShardContext
-from odradek.core.features.groups.ledger import consumer_schema as schema
-from odradek.core.features.groups.ledger.schema import GroupKey, MemberMetadata, group_change
-from odradek.core.features.groups.ledger.subscription import CONSUMER
 from odradek.core.features.groups.modern import epochs
 from odradek.core.features.groups.modern.consumer import members
 from odradek.core.features.groups.modern.consumer.group import ConsumerGroup
 from odradek.core.features.groups.modern.drafts import Draft
 from odradek.core.features.groups.modern.epoch_group import FIRST_EPOCH
+from odradek.core.features.groups.stored import consumer_schema as schema
+from odradek.core.features.groups.stored.schema import GroupKey, MemberMetadata, group_change
+from odradek.core.features.groups.stored.subscription import CONSUMER
 from odradek.core.types import TopicPartition
 from odradek.core.wire.embedded import (
     ConsumerProtocolAssignment,
@@ -109,7 +109,7 @@ def upgraded(ctx: ShardContext, group_id: str, old: AnyGroup | None) -> tuple[Dr
         ctx.table.check_capacity(group_id)
     group = ConsumerGroup(group_id, ctx.limits.group_history)
     draft = Draft(ctx, group)
-    draft.first = ctx.ledger.membership_tombstones(group_id)
+    draft.first = ctx.stored_groups.membership_tombstones(group_id)
     epoch = FIRST_EPOCH
     if old is not None:
         group.history = old.history
@@ -151,7 +151,7 @@ def _take_over(draft: Draft, old: Group, epoch: int) -> None:
         raise _cannot_upgrade(ctx, old, "online upgrade is disabled (group.consumer.migration.policy)")
     if len(old.members) >= epochs.size_max(ctx, CONSUMER_SETTINGS):
         raise _cannot_upgrade(ctx, old, "the group size exceeds the consumer group maximum size")
-    stored = ctx.ledger.metadata.get(old.id)
+    stored = ctx.stored_groups.metadata.get(old.id)
     last = (
         {stored_member.group_instance_id or stored_member.member_id: stored_member for stored_member in stored.members}
         if stored
@@ -234,9 +234,9 @@ def downgrade_if_due(ctx: ShardContext, group: ConsumerGroup, successor_protocol
     stays_stable = successor_protocol is not None and new.protocol == successor_protocol and _is_reconciled(group)
     if not stays_stable:
         stored.leader = None
-    changes = [*ctx.ledger.membership_tombstones(group.id), group_change(GroupKey(group.id), stored)]
+    changes = [*ctx.stored_groups.membership_tombstones(group.id), group_change(GroupKey(group.id), stored)]
     if new.protocol is None or len(new.members) > ctx.config.group_max_size or not ctx.fits(changes):
-        ctx.ledger.memory_budget.take(-new.weight)
+        ctx.stored_groups.memory_budget.take(-new.weight)
         ctx.report(group, "group cannot be downgraded", members=len(group.members))
         return
     ctx.write_split(changes)

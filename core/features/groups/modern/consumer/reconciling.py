@@ -11,11 +11,11 @@ from collections.abc import Collection, Iterable
 
 from odradek.core.features.groups.context.shard_context import ShardContext
 from odradek.core.features.groups.history import events
-from odradek.core.features.groups.ledger import consumer_schema as schema
-from odradek.core.features.groups.ledger.consumer_schema import STABLE, UNRELEASED, UNREVOKED, Held
 from odradek.core.features.groups.modern.consumer import targets
 from odradek.core.features.groups.modern.consumer.group import ConsumerGroup, ConsumerMember
 from odradek.core.features.groups.modern.drafts import Draft
+from odradek.core.features.groups.stored import consumer_schema as schema
+from odradek.core.features.groups.stored.consumer_schema import STABLE, UNRELEASED, UNREVOKED, Held
 from odradek.core.types import TopicPartition
 
 

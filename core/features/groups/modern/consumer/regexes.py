@@ -16,11 +16,11 @@ from odradek.core.coordinator.out import Budget
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
 from odradek.core.features.groups.context.cluster_view import ClusterView, Viewer
 from odradek.core.features.groups.context.shard_context import ShardContext, Timer
-from odradek.core.features.groups.ledger import consumer_schema as schema
 from odradek.core.features.groups.modern.consumer import members
 from odradek.core.features.groups.modern.consumer.group import ConsumerGroup, ConsumerMember
 from odradek.core.features.groups.modern.consumer.members import MEMBERSHIP
 from odradek.core.features.groups.modern.drafts import Draft
+from odradek.core.features.groups.stored import consumer_schema as schema
 
 STEPS_PER_WORK: Final = 10
 COMPILE_WORK: Final = 100

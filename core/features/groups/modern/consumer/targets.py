@@ -13,11 +13,11 @@ from odradek.core.config.groups import assignors_named
 from odradek.core.features.groups.context.cluster_view import ClusterView
 from odradek.core.features.groups.context.shard_context import ShardContext
 from odradek.core.features.groups.history import events
-from odradek.core.features.groups.ledger import consumer_schema as schema
 from odradek.core.features.groups.modern import epochs
 from odradek.core.features.groups.modern.consumer.assignors import ASSIGNORS, Subscriber
 from odradek.core.features.groups.modern.consumer.group import ConsumerGroup, ConsumerMember
 from odradek.core.features.groups.modern.drafts import Draft
+from odradek.core.features.groups.stored import consumer_schema as schema
 
 PARTITION_BYTES: Final = 400
 """The estimated memory, in bytes, of one partition in the target assignment and in a member's current assignment."""
@@ -39,7 +39,7 @@ def _fits_budget(draft: Draft, group: ConsumerGroup) -> bool:
     """Return whether the node's memory budget for groups allows the partitions that a new target assignment would add.
     While it does not, no new target is computed, and members keep their partitions."""
     ctx = draft.ctx
-    budget = ctx.ledger.memory_budget
+    budget = ctx.stored_groups.memory_budget
     if budget.has(PARTITION_BYTES * ctx.cluster.image.partition_count):
         return True
     partitions = sum([shape.partitions for shape in filter(None, map(ctx.cluster.topic, group.known_topics()))])
@@ -94,7 +94,7 @@ def _assign(draft: Draft, group: ConsumerGroup) -> None:
     shapes = {name: shape for name in dict.fromkeys(names) if (shape := ctx.cluster.topic(name)) is not None}
     name = assignor_of(ctx.cluster, group.votes)
     for member, partitions in zip(members, ASSIGNORS[name](subscribers, shapes), strict=True):
-        if schema.TARGET not in member.rows or dict.fromkeys(partitions) != member.target:
+        if schema.TARGET not in member.record_kinds or dict.fromkeys(partitions) != member.target:
             draft.put(schema.TARGET, member.id, schema.target_value(partitions))
     epochs.put_target_epoch(draft, group)
     ctx.label(group.id, "Consumer", "Assign", {member.id: member.target for member in members})

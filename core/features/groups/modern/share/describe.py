@@ -2,10 +2,10 @@
 
 from odradek.core.features.groups.context.cluster_view import ClusterView
 from odradek.core.features.groups.context.kinds import AnyGroup
-from odradek.core.features.groups.ledger.consumer_schema import by_topic
 from odradek.core.features.groups.modern import epochs
 from odradek.core.features.groups.modern.share import assignor
 from odradek.core.features.groups.modern.share.group import SHARE, ShareGroup, ShareMember
+from odradek.core.features.groups.stored.consumer_schema import by_topic
 from odradek.core.wire import share as wire
 
 

@@ -9,10 +9,10 @@ from enum import Enum
 from typing import Any, Final
 
 from odradek.core.features.groups.context.settings import SHARE_SETTINGS
-from odradek.core.features.groups.ledger import share_schema as schema
-from odradek.core.features.groups.ledger.consumer_schema import partitions_in
-from odradek.core.features.groups.ledger.state_records import RecordKey
 from odradek.core.features.groups.modern.epoch_group import EpochGroup, EpochMember, RecordKinds
+from odradek.core.features.groups.stored import share_schema as schema
+from odradek.core.features.groups.stored.consumer_schema import partitions_in
+from odradek.core.features.groups.stored.state_records import RecordKey
 from odradek.core.types import TopicId, TopicPartition
 
 SHARE: Final = "share"

@@ -11,12 +11,12 @@ from odradek.core.coordinator.out import Ticket
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
 from odradek.core.features.groups.context.classic_requests import Client
 from odradek.core.features.groups.context.shard_context import ShardContext
-from odradek.core.features.groups.ledger import share_schema as schema
-from odradek.core.features.groups.ledger.consumer_schema import by_topic, target_value
 from odradek.core.features.groups.modern import epochs
 from odradek.core.features.groups.modern.drafts import Draft
 from odradek.core.features.groups.modern.share.group import NO_METADATA, SHARE, ShareGroup, ShareMember
 from odradek.core.features.groups.modern.share.members import MEMBERSHIP, NAMES_MAX
+from odradek.core.features.groups.stored import share_schema as schema
+from odradek.core.features.groups.stored.consumer_schema import by_topic, target_value
 from odradek.core.limits import Limits
 from odradek.core.wire import share as wire
 

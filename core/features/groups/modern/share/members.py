@@ -8,11 +8,11 @@ from typing import Final
 
 from odradek.core.errors import BoundExceeded, ErrorCode
 from odradek.core.features.groups.context.shard_context import ShardContext
-from odradek.core.features.groups.ledger import share_schema as schema
 from odradek.core.features.groups.modern.drafts import Draft
 from odradek.core.features.groups.modern.membership import Membership
 from odradek.core.features.groups.modern.share import targets
 from odradek.core.features.groups.modern.share.group import ShareGroup, ShareMember
+from odradek.core.features.groups.stored import share_schema as schema
 
 NAMES_MAX: Final = 2_000
 """The most different topics that the members of one group may subscribe to."""

@@ -11,12 +11,12 @@ from typing import Final
 
 from odradek.core.controller.state.names import why_invalid
 from odradek.core.features.groups.history import events
-from odradek.core.features.groups.ledger import share_schema as schema
-from odradek.core.features.groups.ledger.consumer_schema import by_topic, target_value
 from odradek.core.features.groups.modern import epochs
 from odradek.core.features.groups.modern.drafts import Draft
 from odradek.core.features.groups.modern.share import assignor
 from odradek.core.features.groups.modern.share.group import ShareGroup
+from odradek.core.features.groups.stored import share_schema as schema
+from odradek.core.features.groups.stored.consumer_schema import by_topic, target_value
 from odradek.core.types import NO_TOPIC_ID, TopicId, TopicPartition
 
 PARTITION_BYTES: Final = 400
@@ -128,7 +128,7 @@ def _assign(draft: Draft, group: ShareGroup) -> None:
         return
 
     for member, target in zip(members, targets, strict=True):
-        if schema.TARGET not in member.rows or dict.fromkeys(target) != member.target:
+        if schema.TARGET not in member.record_kinds or dict.fromkeys(target) != member.target:
             draft.put(schema.TARGET, member.id, target_value(target))
     epochs.put_target_epoch(draft, group)
     draft.report(events.GENERATION, generation=group.epoch, members=len(members), protocol=assignor.NAME)

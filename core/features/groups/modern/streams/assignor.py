@@ -17,7 +17,7 @@ from operator import itemgetter
 from typing import Final, NamedTuple, TypeVar
 
 from odradek.core.base.work import Sliced
-from odradek.core.features.groups.ledger.streams_schema import ACTIVE, STANDBY, RoleTask, Task
+from odradek.core.features.groups.stored.streams_schema import ACTIVE, STANDBY, RoleTask, Task
 
 NAME: Final = "sticky"
 

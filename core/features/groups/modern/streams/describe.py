@@ -6,10 +6,10 @@ from typing import Final
 
 from odradek.core.features.groups.context.cluster_view import ClusterView
 from odradek.core.features.groups.context.kinds import AnyGroup
-from odradek.core.features.groups.ledger import streams_schema as schema
 from odradek.core.features.groups.modern import epochs
 from odradek.core.features.groups.modern.streams import assignor, targets
 from odradek.core.features.groups.modern.streams.group import STREAMS, StreamsGroup, StreamsMember, TaskOffsets
+from odradek.core.features.groups.stored import streams_schema as schema
 from odradek.core.wire import streams as wire
 
 DESCRIPTION_NOT_REQUESTED: Final = 0

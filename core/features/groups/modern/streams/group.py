@@ -11,12 +11,12 @@ from typing import Any, Final, NamedTuple
 
 from odradek.core.base.work import Sliced
 from odradek.core.features.groups.context.settings import STREAMS_SETTINGS
-from odradek.core.features.groups.ledger import streams_schema as schema
-from odradek.core.features.groups.ledger.state_records import RecordKey
-from odradek.core.features.groups.ledger.streams_schema import ACTIVE, STANDBY, WARMUP, RoleTasks, Task
 from odradek.core.features.groups.modern.epoch_group import FIRST_EPOCH, EpochGroup, EpochMember, RecordKinds
 from odradek.core.features.groups.modern.streams.creation import TopicCreation
 from odradek.core.features.groups.modern.streams.topology import TopicLayout, inputs_of
+from odradek.core.features.groups.stored import streams_schema as schema
+from odradek.core.features.groups.stored.state_records import RecordKey
+from odradek.core.features.groups.stored.streams_schema import ACTIVE, STANDBY, WARMUP, RoleTasks, Task
 from odradek.core.wire.streams import EndpointToPartitions, StreamsGroupHeartbeatRequestTaskOffset
 
 STREAMS: Final = "streams"

@@ -11,8 +11,6 @@ from typing import Final
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
 from odradek.core.features.groups.context.settings import STREAMS_INITIAL_REBALANCE_DELAY_MS
 from odradek.core.features.groups.context.shard_context import ShardContext
-from odradek.core.features.groups.ledger import streams_schema as schema
-from odradek.core.features.groups.ledger.streams_schema import ACTIVE, RoleTasks, StreamsGroupMemberMetadataValue
 from odradek.core.features.groups.modern import epochs
 from odradek.core.features.groups.modern.drafts import Draft
 from odradek.core.features.groups.modern.epochs import LEAVING, PAUSED
@@ -27,6 +25,8 @@ from odradek.core.features.groups.modern.streams.group import (
 from odradek.core.features.groups.modern.streams.members import MEMBERSHIP
 from odradek.core.features.groups.modern.streams.reconciling import reconcile
 from odradek.core.features.groups.modern.streams.responses import StreamsHeartbeat
+from odradek.core.features.groups.stored import streams_schema as schema
+from odradek.core.features.groups.stored.streams_schema import ACTIVE, RoleTasks, StreamsGroupMemberMetadataValue
 from odradek.core.types import MS
 from odradek.core.wire.streams import StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse
 
@@ -144,7 +144,7 @@ def _join(ctx: ShardContext, incoming: StreamsHeartbeat) -> StreamsGroup:
     group = old if isinstance(old, StreamsGroup) else StreamsGroup(request.group_id, ctx.limits.group_history)
     draft = Draft(ctx, group)
     if old is not None and old is not group:
-        group.history, draft.first = old.history, ctx.ledger.membership_tombstones(group.id)
+        group.history, draft.first = old.history, ctx.stored_groups.membership_tombstones(group.id)
     epochs.check_join(draft, group, request.member_id, request.instance_id)
     _take_topology(draft, group, request)
     if not group.members:

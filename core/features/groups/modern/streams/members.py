@@ -9,14 +9,14 @@ from typing import Any, Final
 
 from odradek.core.features.groups.context.shard_context import ShardContext
 from odradek.core.features.groups.history import events
-from odradek.core.features.groups.ledger import streams_schema as schema
-from odradek.core.features.groups.ledger.streams_schema import StreamsGroupMemberMetadataValue
 from odradek.core.features.groups.modern import epochs
 from odradek.core.features.groups.modern.drafts import Draft
 from odradek.core.features.groups.modern.membership import ExclusiveMembership, Inheritance
 from odradek.core.features.groups.modern.streams import targets
 from odradek.core.features.groups.modern.streams.group import StreamsGroup, StreamsMember, TaskOffsets
 from odradek.core.features.groups.modern.streams.reconciling import report_moved, set_assignment
+from odradek.core.features.groups.stored import streams_schema as schema
+from odradek.core.features.groups.stored.streams_schema import StreamsGroupMemberMetadataValue
 
 OFFSET_BYTES: Final = 500
 """The estimated memory, in bytes, of one task offset that a member reports, assuming the longest subtopology id."""
@@ -98,7 +98,7 @@ def take_offsets(
 
     They are only hints for the assignor, so they are dropped if the memory budget is used up.
     """
-    old, budget = group.offsets.pop(member_id, ((), ())), ctx.ledger.memory_budget
+    old, budget = group.offsets.pop(member_id, ((), ())), ctx.stored_groups.memory_budget
     freed = OFFSET_BYTES * sum(map(len, old))
     budget.take(-freed)
     group.weight -= freed

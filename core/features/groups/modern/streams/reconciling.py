@@ -11,8 +11,10 @@ from collections.abc import Collection, Iterable
 
 from odradek.core.features.groups.context.shard_context import ShardContext
 from odradek.core.features.groups.history import events
-from odradek.core.features.groups.ledger import streams_schema as schema
-from odradek.core.features.groups.ledger.streams_schema import (
+from odradek.core.features.groups.modern.drafts import Draft
+from odradek.core.features.groups.modern.streams.group import StreamsGroup, StreamsMember
+from odradek.core.features.groups.stored import streams_schema as schema
+from odradek.core.features.groups.stored.streams_schema import (
     ACTIVE,
     STABLE,
     STANDBY,
@@ -21,8 +23,6 @@ from odradek.core.features.groups.ledger.streams_schema import (
     RoleTask,
     RoleTasks,
 )
-from odradek.core.features.groups.modern.drafts import Draft
-from odradek.core.features.groups.modern.streams.group import StreamsGroup, StreamsMember
 
 
 def reconcile(draft: Draft, group: StreamsGroup, member: StreamsMember, owned: Collection[RoleTask] | None) -> None:

@@ -14,12 +14,12 @@ from odradek.core.features.groups.context.settings import (
     STREAMS_TASK_OFFSET_INTERVAL_MS,
 )
 from odradek.core.features.groups.context.shard_context import ShardContext
-from odradek.core.features.groups.ledger import streams_schema as schema
-from odradek.core.features.groups.ledger.streams_schema import RoleTask
 from odradek.core.features.groups.modern import epochs
 from odradek.core.features.groups.modern.streams.group import StreamsGroup, StreamsMember
 from odradek.core.features.groups.modern.streams.reconciling import partitions_of
 from odradek.core.features.groups.modern.streams.topology import StatusCode, summary
+from odradek.core.features.groups.stored import streams_schema as schema
+from odradek.core.features.groups.stored.streams_schema import RoleTask
 from odradek.core.wire.streams import (
     EndpointToPartitions,
     Status,

@@ -10,13 +10,13 @@ from typing import Final
 from odradek.core.coordinator.out import Budget
 from odradek.core.errors import Refused
 from odradek.core.features.groups.context.shard_context import ShardContext, Timer
-from odradek.core.features.groups.ledger.streams_schema import ACTIVE
 from odradek.core.features.groups.modern import epochs
 from odradek.core.features.groups.modern.drafts import Draft
 from odradek.core.features.groups.modern.epoch_rules import EpochRules
 from odradek.core.features.groups.modern.streams import targets
 from odradek.core.features.groups.modern.streams.group import StreamsGroup, StreamsMember
 from odradek.core.features.groups.modern.streams.members import MEMBERSHIP
+from odradek.core.features.groups.stored.streams_schema import ACTIVE
 from odradek.core.wire.commits import OffsetCommitRequest
 
 REMOVAL_WORK: Final = 20

@@ -17,8 +17,6 @@ from odradek.core.features.groups.context.cluster_view import ClusterView
 from odradek.core.features.groups.context.settings import STREAMS_NUM_STANDBY_REPLICAS
 from odradek.core.features.groups.context.shard_context import ShardContext, Timer
 from odradek.core.features.groups.history import events
-from odradek.core.features.groups.ledger import streams_schema as schema
-from odradek.core.features.groups.ledger.streams_schema import RoleTasks, Task
 from odradek.core.features.groups.modern import epochs
 from odradek.core.features.groups.modern.drafts import Draft
 from odradek.core.features.groups.modern.streams import assignor, topology
@@ -29,6 +27,8 @@ from odradek.core.features.groups.modern.streams.group import (
     TargetRecords,
     TaskOffsets,
 )
+from odradek.core.features.groups.stored import streams_schema as schema
+from odradek.core.features.groups.stored.streams_schema import RoleTasks, Task
 from odradek.core.wire.streams import StreamsGroupHeartbeatRequestKeyValue
 
 TASK_BYTES: Final = 850
@@ -154,7 +154,7 @@ def _begin(ctx: ShardContext, group: StreamsGroup) -> Sliced[TargetRecords]:
         (
             name,
             member.metadata.process_id,
-            member.target if schema.TARGET in member.rows else None,
+            member.target if schema.TARGET in member.record_kinds else None,
             reported.get(name, ((),))[0],
         )
         for name, member in sorted(group.members.items())

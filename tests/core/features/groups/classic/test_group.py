@@ -5,7 +5,7 @@ from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.member import GroupMember
 from odradek.core.features.groups.classic.states import GroupState
 from odradek.core.features.groups.context.classic_requests import Client, ParkedRequest
-from odradek.core.features.groups.ledger.schema import GroupMetadataValue, MemberMetadata
+from odradek.core.features.groups.stored.schema import GroupMetadataValue, MemberMetadata
 
 
 def member(name: str, *protocols: str, instance: str | None = None) -> GroupMember:

@@ -17,9 +17,9 @@ from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.classic.member import weight_of as member_weight
 from odradek.core.features.groups.classic.states import GroupState
 from odradek.core.features.groups.context.shard_context import REJOIN, SYNC, Timer
-from odradek.core.features.groups.ledger.ledger import weight_of as ledger_weight
-from odradek.core.features.groups.ledger.memory_budget import MEMBER_OVERHEAD, empty_weight
-from odradek.core.features.groups.ledger.schema import GroupKey, OffsetKey
+from odradek.core.features.groups.stored.memory_budget import MEMBER_OVERHEAD, empty_weight
+from odradek.core.features.groups.stored.schema import GroupKey, OffsetKey
+from odradek.core.features.groups.stored.stored_groups import weight_of as stored_weight
 
 LAB: dict[str, Any] = {}
 WHO = st.integers(min_value=0, max_value=3)
@@ -198,10 +198,10 @@ class Life(RuleBasedStateMachine):
                 + MEMBER_OVERHEAD * len(group.pending)
             )
             held += group.weight
-        for name, value in shard.ledger.metadata.items():
-            held += ledger_weight(GroupKey(name), value)
-        for name, offsets in shard.ledger.offsets.items():
-            held += sum(ledger_weight(OffsetKey(name, *where), value) for where, value in offsets.items())
+        for name, value in shard.stored_groups.metadata.items():
+            held += stored_weight(GroupKey(name), value)
+        for name, offsets in shard.stored_groups.offsets.items():
+            held += sum(stored_weight(OffsetKey(name, *where), value) for where, value in offsets.items())
         assert shard.memory_budget.used == held
 
     @invariant()
@@ -218,17 +218,17 @@ class Life(RuleBasedStateMachine):
 
     @invariant()
     def replaying_the_log_or_its_snapshot_gives_the_same_state(self) -> None:
-        ledger = self.lab.shard.ledger
+        stored_groups = self.lab.shard.stored_groups
         for records in (self.lab.log, self.lab.snapshot()):
             other = self.lab.new_shard()
             for key, value in records:
-                other.ledger.apply(key, value)
-            assert other.ledger.metadata == ledger.metadata
-            assert other.ledger.offsets == ledger.offsets
+                other.stored_groups.apply(key, value)
+            assert other.stored_groups.metadata == stored_groups.metadata
+            assert other.stored_groups.offsets == stored_groups.offsets
 
     @invariant()
     def what_was_acknowledged_is_what_is_read(self) -> None:
-        held = self.lab.shard.ledger.offsets_of("g")
+        held = self.lab.shard.stored_groups.offsets_of("g")
         for where, offset in self.acked.items():
             assert held[where].offset == offset
 

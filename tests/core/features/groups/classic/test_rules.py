@@ -1,4 +1,4 @@
-from odradek.core.features.groups.ledger.schema import group_record
+from odradek.core.features.groups.stored.schema import group_record
 
 
 def test_a_stored_generation_without_a_leader_rebalances_when_it_is_loaded(lab):

@@ -13,7 +13,7 @@ def test_the_rows_make_the_same_group_in_any_order_and_their_tombstones_an_empty
     scene = Scene()
     scene.settle(scene.joined("a", instance_id="i", server_assignor="range"), ClassicConsumer(scene))
     scene.joined("b")
-    rows, group = list(scene.shard.ledger.records["g"].items()), ConsumerGroup("g", 1)
+    rows, group = list(scene.shard.stored_groups.records["g"].items()), ConsumerGroup("g", 1)
     Random(1).shuffle(rows)
 
     assert all(apply_record(group, key, data) for key, data in rows)

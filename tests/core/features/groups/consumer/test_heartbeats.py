@@ -111,7 +111,7 @@ def test_any_heartbeat_is_answered_and_leaves_the_group_as_its_rows_say(seed):
         scene.lab.sleep(rng.choice((0, 2, 900)))
 
         group, again = scene.group, ConsumerGroup("g", 1)
-        for key, data in scene.shard.ledger.records["g"].items():
+        for key, data in scene.shard.stored_groups.records["g"].items():
             apply_record(again, key, data)
         held = [place for member in group.members.values() for place in (*member.assigned, *member.revoking)]
         assert sorted(held) == sorted(group.owners)

@@ -120,7 +120,7 @@ def test_no_partition_has_two_owners_whatever_members_and_the_log_do(seed, monke
         scene.lab.sleep(3_000)
         scene.settle(*members, rounds=1)
     assert owned_by(*members) == (list(range(7)) if members else [])
-    assert scene.shard.memory_budget.used == sum(scene.shard.ledger.weights.values()) + sum(
+    assert scene.shard.memory_budget.used == sum(scene.shard.stored_groups.weights.values()) + sum(
         [group.weight for group in scene.shard.groups.values()]
     )
 

@@ -1,5 +1,5 @@
-from odradek.core.features.groups.ledger import consumer_schema as schema
-from odradek.core.features.groups.ledger.state_records import decode_record_value, encode_record_value
+from odradek.core.features.groups.stored import consumer_schema as schema
+from odradek.core.features.groups.stored.state_records import decode_record_value, encode_record_value
 
 ID = bytes(range(16))
 

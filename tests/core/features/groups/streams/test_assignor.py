@@ -1,9 +1,9 @@
 from random import Random
 
 from odradek.core.base.work import finished
-from odradek.core.features.groups.ledger.streams_schema import ACTIVE, STANDBY
 from odradek.core.features.groups.modern.streams import assignor
 from odradek.core.features.groups.modern.streams.assignor import TaskCandidate
+from odradek.core.features.groups.stored.streams_schema import ACTIVE, STANDBY
 
 
 def assign(*arguments):

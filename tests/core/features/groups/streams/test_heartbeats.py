@@ -4,7 +4,7 @@ from random import Random
 import pytest
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.ledger.streams_schema import ACTIVE
+from odradek.core.features.groups.stored.streams_schema import ACTIVE
 from odradek.core.wire import streams as wire
 from tests.support.streams import StreamsScene, StreamThread, internal, part, topology
 

@@ -2,7 +2,7 @@ from random import Random
 
 import pytest
 
-from odradek.core.features.groups.ledger.streams_schema import ACTIVE
+from odradek.core.features.groups.stored.streams_schema import ACTIVE
 from tests.support.exchanges import alter
 from tests.support.streams import StreamsScene, StreamThread
 

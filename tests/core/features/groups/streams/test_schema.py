@@ -1,6 +1,6 @@
-from odradek.core.features.groups.ledger import streams_schema as schema
-from odradek.core.features.groups.ledger.state_records import decode_record_value, encode_record_value
-from odradek.core.features.groups.ledger.streams_schema import ACTIVE, STANDBY
+from odradek.core.features.groups.stored import streams_schema as schema
+from odradek.core.features.groups.stored.state_records import decode_record_value, encode_record_value
+from odradek.core.features.groups.stored.streams_schema import ACTIVE, STANDBY
 
 
 def test_tasks_keep_their_roles_and_epochs_in_a_row():

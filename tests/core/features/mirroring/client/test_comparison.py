@@ -55,7 +55,7 @@ def test_a_copied_offset_is_stored_with_the_id_of_the_targets_topic():
     two.run(1500)
 
     source, target = (cluster.labs[1].node.broker for cluster in (two.source, two.target))
-    stored = GROUPS.of(target).host_of("g").shard.ledger.offsets_of("g")["t", 0]
+    stored = GROUPS.of(target).host_of("g").shard.stored_groups.offsets_of("g")["t", 0]
     assert stored.topic_id == target.topics["t"].id != source.topics["t"].id
 
 

@@ -5,7 +5,7 @@ The records of the target assignment have the same fields as those of consumer g
 
 from typing import Any, Final
 
-from odradek.core.features.groups.ledger.consumer_schema import TargetPartitions
+from odradek.core.features.groups.stored.consumer_schema import TargetPartitions
 from odradek.core.wire.schema import array, int8, int32, int64, record, string, struct, uuid
 
 MEMBER, GROUP, TARGET_EPOCH, TARGET, CURRENT, STATES = 10, 11, 12, 13, 14, 15

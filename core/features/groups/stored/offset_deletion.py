@@ -28,8 +28,13 @@ from copy import copy
 from odradek.core.controller.state import level
 from odradek.core.controller.state.image import Image
 from odradek.core.coordinator.out import Budget
-from odradek.core.features.groups.ledger.ledger import GroupLedger, GroupOffsets, Offers, TopicAndPartition
-from odradek.core.features.groups.ledger.schema import LedgerChange, OffsetCommitValue, OffsetKey, offset_change
+from odradek.core.features.groups.stored.schema import OffsetCommitValue, OffsetKey, StoredChange, offset_change
+from odradek.core.features.groups.stored.stored_groups import (
+    GroupOffsets,
+    PendingTxnOffsets,
+    StoredGroups,
+    TopicAndPartition,
+)
 from odradek.core.types import NO_TOPIC_ID, TopicId
 
 TRASH_PREFIX = "trash:"
@@ -47,10 +52,10 @@ def trash_name(topic_id: TopicId) -> str:
     return f"{TRASH_PREFIX}{topic_id.hex()}"
 
 
-def has_only_trash(ledger: GroupLedger, group: str) -> bool:
+def has_only_trash(stored_groups: StoredGroups, group: str) -> bool:
     """Return whether a group exists only because it has offsets of topics in the trash."""
-    offsets = ledger.offsets_of(group)
-    has_more = group in ledger.metadata or group in ledger.pending or group in ledger.records
+    offsets = stored_groups.offsets_of(group)
+    has_more = group in stored_groups.metadata or group in stored_groups.pending or group in stored_groups.records
     return bool(offsets) and not has_more and all(topic.startswith(TRASH_PREFIX) for topic, _ in offsets)
 
 
@@ -62,10 +67,10 @@ class MisplacedOffsets:
     finds nothing to do, so changes that the log has rejected are made again.
     """
 
-    __slots__ = ("_image", "_ledger", "_partitions", "groups", "queue", "writes_ids")
+    __slots__ = ("_image", "_partitions", "_stored_groups", "groups", "queue", "writes_ids")
 
-    def __init__(self, ledger: GroupLedger, image: Image) -> None:
-        self._ledger = ledger
+    def __init__(self, stored_groups: StoredGroups, image: Image) -> None:
+        self._stored_groups = stored_groups
         self._image = image
         self.writes_ids = level.reached(image, level.OFFSET_TOPIC_IDS)
         self.groups: dict[str, dict[str, TopicId]] = {}
@@ -81,17 +86,17 @@ class MisplacedOffsets:
     def add(self, name: str, topic_id: TopicId | None = None) -> None:
         """Queue the groups with offsets under a name that the topic with this id has lost. None stands for the topic in
         the trash that had the name last."""
-        if name not in self._ledger.by_topic:
+        if name not in self._stored_groups.by_topic:
             return
         owner = topic_id or self._last_owner(name)
-        for group in self._ledger.by_topic[name]:
+        for group in self._stored_groups.by_topic[name]:
             self.groups.setdefault(group, {}).setdefault(name, owner)
             self.queue[group] = None
 
     def review(self, group: str, budget: Budget) -> None:
         """Queue a group that was loaded from the log, if any of its offsets needs a change."""
-        budget.spend(len(self._ledger.offsets_of(group)) // SKIMMED_PER_WORK)
-        if self._outdated(group, self._ledger.group_offsets(group)):
+        budget.spend(len(self._stored_groups.offsets_of(group)) // SKIMMED_PER_WORK)
+        if self._outdated(group, self._stored_groups.group_offsets(group)):
             self.groups.setdefault(group, {})
             self.queue[group] = None
 
@@ -100,7 +105,7 @@ class MisplacedOffsets:
         wrote_ids = self.writes_ids
         self.writes_ids = level.reached(self._image, level.OFFSET_TOPIC_IDS)
         if self.writes_ids and not wrote_ids:
-            for group in (*self._ledger.offsets, *self._ledger.pending):
+            for group in (*self._stored_groups.offsets, *self._stored_groups.pending):
                 self.groups.setdefault(group, {})
                 self.queue[group] = None
 
@@ -140,9 +145,9 @@ class MisplacedOffsets:
 
     def homes(self, group: str, offsets: GroupOffsets) -> dict[StoredTopic, str | None]:
         """Return the home of each topic among these offsets of a group."""
-        topics = {(name, value.topic_id): None for (name, _), value in offsets.held.items()}
-        for (name, _), offers in offsets.pending.items():
-            topics[name, offers[-1][1].topic_id] = None
+        topics = {(name, value.topic_id): None for (name, _), value in offsets.committed.items()}
+        for (name, _), txn_offsets in offsets.pending.items():
+            topics[name, txn_offsets[-1].value.topic_id] = None
         return {topic: self._home(group, *topic) for topic in topics}
 
     def _outdated(self, group: str, offsets: GroupOffsets) -> dict[StoredTopic, str | None]:
@@ -159,30 +164,30 @@ class MisplacedOffsets:
         shown = {topic: home for topic, home in homes.items() if home and not home.startswith(TRASH_PREFIX)}
         if all(shown.get(topic) == topic[0] for topic in homes):
             return offsets
-        held: dict[TopicAndPartition, OffsetCommitValue] = {}
-        for (name, partition), value in offsets.held.items():
+        committed: dict[TopicAndPartition, OffsetCommitValue] = {}
+        for (name, partition), value in offsets.committed.items():
             home = shown.get((name, value.topic_id))
-            if home and (home == name or (home, partition) not in held):
-                held[home, partition] = value
-        pending: dict[TopicAndPartition, Offers] = {}
-        for (name, partition), offers in offsets.pending.items():
-            if home := shown.get((name, offers[-1][1].topic_id)):
-                pending[home, partition] = offers
-        return GroupOffsets(held, pending)
+            if home and (home == name or (home, partition) not in committed):
+                committed[home, partition] = value
+        pending: dict[TopicAndPartition, PendingTxnOffsets] = {}
+        for (name, partition), txn_offsets in offsets.pending.items():
+            if home := shown.get((name, txn_offsets[-1].value.topic_id)):
+                pending[home, partition] = txn_offsets
+        return GroupOffsets(committed, pending)
 
     # The changes -------------------------------------------------------------------------------------------------
 
-    def take(self, budget: Budget) -> list[LedgerChange]:
+    def take(self, budget: Budget) -> list[StoredChange]:
         """Return as many of the next changes as the budget allows. They must be written before the next call."""
-        changes: list[LedgerChange] = []
+        changes: list[StoredChange] = []
         passed: set[str] = set()
         while self.queue and budget.left > 0:
             group = next(iter(self.queue))
             if group in passed:
-                break  # Its next pass must find these changes in the ledger.
+                break  # Its next pass must find these changes in the stored state.
             budget.spend(1)
             if not self._partitions:
-                budget.spend(len(self._ledger.offsets_of(group)) // SKIMMED_PER_WORK)
+                budget.spend(len(self._stored_groups.offsets_of(group)) // SKIMMED_PER_WORK)
                 self._begin_pass(group)
                 continue
             changes += self._changes(group, self._partitions.pop())
@@ -193,7 +198,7 @@ class MisplacedOffsets:
 
     def _begin_pass(self, group: str) -> None:
         """Choose the offsets of a group that change next. If there are none, take the group out of the queue."""
-        outdated = self._outdated(group, self._ledger.group_offsets(group))
+        outdated = self._outdated(group, self._stored_groups.group_offsets(group))
         returning = {name: home for (name, _), home in outdated.items() if name.startswith(TRASH_PREFIX)}
         needed_names = set(returning.values())
         self._partitions = [
@@ -213,42 +218,46 @@ class MisplacedOffsets:
         """Return the partitions of these topics for which a group has a committed or pending offset."""
         if not topics:
             return []
-        held, pending = self._ledger.group_offsets(group)
-        found = {where: None for where, value in held.items() if (where[0], value.topic_id) in topics}
-        found |= {where: None for where, offers in pending.items() if (where[0], offers[-1][1].topic_id) in topics}
+        committed, pending = self._stored_groups.group_offsets(group)
+        found = {where: None for where, value in committed.items() if (where[0], value.topic_id) in topics}
+        found |= {
+            where: None
+            for where, txn_offsets in pending.items()
+            if (where[0], txn_offsets[-1].value.topic_id) in topics
+        }
         return list(found)
 
     def _values(self, group: str, where: TopicAndPartition) -> list[OffsetCommitValue]:
         """Return the committed and the pending offsets of one partition, the oldest first."""
-        held, pending = self._ledger.group_offsets(group)
-        offered = [value for _, value in pending.get(where, ())]
-        return [held[where], *offered] if where in held else offered
+        committed, pending = self._stored_groups.group_offsets(group)
+        pending_values = [value for _, value in pending.get(where, ())]
+        return [committed[where], *pending_values] if where in committed else pending_values
 
     def _waits_for_marker(self, group: str, where: TopicAndPartition, is_name_needed: bool) -> bool:
         """Return whether an offset stays until its transaction ends, because any record for it would cancel what the
         transaction has written. It cannot stay away from home if it lacks its id, or a restored topic needs its
         name."""
-        if where not in self._ledger.pending_of(group):
+        if where not in self._stored_groups.pending_of(group):
             return False
         ids = [value.topic_id for value in self._values(group, where)]
         home = self._home(group, where[0], ids[-1])
         return home == where[0] or (home is not None and NO_TOPIC_ID not in ids and not is_name_needed)
 
-    def _changes(self, group: str, where: TopicAndPartition) -> list[LedgerChange]:
+    def _changes(self, group: str, where: TopicAndPartition) -> list[StoredChange]:
         """Return the changes that take one offset a step towards its home, or give it its topic's id."""
         name, partition = where
         values = self._values(group, where)
         if not values or (owner := self._owner(group, name, values[-1].topic_id)) is None:
             return []
         home = self._home(group, name, values[-1].topic_id)
-        held, pending = self._ledger.group_offsets(group)
-        value = held.get(where)
+        committed, pending = self._stored_groups.group_offsets(group)
+        value = committed.get(where)
         if value is not None and value.topic_id == NO_TOPIC_ID and self.writes_ids:
             value = copy(value)
             value.topic_id = owner
         key = OffsetKey(group, *where)
         if home == name:
-            return [] if where in pending or value is held[where] else [offset_change(key, value)]
+            return [] if where in pending or value is committed[where] else [offset_change(key, value)]
         tombstone = offset_change(key, None)
         if home is None or value is None:
             return [tombstone]
@@ -259,23 +268,23 @@ class MisplacedOffsets:
             return []  # Another topic has had the name since this pass began. Its offsets leave in the next one.
         return [tombstone] if occupants else [offset_change(key._replace(topic=home), value), tombstone]
 
-    def take_leaving(self, group: str, names: Collection[str]) -> list[LedgerChange]:
+    def take_leaving(self, group: str, names: Collection[str]) -> list[StoredChange]:
         """Return the first changes that must be written before a request changes the group's offsets of the topics with
         these names: other topics leave these names, and these topics leave other names. `take_returning` follows."""
         leaving = {
             (name, stored_id)
-            for (name, stored_id), home in self.homes(group, self._ledger.group_offsets(group)).items()
+            for (name, stored_id), home in self.homes(group, self._stored_groups.group_offsets(group)).items()
             if home != name and not name.startswith(TRASH_PREFIX) and (name in names or home in names)
         }
         changes = self._changes_of(group, self._stored_as(group, leaving))
         self.groups[group] = {name: owner for name, owner in self.groups[group].items() if name not in names}
         return changes
 
-    def take_returning(self, group: str, names: Collection[str]) -> list[LedgerChange]:
+    def take_returning(self, group: str, names: Collection[str]) -> list[StoredChange]:
         """Return the changes that bring the group's offsets of the topics with these names back from the trash."""
-        homes = self.homes(group, self._ledger.group_offsets(group))
+        homes = self.homes(group, self._stored_groups.group_offsets(group))
         returning = {topic for topic, home in homes.items() if home != topic[0] and home in names}
         return self._changes_of(group, self._stored_as(group, returning))
 
-    def _changes_of(self, group: str, partitions: Iterable[TopicAndPartition]) -> list[LedgerChange]:
+    def _changes_of(self, group: str, partitions: Iterable[TopicAndPartition]) -> list[StoredChange]:
         return [change for where in partitions for change in self._changes(group, where)]

@@ -3,7 +3,7 @@
 Each record holds one part of a group's state, such as one member's assignment. The module encodes their keys, and maps
 each kind of record to its type of group and its value class.
 
-Invariant: the ledger keeps a value as its bytes, so the fields of a newer release are restated unchanged.
+Invariant: `StoredGroups` keeps a value as its bytes, so the fields of a newer release are restated unchanged.
 """
 
 from functools import cache
@@ -95,7 +95,7 @@ def decode_record_value(kind: int, data: bytes) -> Any:
 @cache
 def _class_of(kind: int) -> Any:
     module, _, name = RECORD_KINDS[kind].value.rpartition(".")
-    return getattr(import_module(f"odradek.core.features.groups.ledger.{module}"), name)
+    return getattr(import_module(f"odradek.core.features.groups.stored.{module}"), name)
 
 
 def new_record_value(kind: int, **fields: Any) -> Any:

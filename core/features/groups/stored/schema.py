@@ -13,7 +13,7 @@ from typing import NamedTuple, TypeVar
 
 from odradek.core.coordinator.out import Record
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.ledger.state_records import (
+from odradek.core.features.groups.stored.state_records import (
     RECORD_KINDS,
     RecordKey,
     decode_record_key,
@@ -120,30 +120,30 @@ SHARED_IDS_MAX = 1024
 
 
 Value = OffsetCommitValue | GroupMetadataValue | bytes | None
-"""The value of a record in the ledger. Bytes are the encoded value for a `RecordKey`; None is a tombstone."""
+"""The value of a record in `StoredGroups`. Bytes are the encoded value for a `RecordKey`; None is a tombstone."""
 
 
-class LedgerChange(NamedTuple):
-    """One change to the ledger: the decoded key (`name`) and value, and the encoded record that stores them."""
+class StoredChange(NamedTuple):
+    """One change to `StoredGroups`: the decoded key and value, and the encoded record that stores them."""
 
-    name: KnownKey
+    key: KnownKey
     value: Value
     record: Record
 
 
-def offset_change(name: OffsetKey, value: OffsetCommitValue | None) -> LedgerChange:
+def offset_change(key: OffsetKey, value: OffsetCommitValue | None) -> StoredChange:
     """Return the change that commits an offset; a value of None deletes it."""
-    return LedgerChange(name, value, offset_record(name, value))
+    return StoredChange(key, value, offset_record(key, value))
 
 
-def group_change(name: GroupKey, value: GroupMetadataValue | None) -> LedgerChange:
+def group_change(key: GroupKey, value: GroupMetadataValue | None) -> StoredChange:
     """Return the change that stores a generation; a value of None deletes the group."""
-    return LedgerChange(name, value, group_record(name.group, value))
+    return StoredChange(key, value, group_record(key.group, value))
 
 
-def record_change(name: RecordKey, data: bytes | None) -> LedgerChange:
+def record_change(key: RecordKey, data: bytes | None) -> StoredChange:
     """Return the change that stores a record of a consumer, share or streams group; None deletes it."""
-    return LedgerChange(name, data, (encode_record_key(name), data))
+    return StoredChange(key, data, (encode_record_key(key), data))
 
 
 def offset_record(key: OffsetKey, value: OffsetCommitValue | None) -> Record:

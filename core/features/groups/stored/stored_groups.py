@@ -1,29 +1,30 @@
-"""The ledger is the durable state of a group shard: the latest value of every record in its partition.
+"""This module holds the stored state of a group shard: the latest value of every record in its partition.
 
-It holds the stored generations of classic groups, the rows of other groups (see `state_records`), committed offsets,
+It holds the stored generations of classic groups, the records of other groups (see `state_records`), committed offsets,
 and the offsets of open transactions.  Sessions and parked requests are not part of it.
 
-An offset that is written in a transaction is an *offer* until the transaction's marker commits or aborts it.  The
-record that is last in the log wins, as in compaction: an offset that takes effect removes the offers written before it.
+An offset that is written in a transaction is *pending* until the transaction's marker commits or aborts it.  The
+record that is last in the log wins, as in compaction: an offset that takes effect removes the pending offsets written
+before it.
 
-Invariant: the ledger changes only for a record of the log.  So replaying the log, or a restatement of it, gives a
-ledger equal to the one that the records were appended to.
+Invariant: the stored state changes only for a record of the log.  So replaying the log, or a restatement of it, gives a
+state equal to the one that the records were appended to.
 """
 
 from typing import Final, NamedTuple
 
 from odradek.core.coordinator.memory import CoordinatorMemory
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.ledger.memory_budget import GENERATION_OVERHEAD, OFFSET_OVERHEAD
-from odradek.core.features.groups.ledger.schema import (
+from odradek.core.features.groups.stored.memory_budget import GENERATION_OVERHEAD, OFFSET_OVERHEAD
+from odradek.core.features.groups.stored.schema import (
     ForeignKey,
     GroupKey,
     GroupMetadataValue,
     Key,
     KnownKey,
-    LedgerChange,
     OffsetCommitValue,
     OffsetKey,
+    StoredChange,
     Value,
     group_change,
     offset_change,
@@ -32,40 +33,47 @@ from odradek.core.features.groups.ledger.schema import (
     read_offset,
     record_change,
 )
-from odradek.core.features.groups.ledger.state_records import RECORD_KINDS, RecordKey, record_weight
-from odradek.core.types import NO_PRODUCER
+from odradek.core.features.groups.stored.state_records import RECORD_KINDS, RecordKey, record_weight
+from odradek.core.types import NO_PRODUCER, made
 
 TopicAndPartition = tuple[str, int]
 
 NO_OFFSETS: Final[dict[TopicAndPartition, OffsetCommitValue]] = {}
 """The offsets of a group that has none.  Never changed."""
 
-Offers = tuple[tuple[int, OffsetCommitValue], ...]
-"""The offsets that open transactions have written for one partition, each with its producer id, the oldest first."""
 
-NO_OFFERS: Final[dict[TopicAndPartition, Offers]] = {}
+class PendingTxnOffset(NamedTuple):
+    """An offset that an open transaction has written."""
+
+    producer_id: int
+    value: OffsetCommitValue
+
+
+PendingTxnOffsets = tuple[PendingTxnOffset, ...]
+"""The offsets that open transactions have written for one partition, the oldest first."""
+
+NO_PENDING_OFFSETS: Final[dict[TopicAndPartition, PendingTxnOffsets]] = {}
 
 NO_GROUP_RECORDS: Final[dict[RecordKey, bytes]] = {}
 
 
-class OffersKey(NamedTuple):
-    """This key identifies, for one group and partition, the offsets that open transactions have written (`Offers`)."""
+class PendingTxnKey(NamedTuple):
+    """This key identifies the offsets that open transactions have written for one group and partition."""
 
     group: str
-    name: OffsetKey
+    offset_key: OffsetKey
 
 
 class GroupOffsets(NamedTuple):
     """A read-only view of the offsets of one group."""
 
-    held: dict[TopicAndPartition, OffsetCommitValue]
-    """The committed offsets."""
-    pending: dict[TopicAndPartition, Offers]
+    committed: dict[TopicAndPartition, OffsetCommitValue]
+    pending: dict[TopicAndPartition, PendingTxnOffsets]
     """The offsets that open transactions have written."""
 
 
-class GroupLedger:
-    """The durable state of one partition of `__consumer_offsets`."""
+class StoredGroups:
+    """The groups and offsets that the records in one partition of `__consumer_offsets` describe."""
 
     __slots__ = (
         "by_producer",
@@ -86,7 +94,7 @@ class GroupLedger:
         """The last stored generation of each classic group."""
         self.offsets: dict[str, dict[TopicAndPartition, OffsetCommitValue]] = {}
         """The committed offsets of each group that has any."""
-        self.pending: dict[str, dict[TopicAndPartition, Offers]] = {}
+        self.pending: dict[str, dict[TopicAndPartition, PendingTxnOffsets]] = {}
         """The offsets of open transactions, by group and partition."""
         self.by_producer: dict[int, dict[OffsetKey, None]] = {}
         """The keys of the pending offsets of each producer id, so that a transaction marker finds them."""
@@ -106,83 +114,84 @@ class GroupLedger:
         self.weights: dict[str, int] = {}
         """The estimated bytes that each known group takes here. Their sum is charged to `memory_budget`."""
 
-    def apply(self, key: bytes, value: bytes | None, producer_id: int = NO_PRODUCER) -> Key:
+    def apply(self, encoded_key: bytes, value: bytes | None, producer_id: int = NO_PRODUCER) -> Key:
         """Apply one record of the log, which has a `producer_id` if it belongs to a transaction.  Returns its key.
 
         Raises `Refused(CORRUPT_MESSAGE)` for a record of a known kind that cannot be read, and
         `Refused(POLICY_VIOLATION)` for too many records of unknown kinds.  In both cases the shard cannot be served
         from this log.
         """
-        name = read_key(key)
-        if isinstance(name, ForeignKey):
-            self._put_foreign(name, value)
+        key = read_key(encoded_key)
+        if isinstance(key, ForeignKey):
+            self._put_foreign(key, value)
         elif value is None:
-            self.put(name, None)
-        elif isinstance(name, RecordKey):
-            self.put(name, bytes(value))
-        elif producer_id != NO_PRODUCER and isinstance(name, OffsetKey):
-            self.offer(name, read_offset(value), producer_id)
+            self.put(key, None)
+        elif isinstance(key, RecordKey):
+            self.put(key, bytes(value))
+        elif producer_id != NO_PRODUCER and isinstance(key, OffsetKey):
+            self.add_pending_txn_offset(key, read_offset(value), producer_id)
         else:
-            self.put(name, read_offset(value) if isinstance(name, OffsetKey) else read_group(value))
-        return name
+            self.put(key, read_offset(value) if isinstance(key, OffsetKey) else read_group(value))
+        return key
 
-    def put(self, name: KnownKey, value: Value) -> None:
+    def put(self, key: KnownKey, value: Value) -> None:
         """Apply the decoded value of a record; None is a tombstone.  The value is never changed afterwards."""
-        extra_bytes = weight_of(name, value) - weight_of(name, self.held(name))
-        self._weigh(name.group, extra_bytes)
-        if isinstance(name, OffsetKey):
+        extra_bytes = weight_of(key, value) - weight_of(key, self.value_of(key))
+        self._weigh(key.group, extra_bytes)
+        if isinstance(key, OffsetKey):
             assert value is None or isinstance(value, OffsetCommitValue)
-            self._put_offset(name, value)
-            if name.group in self.pending:
-                self.set_offers(name, ())
-        elif isinstance(name, RecordKey):
+            self._put_offset(key, value)
+            if key.group in self.pending:
+                self.set_pending_txn_offsets(key, ())
+        elif isinstance(key, RecordKey):
             assert value is None or isinstance(value, bytes)
-            self._put_record(name, value, extra_bytes)
+            self._put_record(key, value, extra_bytes)
         elif value is None:
-            self.metadata.pop(name.group, None)
+            self.metadata.pop(key.group, None)
         else:
             assert isinstance(value, GroupMetadataValue)
-            self.metadata[name.group] = value
+            self.metadata[key.group] = value
 
-    def offer(self, name: OffsetKey, value: OffsetCommitValue, producer_id: int) -> None:
+    def add_pending_txn_offset(self, key: OffsetKey, value: OffsetCommitValue, producer_id: int) -> None:
         """Apply an offset that was written in a transaction."""
-        others = [offer for offer in self.offers(name) if offer[0] != producer_id]
-        self.set_offers(name, (*others, (producer_id, value)))
+        others = [offset for offset in self.pending_txn_offsets(key) if offset.producer_id != producer_id]
+        self.set_pending_txn_offsets(key, (*others, made(PendingTxnOffset, (producer_id, value))))
 
     def end_txn(self, producer_id: int, commit: bool) -> list[OffsetKey]:
         """Apply a transaction marker.  Returns the keys of the offsets that it commits or aborts."""
-        names = list(self.by_producer.get(producer_id, ()))
-        for name in names:
-            offers = self.offers(name)
-            index = [writer_id for writer_id, _ in offers].index(producer_id)
+        keys = list(self.by_producer.get(producer_id, ()))
+        for key in keys:
+            txn_offsets = self.pending_txn_offsets(key)
+            index = [writer_id for writer_id, _ in txn_offsets].index(producer_id)
             if commit:
-                self.put(name, offers[index][1])
-            self.set_offers(name, offers[index + 1 :] if commit else offers[:index] + offers[index + 1 :])
-        return names
+                self.put(key, txn_offsets[index].value)
+            self.set_pending_txn_offsets(
+                key, txn_offsets[index + 1 :] if commit else txn_offsets[:index] + txn_offsets[index + 1 :]
+            )
+        return keys
 
-    def offers(self, name: OffsetKey) -> Offers:
-        """Return the offsets that open transactions have written for one group and partition, each with its producer
-        id."""
-        return self.pending_of(name.group).get((name.topic, name.partition), ())
+    def pending_txn_offsets(self, key: OffsetKey) -> PendingTxnOffsets:
+        """Return the offsets that open transactions have written for one group and partition."""
+        return self.pending_of(key.group).get((key.topic, key.partition), ())
 
-    def set_offers(self, name: OffsetKey, offers: Offers) -> None:
+    def set_pending_txn_offsets(self, key: OffsetKey, txn_offsets: PendingTxnOffsets) -> None:
         """Replace the offsets that open transactions have written for one key."""
-        group_offers = self.pending.setdefault(name.group, {})
-        before = group_offers.pop((name.topic, name.partition), ())
-        if bool(before) != bool(offers):
-            self._count(name, 1 if offers else -1)
+        group_pending = self.pending.setdefault(key.group, {})
+        before = group_pending.pop((key.topic, key.partition), ())
+        if bool(before) != bool(txn_offsets):
+            self._count(key, 1 if txn_offsets else -1)
         for producer_id, value in before:
-            self._weigh(name.group, -weight_of(name, value))
-            del self.by_producer[producer_id][name]
+            self._weigh(key.group, -weight_of(key, value))
+            del self.by_producer[producer_id][key]
             if not self.by_producer[producer_id]:
                 del self.by_producer[producer_id]
-        for producer_id, value in offers:
-            self._weigh(name.group, weight_of(name, value))
-            self.by_producer.setdefault(producer_id, {})[name] = None
-        if offers:
-            group_offers[name.topic, name.partition] = offers
-        elif not group_offers:
-            del self.pending[name.group]
+        for producer_id, value in txn_offsets:
+            self._weigh(key.group, weight_of(key, value))
+            self.by_producer.setdefault(producer_id, {})[key] = None
+        if txn_offsets:
+            group_pending[key.topic, key.partition] = txn_offsets
+        elif not group_pending:
+            del self.pending[key.group]
 
     def _weigh(self, group: str, extra_bytes: int) -> None:
         weight = self.weights.get(group, 0) + extra_bytes
@@ -193,52 +202,52 @@ class GroupLedger:
         self.memory_budget.take(extra_bytes)
 
     def release_memory(self) -> None:
-        """Release the ledger's bytes from the memory budget, because the ledger is no longer used."""
+        """Release the bytes of all groups from the memory budget, because this object is no longer used."""
         self.memory_budget.take(-sum(self.weights.values()))
         self.weights.clear()
 
-    def _put_offset(self, name: OffsetKey, value: OffsetCommitValue | None) -> None:
-        partition = (name.topic, name.partition)
-        committed = self.offsets.setdefault(name.group, {})
+    def _put_offset(self, key: OffsetKey, value: OffsetCommitValue | None) -> None:
+        partition = (key.topic, key.partition)
+        committed = self.offsets.setdefault(key.group, {})
         if value is not None:
             if partition not in committed:
-                self._count(name, 1)
+                self._count(key, 1)
             committed[partition] = value
             return
         if committed.pop(partition, None) is not None:
-            self._count(name, -1)
+            self._count(key, -1)
         if not committed:
-            del self.offsets[name.group]
+            del self.offsets[key.group]
 
-    def _put_record(self, name: RecordKey, data: bytes | None, extra_bytes: int) -> None:
-        group_records = self.records.setdefault(name.group, {})
-        self.record_weights[name.group] = self.record_weights.get(name.group, 0) + extra_bytes
+    def _put_record(self, key: RecordKey, data: bytes | None, extra_bytes: int) -> None:
+        group_records = self.records.setdefault(key.group, {})
+        self.record_weights[key.group] = self.record_weights.get(key.group, 0) + extra_bytes
         if data is not None:
-            group_records[name] = data
+            group_records[key] = data
             return
-        group_records.pop(name, None)
+        group_records.pop(key, None)
         if not group_records:
-            del self.records[name.group], self.record_weights[name.group]
+            del self.records[key.group], self.record_weights[key.group]
 
-    def _count(self, name: OffsetKey, change: int) -> None:
-        groups = self.by_topic.setdefault(name.topic, {})
-        count = groups[name.group] = groups.get(name.group, 0) + change
+    def _count(self, key: OffsetKey, change: int) -> None:
+        groups = self.by_topic.setdefault(key.topic, {})
+        count = groups[key.group] = groups.get(key.group, 0) + change
         if not count:
-            del groups[name.group]
+            del groups[key.group]
             if not groups:
-                del self.by_topic[name.topic]
+                del self.by_topic[key.topic]
 
-    def _put_foreign(self, name: ForeignKey, value: bytes | None) -> None:
+    def _put_foreign(self, key: ForeignKey, value: bytes | None) -> None:
         if value is None:
-            self.foreign.pop(name.key, None)
+            self.foreign.pop(key.key, None)
             return
-        if name.key not in self.foreign and len(self.foreign) >= self.foreign_max:
+        if key.key not in self.foreign and len(self.foreign) >= self.foreign_max:
             raise Refused(
                 ErrorCode.POLICY_VIOLATION,
                 f"more than {self.foreign_max} records of unknown kinds in __consumer_offsets: "
                 "raise limits.foreign.group.records",
             )
-        self.foreign[name.key] = bytes(value)
+        self.foreign[key.key] = bytes(value)
 
     def records_of(self, group: str) -> dict[RecordKey, bytes]:
         """Return the encoded records of a consumer, share or streams group. The caller must not change them."""
@@ -253,9 +262,9 @@ class GroupLedger:
         """The group's committed offsets, read-only."""
         return self.offsets.get(group, NO_OFFSETS)
 
-    def pending_of(self, group: str) -> dict[TopicAndPartition, Offers]:
+    def pending_of(self, group: str) -> dict[TopicAndPartition, PendingTxnOffsets]:
         """The group's offsets in open transactions, read-only."""
-        return self.pending.get(group, NO_OFFERS)
+        return self.pending.get(group, NO_PENDING_OFFSETS)
 
     def group_offsets(self, group: str) -> GroupOffsets:
         """The group's committed offsets and its offsets in open transactions, read-only."""
@@ -266,24 +275,24 @@ class GroupLedger:
         committed = self.offsets_of(group)
         return [*committed, *[partition for partition in self.pending_of(group) if partition not in committed]]
 
-    def knows(self, group: str) -> bool:
+    def has_group(self, group: str) -> bool:
         """Return whether the group has a stored generation, an offset or any other record."""
         return group in self.metadata or group in self.offsets or group in self.pending or group in self.records
 
-    def held(self, name: KnownKey) -> Value:
-        """The current value of the record with the key `name`; None if there is no such record."""
-        if isinstance(name, OffsetKey):
-            return self.offsets_of(name.group).get((name.topic, name.partition))
-        if isinstance(name, RecordKey):
-            return self.records_of(name.group).get(name)
-        return self.metadata.get(name.group)
+    def value_of(self, key: KnownKey) -> Value:
+        """The current value of the record with this key; None if there is no such record."""
+        if isinstance(key, OffsetKey):
+            return self.offsets_of(key.group).get((key.topic, key.partition))
+        if isinstance(key, RecordKey):
+            return self.records_of(key.group).get(key)
+        return self.metadata.get(key.group)
 
-    def tombstones(self, group: str) -> list[LedgerChange]:
+    def tombstones(self, group: str) -> list[StoredChange]:
         """The changes that delete everything stored of this group."""
         changes = [offset_change(OffsetKey(group, *partition), None) for partition in self.partitions_of(group)]
         return changes + self.membership_tombstones(group)
 
-    def membership_tombstones(self, group: str) -> list[LedgerChange]:
+    def membership_tombstones(self, group: str) -> list[StoredChange]:
         """Return the changes that delete all records of a group except its offsets. They are in descending order of
         their kind, as Kafka requires."""
         changes = [record_change(key, None) for key in sorted(self.records_of(group), reverse=True)]
@@ -292,17 +301,17 @@ class GroupLedger:
         return changes
 
 
-def weight_of(name: KnownKey, value: Value) -> int:
+def weight_of(key: KnownKey, value: Value) -> int:
     """Estimate the memory, in bytes, of a record's value. Characters count twice, because a Python string may take two
     bytes for each byte that was received."""
     if value is None:
         return 0
-    if isinstance(name, OffsetKey):
+    if isinstance(key, OffsetKey):
         assert isinstance(value, OffsetCommitValue)
-        return OFFSET_OVERHEAD + 2 * (len(name.topic) + len(value.metadata))
-    if isinstance(name, RecordKey):
+        return OFFSET_OVERHEAD + 2 * (len(key.topic) + len(value.metadata))
+    if isinstance(key, RecordKey):
         assert isinstance(value, bytes)
-        return record_weight(name, value)
+        return record_weight(key, value)
     assert isinstance(value, GroupMetadataValue)
     members = [GENERATION_OVERHEAD + len(member.subscription) + len(member.assignment) for member in value.members]
-    return GENERATION_OVERHEAD + 2 * len(name.group) + sum(members)
+    return GENERATION_OVERHEAD + 2 * len(key.group) + sum(members)

@@ -10,7 +10,7 @@ from odradek.core.types import TopicId, TopicPartition, made
 from odradek.core.wire.schema import array, bytes_, int8, int32, int64, nested, record, string, struct, uuid
 
 GROUP, MEMBER, TARGET_EPOCH, TARGET, CURRENT, REGEX = 3, 5, 6, 7, 8, 16
-"""Kinds of row.  Kind 4, the topics of a group, was replaced by `metadata_hash` (KIP-1101)."""
+"""Kinds of record.  Kind 4, the topics of a group, was replaced by `metadata_hash` (KIP-1101)."""
 
 STABLE, UNREVOKED, UNRELEASED = 0, 1, 2
 """States of a member: it has its target; it must give up partitions; it waits for others to give them up."""

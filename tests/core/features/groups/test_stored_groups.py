@@ -2,15 +2,15 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from odradek.core.coordinator.memory import CoordinatorMemory
-from odradek.core.features.groups.ledger.ledger import GroupLedger
-from odradek.core.features.groups.ledger.schema import (
+from odradek.core.features.groups.stored.schema import (
     GroupMetadataValue,
     OffsetCommitValue,
     OffsetKey,
     group_record,
     offset_record,
 )
-from tests.support.ledgers import restated
+from odradek.core.features.groups.stored.stored_groups import StoredGroups
+from tests.support.stored_groups import restated
 
 GROUPS = st.sampled_from(["", "g", "é"])
 OFFSETS = st.builds(
@@ -35,30 +35,34 @@ GENERATIONS = st.builds(
 FOREIGN = st.tuples(st.sampled_from([b"\x00\x03a", b"\x00\x10b"]), st.none() | st.binary(max_size=3))
 
 
-def replay(records: list[tuple[bytes, bytes | None]]) -> GroupLedger:
-    ledger = GroupLedger(foreign_max=10, memory_budget=CoordinatorMemory(1 << 20))
+def replay(records: list[tuple[bytes, bytes | None]]) -> StoredGroups:
+    stored_groups = StoredGroups(foreign_max=10, memory_budget=CoordinatorMemory(1 << 20))
     for key, value in records:
-        ledger.apply(key, value)
-    return ledger
+        stored_groups.apply(key, value)
+    return stored_groups
 
 
 @settings(max_examples=150, deadline=None)
 @given(st.lists(OFFSETS | GENERATIONS | FOREIGN, max_size=25))
-def test_a_ledger_holds_the_last_record_of_each_key_and_its_snapshot_says_the_same(
+def test_the_stored_state_holds_the_last_record_of_each_key_and_its_snapshot_says_the_same(
     records: list[tuple[bytes, bytes | None]],
 ) -> None:
-    ledger = replay(records)
+    stored_groups = replay(records)
     live = {key: value for key, value in dict(records).items() if value is not None}
-    assert dict(restated(ledger)) == live
-    assert len(restated(ledger)) == len(live)
-    again = replay(list(restated(ledger)))
-    assert (again.metadata, again.offsets, again.foreign) == (ledger.metadata, ledger.offsets, ledger.foreign)
+    assert dict(restated(stored_groups)) == live
+    assert len(restated(stored_groups)) == len(live)
+    again = replay(list(restated(stored_groups)))
+    assert (again.metadata, again.offsets, again.foreign) == (
+        stored_groups.metadata,
+        stored_groups.offsets,
+        stored_groups.foreign,
+    )
 
 
 def test_a_group_is_known_while_anything_of_it_is_remembered() -> None:
-    ledger = replay([offset_record(OffsetKey("g", "t", 0), OffsetCommitValue(offset=1))])
-    assert ledger.knows("g")
-    assert [change.record for change in ledger.tombstones("g")] == [offset_record(OffsetKey("g", "t", 0), None)]
-    ledger.apply(*offset_record(OffsetKey("g", "t", 0), None))
-    assert not ledger.knows("g")
-    assert ledger.tombstones("g") == []
+    stored_groups = replay([offset_record(OffsetKey("g", "t", 0), OffsetCommitValue(offset=1))])
+    assert stored_groups.has_group("g")
+    assert [change.record for change in stored_groups.tombstones("g")] == [offset_record(OffsetKey("g", "t", 0), None)]
+    stored_groups.apply(*offset_record(OffsetKey("g", "t", 0), None))
+    assert not stored_groups.has_group("g")
+    assert stored_groups.tombstones("g") == []
