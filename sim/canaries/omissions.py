@@ -191,7 +191,7 @@ OMISSION_CANARIES: Final = (
         "the session of a member never ends",
         "SessionExpires",
         _vanishing_member,
-        _edit("features.groups.classic.rules", "rebalance.session_ended(ctx, group, due.member)", "pass"),
+        _edit("features.groups.classic.rules", "rebalance.session_expired(ctx, group, due.member)", "pass"),
     ),
     _omission(
         "abort",

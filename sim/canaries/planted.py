@@ -231,14 +231,14 @@ def _commit_of_any_generation() -> list[Patch]:
 
 
 def _no_sync_timer() -> list[Patch]:
-    return [Patch(rebalance, "sync_ended", lambda t, group: None)]
+    return [Patch(rebalance, "sync_timeout_expired", lambda t, group: None)]
 
 
 def _short_sessions() -> list[Patch]:
-    def rearm(t: Any, group: Any, member: Any) -> None:
+    def restart_session(t: Any, group: Any, member: Any) -> None:
         t.arm(Timer(SESSION, group.id, member.id), member.session_timeout_ms // 4)
 
-    return [Patch(owner, "rearm", rearm) for owner in (rebalance, syncing, commits)]
+    return [Patch(owner, "restart_session", restart_session) for owner in (rebalance, syncing, commits)]
 
 
 def _forgotten_early() -> list[Patch]:
@@ -260,7 +260,7 @@ def _instance_not_fenced() -> list[Patch]:
     original = joining.check_member
 
     def check_member(group: Any, member_id: str, instance_id: str | None) -> Any:
-        current = group.static.get(instance_id) if instance_id is not None else None
+        current = group.static_members.get(instance_id) if instance_id is not None else None
         if current is None:
             return original(group, member_id, instance_id)
         member = group.members.get(current)

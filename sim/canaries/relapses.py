@@ -315,8 +315,8 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "offsets-outlive-their-topic": _without(
         "core.features.groups.shard.shard",
-        "self.misplaced.groups.update(groups)",
-        "self.misplaced = MisplacedOffsets(self.stored_groups, self.cluster.image)",
+        "self.misplaced_offsets.groups.update(groups)",
+        "self.misplaced_offsets = MisplacedOffsets(self.stored_groups, self.cluster.image)",
         "RefusedRecordsChangeNoGroup",
     ),
     "offsets-of-a-namesake": _without(

@@ -68,7 +68,7 @@ SMALL = attrs.evolve(
 
 def _pending(group):
     """The ids that a group has handed out, and that have not joined yet.  A share group hands out none."""
-    return getattr(group, "pending", ())
+    return getattr(group, "pending_members", ())
 
 
 class Files:

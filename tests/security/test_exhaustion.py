@@ -287,7 +287,7 @@ def test_members_of_a_group_stop_at_their_cap(victim, named):
     for host in shards(victim):
         for group in host.shard.groups.values():
             assert len(group.members) <= SMALL.group_members_max
-            assert len(group.pending) <= SMALL.group_members_max
+            assert len(group.pending_members) <= SMALL.group_members_max
     assert victim.unharmed()
 
 

@@ -1,6 +1,6 @@
 """This module serves DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets.
 
-The changes themselves are made by `features/groups/handlers/provision.py`.
+The changes themselves are made by `features/groups/handlers/share_state_change.py`.
 Invariant: only the coordinator of a group serves these requests. A client sees no topic that it may not describe.
 """
 
@@ -13,9 +13,9 @@ from odradek.core.connections.session import Call
 from odradek.core.controller.state.ports import ImageServices
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
 from odradek.core.features.groups.handlers import resets
-from odradek.core.features.groups.handlers.provision import Provision
 from odradek.core.features.groups.handlers.shard_calls import ShardRequests
 from odradek.core.features.groups.handlers.share_handlers import check_shares
+from odradek.core.features.groups.handlers.share_state_change import ShareStateChange
 from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.groups.modern.share.group import ShareGroup
 from odradek.core.features.groups.stored.consumer_schema import by_topic
@@ -186,21 +186,21 @@ def _described(call: Call, parts: list[Any]) -> wire.DescribeShareGroupOffsetsRe
     return wire.DescribeShareGroupOffsetsResponse(groups=tuple(parts))
 
 
-def _change(broker: Broker, call: Call, then: Any, out: Out) -> Provision | None:
-    """Create the `Provision` that will change the share state of the request's group; when it has ended, `then` builds
-    the response. If the request is rejected, send the error response and return None."""
+def _change(broker: Broker, call: Call, then: Any, out: Out) -> ShareStateChange | None:
+    """Create the `ShareStateChange` that will change the share state of the request's group; when it has ended, `then`
+    builds the response. If the request is rejected, send the error response and return None."""
     try:
         _check(broker, call.body.group_id)
     except Refused as refused:
         broker.reply(call, refusal(call.body, call.version, refused.code, refused.message), out)
         return None
 
-    def ended(change: Provision, now: Now, out: Out) -> None:
+    def ended(change: ShareStateChange, now: Now, out: Out) -> None:
         why = change.refusal
         body = then(call, change) if why is None else refusal(call.body, call.version, why.code, why.message)
         broker.reply(call, body, out)
 
-    return Provision(broker, call.body.group_id, ended)
+    return ShareStateChange(broker, call.body.group_id, ended)
 
 
 def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
@@ -217,7 +217,7 @@ def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
         change.reset(starts, now, out)
 
 
-def _altered(call: Call, change: Provision) -> wire.AlterShareGroupOffsetsResponse:
+def _altered(call: Call, change: ShareStateChange) -> wire.AlterShareGroupOffsetsResponse:
     topics = []
     for topic in call.body.topics:
         topic_id, partitions = _id_of(change.broker, topic.topic_name), []
@@ -249,7 +249,7 @@ def delete(broker: Broker, call: Call, now: Now, out: Out) -> None:
         change.delete([_id_of(broker, topic.topic_name) for topic in call.body.topics], now, out)
 
 
-def _deleted(call: Call, change: Provision) -> wire.DeleteShareGroupOffsetsResponse:
+def _deleted(call: Call, change: ShareStateChange) -> wire.DeleteShareGroupOffsetsResponse:
     to_delete, failures = dict(change.to_delete), {topic_id: error for (topic_id, _), error in change.failures.items()}
     topics = []
     for topic in call.body.topics:

@@ -56,7 +56,7 @@ def rebalances(subject: Subject) -> Iterator[Pending]:
         for group in shard.groups.values():
             if not isinstance(group, Group):
                 continue
-            is_unsynced = group.state is GroupState.STABLE and bool(group.unsynced)
+            is_unsynced = group.state is GroupState.STABLE and bool(group.pending_sync_members)
             if group.state not in (GroupState.PREPARING, GroupState.COMPLETING) and not is_unsynced:
                 continue
             due_ms = group.rebalance_timeout_ms

@@ -83,7 +83,7 @@ def _waits(node: Node) -> Iterator[tuple[Hashable, Timers, str]]:
 def _waits_of_group(group: object) -> list[Timer]:
     """Return the timers for member ids that were handed out, and for members that must revoke partitions."""
     if isinstance(group, Group):
-        return [Timer(shard_context.PENDING, group.id, member_id) for member_id in group.pending]
+        return [Timer(shard_context.PENDING, group.id, member_id) for member_id in group.pending_members]
     if isinstance(group, EpochGroup):
         # A member of the classic protocol, which has a session timeout of its own, revokes when it joins again.
         members = [member for member in group.members.values() if member.session_timeout_ms is None]

@@ -97,8 +97,8 @@ def _stored_group(stored_groups: StoredGroups, group_id: str) -> Iterator[Total]
 
 @recounts(
     "features/groups/classic/group.weight",
-    "features/groups/classic/group.joining",
-    "features/groups/classic/group.supporters",
+    "features/groups/classic/group.members_awaiting_join",
+    "features/groups/classic/group.supported_protocols",
     "features/groups/modern/consumer/group.classic_members",
     "features/groups/modern/consumer/group.counts",
     "features/groups/modern/share/group.names",
@@ -114,7 +114,7 @@ def members_of_groups(instances: Instances) -> Iterator[Total]:
 def _member_bytes(group: AnyGroup) -> int:
     if isinstance(group, Group):
         weights = [member_weight(each.client, each.instance_id, each.protocols) for each in group.members.values()]
-        return sum(weights) + MEMBER_OVERHEAD * len(group.pending)
+        return sum(weights) + MEMBER_OVERHEAD * len(group.pending_members)
     if isinstance(group, StreamsGroup):
         return OFFSET_BYTES * sum(len(offsets) for both in group.offsets.values() for offsets in both)
     return 0
@@ -124,8 +124,12 @@ def _member_counts(group: AnyGroup) -> Iterator[Total]:
     if isinstance(group, Group):
         members = group.members.values()
         protocols = tally(name for member in members for name in member.protocols)
-        yield Total(f"the joining members of {group.id}", group.joining, sum(bool(member.join) for member in members))
-        yield Total(f"the members of {group.id} by protocol", group.supporters, protocols)
+        yield Total(
+            f"the joining members of {group.id}",
+            group.members_awaiting_join,
+            sum(bool(member.join) for member in members),
+        )
+        yield Total(f"the members of {group.id} by protocol", group.supported_protocols, protocols)
     if isinstance(group, ConsumerGroup | ShareGroup):
         topics = tally(name for member in group.members.values() for name in member.metadata.subscribed_topic_names)
         yield Total(f"the members of {group.id} by topic", dict(group.names), topics)

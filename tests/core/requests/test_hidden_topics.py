@@ -2,7 +2,7 @@
 
 import json
 
-from odradek.core.features.groups.handlers.provision import STATE_LOST
+from odradek.core.features.groups.handlers.share_state_change import STATE_LOST
 from odradek.core.features.groups.history import events
 from odradek.core.features.groups.history.events import GroupEvent
 from odradek.core.log.files.losses import Loss

@@ -6,7 +6,7 @@ Invariant: a commit by a member of a past generation, or by a fenced member, is 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.joining import check_member
-from odradek.core.features.groups.classic.rebalance import rearm
+from odradek.core.features.groups.classic.rebalance import restart_session
 from odradek.core.features.groups.classic.states import GroupState
 from odradek.core.features.groups.context.shard_context import ShardContext
 from odradek.core.wire.commits import (
@@ -28,7 +28,7 @@ def check_commit(ctx: ShardContext, group: Group, request: OffsetCommitRequest) 
         raise Refused(ErrorCode.REBALANCE_IN_PROGRESS)
 
     if not member.is_new:
-        rearm(ctx, group, member)
+        restart_session(ctx, group, member)
 
 
 def check_txn_commit(group: Group, request: OffsetCommitRequest) -> None:

@@ -4,12 +4,12 @@ Nothing here is durable: what must survive a fail-over is in the stored state, w
 records and responses are the job of `joining`, `syncing` and `rebalance`.
 
 Invariant: a generation has at most one protocol and one leader.  An instance id (KIP-345) belongs to at most one
-member.  `supporters`, `joining` and `weight` always agree with the members.
+member.  `supported_protocols`, `members_awaiting_join` and `weight` always agree with the members.
 """
 
 from odradek.core.coordinator.memory import CoordinatorMemory
 from odradek.core.features.groups.classic.member import GroupMember, restored, weight_of
-from odradek.core.features.groups.classic.states import MAY_BECOME, GroupState
+from odradek.core.features.groups.classic.states import NEXT_STATES, GroupState
 from odradek.core.features.groups.context.classic_requests import Client, ParkedRequest, Protocols
 from odradek.core.features.groups.context.kinds import CLASSIC
 from odradek.core.features.groups.history.events import GroupHistory
@@ -23,24 +23,24 @@ class Group:
     """A group that uses the classic protocol of JoinGroup and SyncGroup."""
 
     __slots__ = (
-        "arrived",
         "delay_left",
         "generation",
         "history",
         "id",
-        "joining",
         "kind",
         "leader",
         "members",
+        "members_awaiting_join",
         "memory_budget",
-        "pending",
+        "new_member_added",
+        "pending_members",
+        "pending_sync_members",
         "protocol",
         "protocol_type",
-        "since",
         "state",
-        "static",
-        "supporters",
-        "unsynced",
+        "state_timestamp",
+        "static_members",
+        "supported_protocols",
         "weight",
     )
 
@@ -48,24 +48,24 @@ class Group:
         self.id = group_id
         self.kind = CLASSIC
         self.state = GroupState.EMPTY
-        self.since = since
+        self.state_timestamp = since
         """When the current state began, as in the group's record (Kafka's `currentStateTimestamp`)."""
         self.generation = 0
         self.protocol_type: str | None = None
         self.protocol: str | None = None
         self.leader: str | None = None
         self.members: dict[str, GroupMember] = {}
-        self.static: dict[str, str] = {}
+        self.static_members: dict[str, str] = {}
         """The member id of each static member, by instance id."""
-        self.pending: dict[str, None] = {}
+        self.pending_members: dict[str, None] = {}
         """The member ids that were handed out and have not joined yet (KIP-394)."""
-        self.unsynced: dict[str, None] = {}
+        self.pending_sync_members: dict[str, None] = {}
         """The members of this generation that have not sent SyncGroup (KAFKA-9752, KAFKA-12890)."""
-        self.supporters: dict[str, int] = {}
+        self.supported_protocols: dict[str, int] = {}
         """For each protocol name, the number of members that support it."""
-        self.joining = 0
+        self.members_awaiting_join = 0
         """The number of members that have a parked JoinGroup."""
-        self.arrived = False
+        self.new_member_added = False
         """Whether a new member has joined during the current period of `group.initial.rebalance.delay.ms`, so that the
         delay is extended."""
         self.delay_left: Instant | None = None
@@ -83,22 +83,22 @@ class Group:
         self.generation = value.generation
         self.protocol_type = value.protocol_type or None
         self.protocol = value.protocol
-        self.since = value.current_state_timestamp if value.current_state_timestamp >= 0 else now
+        self.state_timestamp = value.current_state_timestamp if value.current_state_timestamp >= 0 else now
         for stored in value.members:
             member = restored(stored, value.protocol)
             self.members[member.id] = member
             if member.instance_id is not None:
-                self.static[member.instance_id] = member.id
+                self.static_members[member.instance_id] = member.id
             self._count(member.protocols, 1)
             self._weigh(member.weight)
         self.leader = value.leader if value.leader in self.members else next(iter(self.members), None)
         self.state = GroupState.STABLE if self.members else GroupState.EMPTY
 
-    def move(self, state: GroupState, now: WallMs) -> None:
+    def transition_to(self, state: GroupState, now: WallMs) -> None:
         """Enter another state; the transition table must allow it."""
-        assert state in MAY_BECOME[self.state], (self.id, self.state, state)
+        assert state in NEXT_STATES[self.state], (self.id, self.state, state)
         self.state = state
-        self.since = now
+        self.state_timestamp = now
 
     # Members -----------------------------------------------------------------------------------------------------
     def add(self, member: GroupMember, protocol_type: str) -> None:
@@ -106,12 +106,12 @@ class Group:
         assert member.id not in self.members
         if not self.members:
             self.protocol_type = protocol_type
-        assert member.instance_id is None or member.instance_id not in self.static
-        if member.id in self.pending:
+        assert member.instance_id is None or member.instance_id not in self.static_members
+        if member.id in self.pending_members:
             self.drop_pending(member.id)
         self.members[member.id] = member
         if member.instance_id is not None:
-            self.static[member.instance_id] = member.id
+            self.static_members[member.instance_id] = member.id
         if self.leader is None:
             self.leader = member.id
         self._count(member.protocols, 1)
@@ -121,9 +121,9 @@ class Group:
         """Remove a member. Its parked JoinGroup and SyncGroup must already have received their responses."""
         assert member.join is None and member.sync is None
         del self.members[member.id]
-        self.unsynced.pop(member.id, None)
+        self.pending_sync_members.pop(member.id, None)
         if member.instance_id is not None:
-            del self.static[member.instance_id]
+            del self.static_members[member.instance_id]
         self._count(member.protocols, -1)
         self._weigh(-member.weight)
         if self.leader == member.id:
@@ -135,14 +135,14 @@ class Group:
         assert member.instance_id is not None and member.join is None and member.sync is None
         old = member.id
         del self.members[old]
-        self.unsynced.pop(old, None)
+        self.pending_sync_members.pop(old, None)
         member.id = member_id
         self.members[member_id] = member
-        self.static[member.instance_id] = member_id
+        self.static_members[member.instance_id] = member_id
         if self.leader == old:
             self.leader = member_id
 
-    def revise(self, member: GroupMember, client: Client, protocols: Protocols) -> None:
+    def update_member(self, member: GroupMember, client: Client, protocols: Protocols) -> None:
         """Update a member that joined again, perhaps with other protocols."""
         self._count(member.protocols, -1)
         member.protocols = protocols
@@ -154,12 +154,12 @@ class Group:
 
     def add_pending(self, member_id: str) -> None:
         """Record a member id that was handed out, and with which its client is expected to join."""
-        self.pending[member_id] = None
+        self.pending_members[member_id] = None
         self._weigh(MEMBER_OVERHEAD)
 
     def drop_pending(self, member_id: str) -> None:
         """Forget a pending member id, because it was used or is no longer valid."""
-        del self.pending[member_id]
+        del self.pending_members[member_id]
         self._weigh(-MEMBER_OVERHEAD)
 
     def _weigh(self, extra_bytes: int) -> None:
@@ -168,31 +168,31 @@ class Group:
 
     def _count(self, protocols: Protocols, change: int) -> None:
         for name in protocols:
-            count = self.supporters.get(name, 0) + change
+            count = self.supported_protocols.get(name, 0) + change
             assert count >= 0
             if count:
-                self.supporters[name] = count
+                self.supported_protocols[name] = count
             else:
-                del self.supporters[name]
+                del self.supported_protocols[name]
 
     # Parked joins ------------------------------------------------------------------------------------------------
     def park_join(self, member: GroupMember, waiting: ParkedRequest) -> None:
         """Keep a JoinGroup until the generation begins."""
         assert member.join is None
         member.join = waiting
-        self.joining += 1
+        self.members_awaiting_join += 1
 
     def take_join(self, member: GroupMember) -> ParkedRequest | None:
         """Remove and return the parked JoinGroup."""
         waiting, member.join = member.join, None
         if waiting is not None:
-            self.joining -= 1
+            self.members_awaiting_join -= 1
         return waiting
 
     @property
     def all_joined(self) -> bool:
         """Whether every member has joined and no member id is pending."""
-        return self.joining == len(self.members) and not self.pending
+        return self.members_awaiting_join == len(self.members) and not self.pending_members
 
     # Protocols ---------------------------------------------------------------------------------------------------
     def supports(self, protocol_type: str, protocols: Protocols) -> bool:
@@ -202,7 +202,7 @@ class Group:
             return bool(protocol_type) and bool(protocols)
         member_count = len(self.members)
         return self.protocol_type == protocol_type and any(
-            self.supporters.get(name, 0) == member_count for name in protocols
+            self.supported_protocols.get(name, 0) == member_count for name in protocols
         )
 
     def elected_protocol(self) -> str:
@@ -214,7 +214,7 @@ class Group:
         member_count = len(self.members)
         votes: dict[str, int] = {}
         for member in self.members.values():
-            choice = next(name for name in member.protocols if self.supporters[name] == member_count)
+            choice = next(name for name in member.protocols if self.supported_protocols[name] == member_count)
             votes[choice] = votes.get(choice, 0) + 1
         return max(votes, key=lambda name: votes[name])
 
@@ -231,14 +231,14 @@ class Group:
     def next_generation(self, now: WallMs) -> None:
         """Begin the next generation: COMPLETING if there are members, otherwise EMPTY."""
         self.generation = self.generation + 1 if self.generation < 0x7FFFFFFF else 1
-        self.unsynced.clear()
+        self.pending_sync_members.clear()
         if self.members:
             self.protocol = self.elected_protocol()
-            self.move(GroupState.COMPLETING, now)
+            self.transition_to(GroupState.COMPLETING, now)
         else:
             self.protocol = None
             self.leader = None
-            self.move(GroupState.EMPTY, now)
+            self.transition_to(GroupState.EMPTY, now)
 
     @property
     def rebalance_timeout_ms(self) -> int:
@@ -254,15 +254,15 @@ class Group:
     @property
     def is_idle(self) -> bool:
         """Whether the group has neither members nor pending member ids."""
-        return self.state is GroupState.EMPTY and not self.pending
+        return self.state is GroupState.EMPTY and not self.pending_members
 
-    def retained(self) -> tuple[str, ...] | None:
+    def retained_topics(self) -> tuple[str, ...] | None:
         """The topics whose offsets must not expire now; None for all topics (KIP-211)."""
         if self.protocol_type is None or self.state is GroupState.EMPTY:
             return ()
         return self.topics() if self.state is GroupState.STABLE else None
 
-    def age_from(self, committed: WallMs) -> WallMs:
+    def retention_start(self, committed: WallMs) -> WallMs:
         """Return the time from which the retention of an offset counts: its commit time `committed`, or the time at
         which the group became empty if that is later.
 
@@ -270,7 +270,7 @@ class Group:
         expire at once.
         """
         was_abandoned = self.protocol_type is not None and self.state is GroupState.EMPTY
-        return max(committed, self.since) if was_abandoned else committed
+        return max(committed, self.state_timestamp) if was_abandoned else committed
 
     def topics(self) -> tuple[str, ...] | None:
         """Return the topics that the members subscribe to, sorted. Returns None if the protocol type is not "consumer",
@@ -296,6 +296,6 @@ class Group:
             generation=self.generation,
             protocol=self.protocol,
             leader=self.leader,
-            current_state_timestamp=self.since,
+            current_state_timestamp=self.state_timestamp,
             members=tuple([member.stored(self.protocol) for member in self.members.values()]),
         )

@@ -15,13 +15,13 @@ from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.member import GroupMember, weight_of
 from odradek.core.features.groups.classic.rebalance import (
     NEW_MEMBER_JOIN_MS,
-    expel,
     fail_join,
     fail_sync,
-    forget_pending,
     maybe_prepare,
     note_member,
     prepare,
+    remove_and_rebalance,
+    remove_pending_member,
     report_revoking,
     try_complete,
 )
@@ -73,7 +73,7 @@ def check_member(group: Group, member_id: str, instance_id: str | None) -> Group
     (KIP-345).
     """
     if instance_id is not None:
-        current = group.static.get(instance_id)
+        current = group.static_members.get(instance_id)
         if current is not None and current != member_id:
             raise Refused(ErrorCode.FENCED_INSTANCE_ID)
         if current is None:
@@ -113,15 +113,15 @@ def join(ctx: ShardContext, group: Group, attempt: Join) -> None:
         return
     _check_bytes(ctx, group, attempt)
     if not group.supports(attempt.request.protocol_type, attempt.protocols):
-        shared = (name for name, count in group.supporters.items() if count == len(group.members))
+        shared = (name for name, count in group.supported_protocols.items() if count == len(group.members))
         log_inconsistent(ctx, attempt, group.protocol_type or "", shared)
         raise Refused(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
     if not member_id:
         _join_unknown(ctx, group, attempt)
-    elif member_id in group.pending:
+    elif member_id in group.pending_members:
         if attempt.request.group_instance_id is not None:
             raise Refused(ErrorCode.INVALID_REQUEST)
-        forget_pending(ctx, group, member_id)
+        remove_pending_member(ctx, group, member_id)
         _add(ctx, group, attempt, member_id)
     else:
         _join_known(ctx, group, attempt, check_member(group, member_id, attempt.request.group_instance_id))
@@ -150,7 +150,7 @@ def _size_allows(ctx: ShardContext, group: Group, member_id: str) -> bool:
     if group.state is GroupState.EMPTY:
         return True
     if group.state is GroupState.PREPARING:
-        return (member is not None and member.join is not None) or group.joining < size_max
+        return (member is not None and member.join is not None) or group.members_awaiting_join < size_max
     return member is not None or len(group.members) < size_max
 
 
@@ -160,7 +160,7 @@ def _check_bytes(ctx: ShardContext, group: Group, attempt: Join) -> None:
     Kafka has no such bounds.  The error code is Kafka's for a full group: it tells the client not to retry at once.
     """
     instance_id = attempt.request.group_instance_id
-    existing_id = attempt.request.member_id or group.static.get(instance_id or "", "")
+    existing_id = attempt.request.member_id or group.static_members.get(instance_id or "", "")
     existing = group.members.get(existing_id)
     extra_bytes = weight_of(attempt.client, instance_id, attempt.protocols) - (
         0 if existing is None else existing.weight
@@ -181,11 +181,11 @@ def _check_bytes(ctx: ShardContext, group: Group, attempt: Join) -> None:
 
 
 def _reject_as_full(ctx: ShardContext, group: Group, member_id: str) -> None:
-    if member_id in group.pending:
-        forget_pending(ctx, group, member_id)
+    if member_id in group.pending_members:
+        remove_pending_member(ctx, group, member_id)
         try_complete(ctx, group)
     elif member_id in group.members:
-        expel(ctx, group, group.members[member_id], "group is full")
+        remove_and_rebalance(ctx, group, group.members[member_id], "group is full")
     ctx.report(group, "group is full", members=len(group.members))
 
 
@@ -194,7 +194,7 @@ def _reject_as_full(ctx: ShardContext, group: Group, member_id: str) -> None:
 
 def _join_unknown(ctx: ShardContext, group: Group, attempt: Join) -> None:
     instance_id = attempt.request.group_instance_id
-    old = None if instance_id is None else group.static.get(instance_id)
+    old = None if instance_id is None else group.static_members.get(instance_id)
     if old is not None:
         _replace(ctx, group, attempt, group.members[old])
     elif instance_id is None and attempt.version >= KNOWN_ID_SINCE:
@@ -213,7 +213,7 @@ def new_id(ctx: ShardContext, attempt: Join) -> str:
 
 
 def _hand_out_id(ctx: ShardContext, group: Group, attempt: Join) -> None:
-    if len(group.pending) >= ctx.limits.group_members_max:
+    if len(group.pending_members) >= ctx.limits.group_members_max:
         raise _group_full(ctx)
 
     member_id = new_id(ctx, attempt)
@@ -234,7 +234,7 @@ def _add(ctx: ShardContext, group: Group, attempt: Join, member_id: str) -> None
     )
     member.is_new = True
     if group.delay_left is not None:
-        group.arrived = True
+        group.new_member_added = True
     group.add(member, request.protocol_type)
     group.park_join(member, attempt.waiting)
     ctx.label(group.id, "Join", member_id, request.group_instance_id)
@@ -262,7 +262,7 @@ def _replace(ctx: ShardContext, group: Group, attempt: Join, member: GroupMember
         maybe_prepare(ctx, group, "static member replaced")
         return
     changes = [group_change(GroupKey(group.id), group.stored())]
-    if group.elected_protocol() != group.protocol or not same_topics or not ctx.fits(changes):
+    if group.elected_protocol() != group.protocol or not same_topics or not ctx.fits_in_batch(changes):
         ctx.label(group.id, "StaticRejoin", old_id, member.id)
         prepare(ctx, group, "static member replaced with other subscription")
         return
@@ -322,7 +322,7 @@ def _refresh(ctx: ShardContext, group: Group, attempt: Join, member: GroupMember
     """Update the member from the JoinGroup request, and park the request. An older parked JoinGroup of the member fails
     with REBALANCE_IN_PROGRESS."""
     fail_join(ctx, group, member, ErrorCode.REBALANCE_IN_PROGRESS, member.id)
-    group.revise(member, attempt.client, attempt.protocols)
+    group.update_member(member, attempt.client, attempt.protocols)
     member.session_timeout_ms = attempt.request.session_timeout_ms
     member.rebalance_timeout_ms = attempt.rebalance_timeout_ms
     group.park_join(member, attempt.waiting)

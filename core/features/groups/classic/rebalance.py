@@ -14,7 +14,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.member import GroupMember
 from odradek.core.features.groups.classic.responses import join_error, joined, sync_error
-from odradek.core.features.groups.classic.states import REBALANCES, GroupState
+from odradek.core.features.groups.classic.states import CAN_BEGIN_REBALANCE, GroupState
 from odradek.core.features.groups.context.shard_context import PENDING, REJOIN, SESSION, SYNC, ShardContext, Timer
 from odradek.core.features.groups.history import events
 from odradek.core.features.groups.history.member_notes import member_event
@@ -30,14 +30,14 @@ MOVES_BYTES_MAX: Final = 16_384
 """The maximum size of one member's assignment data that is decoded to record partition moves in the group's history."""
 
 
-def rearm(ctx: ShardContext, group: Group, member: GroupMember) -> None:
+def restart_session(ctx: ShardContext, group: Group, member: GroupMember) -> None:
     """The member sent a request: restart its session timeout."""
     ctx.arm(Timer(SESSION, group.id, member.id), member.session_timeout_ms)
 
 
 def maybe_prepare(ctx: ShardContext, group: Group, why: str) -> None:
     """Begin a rebalance; if one is in progress, check whether it can complete."""
-    if group.state in REBALANCES:
+    if group.state in CAN_BEGIN_REBALANCE:
         prepare(ctx, group, why)
     else:
         try_complete(ctx, group)
@@ -46,19 +46,19 @@ def maybe_prepare(ctx: ShardContext, group: Group, why: str) -> None:
 def prepare(ctx: ShardContext, group: Group, why: str, **event_fields: str | None) -> None:
     """Begin a rebalance: parked SyncGroups get REBALANCE_IN_PROGRESS, and the group waits for all members to join.
     Keyword arguments become further fields of the reported event."""
-    assert group.state in REBALANCES
+    assert group.state in CAN_BEGIN_REBALANCE
     was_empty = group.state is GroupState.EMPTY
     if group.state is GroupState.COMPLETING:
         reset_assignments(ctx, group, ErrorCode.REBALANCE_IN_PROGRESS)
     ctx.disarm(Timer(SYNC, group.id))
-    group.move(GroupState.PREPARING, ctx.now.wall)
+    group.transition_to(GroupState.PREPARING, ctx.now.wall)
     ctx.report(
         group, events.REBALANCE, why=why, generation=group.generation, members=len(group.members), **event_fields
     )
 
     delay_ms = ctx.config.group_initial_rebalance_delay_ms
     timeout_ms = group.rebalance_timeout_ms
-    group.arrived = False
+    group.new_member_added = False
     if was_empty and delay_ms > 0:
         group.delay_left = max(timeout_ms - delay_ms, 0) * MS
         ctx.arm(Timer(REJOIN, group.id), delay_ms)
@@ -75,7 +75,7 @@ def reset_assignments(ctx: ShardContext, group: Group, code: ErrorCode) -> None:
     for member in group.members.values():
         member.assignment = b""
         if fail_sync(ctx, member, code):
-            rearm(ctx, group, member)
+            restart_session(ctx, group, member)
 
 
 def fail_sync(ctx: ShardContext, member: GroupMember, code: ErrorCode) -> bool:
@@ -108,7 +108,7 @@ def complete(ctx: ShardContext, group: Group) -> None:
     for member in late:
         ctx.report(group, events.LATE, member=member.id)
         note_member(ctx, group, member, events.LATE)
-        forget(ctx, group, member)
+        remove_member(ctx, group, member)
     group.delay_left = None
     if group.members and not group.elect_joined_leader():
         if late:
@@ -129,13 +129,13 @@ def complete(ctx: ShardContext, group: Group) -> None:
         waiting = group.take_join(member)
         if waiting is not None:
             ctx.out.reply(waiting.ticket, joined(group, member, with_members=member.id == group.leader))
-        rearm(ctx, group, member)
+        restart_session(ctx, group, member)
         member.is_new = False
-        group.unsynced[member.id] = None
+        group.pending_sync_members[member.id] = None
     ctx.arm(Timer(SYNC, group.id), group.rebalance_timeout_ms)
 
 
-def forget(ctx: ShardContext, group: Group, member: GroupMember) -> None:
+def remove_member(ctx: ShardContext, group: Group, member: GroupMember) -> None:
     """Remove a member, in any state.  Its parked requests get UNKNOWN_MEMBER_ID."""
     fail_join(ctx, group, member, ErrorCode.UNKNOWN_MEMBER_ID)
     fail_sync(ctx, member, ErrorCode.UNKNOWN_MEMBER_ID)
@@ -169,14 +169,14 @@ def report_revoking(ctx: ShardContext, group: Group, member: GroupMember) -> Non
             ctx.report(group, events.REVOKING, member=member.id, partitions=stopped)
 
 
-def expel(ctx: ShardContext, group: Group, member: GroupMember, why: str) -> None:
+def remove_and_rebalance(ctx: ShardContext, group: Group, member: GroupMember, why: str) -> None:
     """Remove a member, and begin a rebalance or, if one is in progress, check whether it can complete."""
-    forget(ctx, group, member)
+    remove_member(ctx, group, member)
     ctx.label(group.id, "SessionTimeout" if why == events.TIMED_OUT else "Leave", member.id, group.leader)
     maybe_prepare(ctx, group, why)
 
 
-def forget_pending(ctx: ShardContext, group: Group, member_id: str) -> None:
+def remove_pending_member(ctx: ShardContext, group: Group, member_id: str) -> None:
     """Drop a pending member id and its timer."""
     group.drop_pending(member_id)
     ctx.disarm(Timer(PENDING, group.id, member_id))
@@ -193,7 +193,7 @@ def note_member(ctx: ShardContext, group: Group, member: GroupMember, event: str
     )
 
 
-def session_ended(ctx: ShardContext, group: Group, member_id: str) -> None:
+def session_expired(ctx: ShardContext, group: Group, member_id: str) -> None:
     """Remove a member whose session timeout has expired. A member with a parked request cannot send heartbeats, so it
     stays, unless it is new."""
     member = group.members.get(member_id)
@@ -204,41 +204,41 @@ def session_ended(ctx: ShardContext, group: Group, member_id: str) -> None:
     silence = {} if member.is_new else {"silent_ms": member.session_timeout_ms}
     ctx.report(group, events.TIMED_OUT, member=member_id, new=member.is_new, **silence)
     note_member(ctx, group, member, events.TIMED_OUT)
-    expel(ctx, group, member, events.TIMED_OUT)
+    remove_and_rebalance(ctx, group, member, events.TIMED_OUT)
 
 
-def pending_ended(ctx: ShardContext, group: Group, member_id: str) -> None:
+def pending_member_expired(ctx: ShardContext, group: Group, member_id: str) -> None:
     """Drop a pending member id with which no client has joined in time."""
-    if member_id not in group.pending:
+    if member_id not in group.pending_members:
         return
     ctx.report(group, "pending member never joined", member=member_id)
-    forget_pending(ctx, group, member_id)
+    remove_pending_member(ctx, group, member_id)
     try_complete(ctx, group)
 
 
-def rejoin_ended(ctx: ShardContext, group: Group) -> None:
+def rebalance_timeout_expired(ctx: ShardContext, group: Group) -> None:
     """Complete the rebalance, because its timeout has expired. The initial delay of an empty group is instead extended
     while members keep joining (KIP-134)."""
     if group.state is not GroupState.PREPARING:
         return
     left = group.delay_left
-    if left is not None and left > 0 and group.arrived:
+    if left is not None and left > 0 and group.new_member_added:
         extension = min(ctx.config.group_initial_rebalance_delay_ms * MS, left)
-        group.arrived = False
+        group.new_member_added = False
         group.delay_left = left - extension
         ctx.arm(Timer(REJOIN, group.id), extension // MS)
         return
     complete(ctx, group)
 
 
-def sync_ended(ctx: ShardContext, group: Group) -> None:
+def sync_timeout_expired(ctx: ShardContext, group: Group) -> None:
     """Remove members that joined and never requested their assignment (KAFKA-9752, KAFKA-12890)."""
-    if group.state not in (GroupState.COMPLETING, GroupState.STABLE) or not group.unsynced:
+    if group.state not in (GroupState.COMPLETING, GroupState.STABLE) or not group.pending_sync_members:
         return
-    silent = list(group.unsynced)
+    silent = list(group.pending_sync_members)
     for member_id in silent:
         ctx.report(group, events.NEVER_SYNCED, member=member_id)
         note_member(ctx, group, group.members[member_id], events.NEVER_SYNCED)
-        forget(ctx, group, group.members[member_id])
+        remove_member(ctx, group, group.members[member_id])
     ctx.label(group.id, "SyncTimeout", silent, group.leader)
     prepare(ctx, group, "members never synced")

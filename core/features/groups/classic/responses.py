@@ -10,7 +10,7 @@ from odradek.core.coordinator.error_codes import TOO_LARGE, coordinator_error
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.member import GroupMember
-from odradek.core.features.groups.context.output import FINAL
+from odradek.core.features.groups.context.output import FINAL_ERRORS
 from odradek.core.wire.commits import (
     OffsetCommitResponse,
     OffsetCommitResponsePartition,
@@ -108,7 +108,7 @@ def _commit_failed(body: OffsetCommitResponse, code: ErrorCode) -> OffsetCommitR
                             OffsetCommitResponsePartition(
                                 partition_index=partition.partition_index,
                                 error_code=code
-                                if partition.error_code in (ErrorCode.NONE, *FINAL)
+                                if partition.error_code in (ErrorCode.NONE, *FINAL_ERRORS)
                                 else partition.error_code,
                             )
                             for partition in topic.partitions

@@ -17,7 +17,7 @@ from odradek.core.wire.commits import OffsetCommitRequest, OffsetFetchRequestGro
 from odradek.core.wire.membership import HeartbeatRequest, SyncGroupRequest
 
 
-def blank(ctx: ShardContext, group_id: str) -> Group:
+def new_group(ctx: ShardContext, group_id: str) -> Group:
     """Create a group without members."""
     return Group(group_id, ctx.now.wall, ctx.limits.group_history, ctx.stored_groups.memory_budget)
 
@@ -25,9 +25,9 @@ def blank(ctx: ShardContext, group_id: str) -> Group:
 class ClassicRules(GroupRules[Group]):
     """The rules of classic groups."""
 
-    def blank(self, ctx: ShardContext, group_id: str) -> Group:
+    def new_group(self, ctx: ShardContext, group_id: str) -> Group:
         """Create a group without members."""
-        return blank(ctx, group_id)
+        return new_group(ctx, group_id)
 
     def loaded(self, ctx: ShardContext, group: Group) -> None:
         """Restore the group from its stored generation, and begin a new session for every member.
@@ -40,7 +40,7 @@ class ClassicRules(GroupRules[Group]):
             return
         group.restore(stored, ctx.now.wall)
         for member in group.members.values():
-            rebalance.rearm(ctx, group, member)
+            rebalance.restart_session(ctx, group, member)
         if len(group.members) > min(ctx.config.group_max_size, ctx.limits.group_members_max):
             rebalance.prepare(ctx, group, "loaded with too many members")
         elif group.members and stored.leader is None:
@@ -67,13 +67,13 @@ class ClassicRules(GroupRules[Group]):
     def wake(self, ctx: ShardContext, group: Group, due: Timer, budget: Budget) -> None:
         """Pass an expired timer of the group to the rule for its kind."""
         if due.kind == SESSION:
-            rebalance.session_ended(ctx, group, due.member)
+            rebalance.session_expired(ctx, group, due.member)
         elif due.kind == PENDING:
-            rebalance.pending_ended(ctx, group, due.member)
+            rebalance.pending_member_expired(ctx, group, due.member)
         elif due.kind == REJOIN:
-            rebalance.rejoin_ended(ctx, group)
+            rebalance.rebalance_timeout_expired(ctx, group)
         else:
-            rebalance.sync_ended(ctx, group)
+            rebalance.sync_timeout_expired(ctx, group)
 
     def refused(self, ctx: ShardContext, group: Group, undo: Undo) -> None:
         """Handle a batch that the log rejected. If it contained this group's generation and the group is already
@@ -91,10 +91,10 @@ class ClassicRules(GroupRules[Group]):
                 rebalance.fail_sync(ctx, member, code)
         if resigning:
             return
-        for kind, members in ((SESSION, group.members), (PENDING, group.pending), (REJOIN, [""]), (SYNC, [""])):
+        for kind, members in ((SESSION, group.members), (PENDING, group.pending_members), (REJOIN, [""]), (SYNC, [""])):
             for member_id in members:
                 ctx.disarm(Timer(kind, group.id, member_id))
-        group.move(GroupState.DEAD, ctx.now.wall)
+        group.transition_to(GroupState.DEAD, ctx.now.wall)
 
     def check_commit(
         self, ctx: ShardContext, group: Group, request: OffsetCommitRequest, version: int, transactional: bool

@@ -1,6 +1,6 @@
 """This module defines the states of a classic group, and the transitions between them.
 
-The diagram in the documentation is drawn from `MAY_BECOME`.
+The diagram in the documentation is drawn from `NEXT_STATES`.
 """
 
 from enum import Enum
@@ -27,7 +27,7 @@ class GroupState(Enum):
     """Removed from memory: the group was deleted, or its shard moved to another node."""
 
 
-MAY_BECOME: Final[dict[GroupState, tuple[GroupState, ...]]] = {
+NEXT_STATES: Final[dict[GroupState, tuple[GroupState, ...]]] = {
     GroupState.EMPTY: (GroupState.PREPARING, GroupState.DEAD),
     GroupState.PREPARING: (GroupState.COMPLETING, GroupState.EMPTY, GroupState.DEAD),
     GroupState.COMPLETING: (GroupState.STABLE, GroupState.PREPARING, GroupState.DEAD),
@@ -36,5 +36,5 @@ MAY_BECOME: Final[dict[GroupState, tuple[GroupState, ...]]] = {
 }
 """Maps each state of a classic group to the states that may follow it."""
 
-REBALANCES: Final = (GroupState.EMPTY, GroupState.COMPLETING, GroupState.STABLE)
+CAN_BEGIN_REBALANCE: Final = (GroupState.EMPTY, GroupState.COMPLETING, GroupState.STABLE)
 """States in which a change of membership begins a rebalance; in PREPARING one is already in progress."""

@@ -9,14 +9,14 @@ from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.joining import check_member
 from odradek.core.features.groups.classic.member import GroupMember
 from odradek.core.features.groups.classic.rebalance import (
-    expel,
     fail_sync,
-    forget_pending,
     note_member,
     prepare,
-    rearm,
+    remove_and_rebalance,
+    remove_pending_member,
     report_moves,
     reset_assignments,
+    restart_session,
     try_complete,
 )
 from odradek.core.features.groups.classic.responses import synced
@@ -58,7 +58,7 @@ def sync(ctx: ShardContext, group: Group, request: SyncGroupRequest, waiting: Pa
 
     _has_synced(ctx, group, member)
     if group.state is GroupState.STABLE:
-        rearm(ctx, group, member)
+        restart_session(ctx, group, member)
         ctx.label(group.id, "SyncAgain", member.id, group.generation)
         ctx.out.reply(waiting.ticket, synced(group, member), after_commit=True)
         return
@@ -82,8 +82,8 @@ def _check_assignments(ctx: ShardContext, group: Group, request: SyncGroupReques
 
 
 def _has_synced(ctx: ShardContext, group: Group, member: GroupMember) -> None:
-    group.unsynced.pop(member.id, None)
-    if not group.unsynced:
+    group.pending_sync_members.pop(member.id, None)
+    if not group.pending_sync_members:
         ctx.disarm(Timer(SYNC, group.id))
 
 
@@ -94,7 +94,7 @@ def _assign(ctx: ShardContext, group: Group, request: SyncGroupRequest) -> None:
     for member in group.members.values():
         member.assignment = sent_assignments.get(member.id, b"")
     changes = [group_change(GroupKey(group.id), group.stored())]
-    if not ctx.fits(changes):
+    if not ctx.fits_in_batch(changes):
         ctx.report(group, "assignment too large to store", bytes=len(changes[0].record[1] or b""))
         waiting = group.members[request.member_id].sync
         if waiting is not None:
@@ -109,8 +109,8 @@ def _assign(ctx: ShardContext, group: Group, request: SyncGroupRequest) -> None:
         waiting, member.sync = member.sync, None
         if waiting is not None:
             replies.append((waiting.ticket, synced(group, member)))
-            rearm(ctx, group, member)
-    group.move(GroupState.STABLE, ctx.now.wall)
+            restart_session(ctx, group, member)
+    group.transition_to(GroupState.STABLE, ctx.now.wall)
     assignments = {assignee.id: assignee.assignment for assignee in group.members.values()}
     ctx.label(group.id, "Assign", group.leader, group.generation, assignments)
     stored = ctx.stored_groups.metadata.get(group.id)
@@ -132,7 +132,7 @@ def heartbeat(ctx: ShardContext, group: Group, request: HeartbeatRequest) -> Hea
         raise Refused(ErrorCode.ILLEGAL_GENERATION)
 
     if not member.is_new:
-        rearm(ctx, group, member)
+        restart_session(ctx, group, member)
     preparing = group.state is GroupState.PREPARING
     return HeartbeatResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS if preparing else ErrorCode.NONE)
 
@@ -168,19 +168,19 @@ def leave_refused(request: LeaveGroupRequest, version: int, code: ErrorCode) -> 
 
 
 def _remove_member(ctx: ShardContext, group: Group, identity: MemberIdentity) -> ErrorCode:
-    if identity.member_id in group.pending:
-        forget_pending(ctx, group, identity.member_id)
+    if identity.member_id in group.pending_members:
+        remove_pending_member(ctx, group, identity.member_id)
         try_complete(ctx, group)
         return ErrorCode.NONE
     member_id = identity.member_id
     if not member_id and identity.group_instance_id is not None:
         # Administration tools remove a static member by its instance id alone.
-        member_id = group.static.get(identity.group_instance_id, "")
+        member_id = group.static_members.get(identity.group_instance_id, "")
     try:
         member = check_member(group, member_id, identity.group_instance_id)
     except Refused as refused:
         return refused.code
     ctx.report(group, events.LEFT, member=member.id, instance=member.instance_id, reason=identity.reason)
     note_member(ctx, group, member, events.LEFT, identity.reason)
-    expel(ctx, group, member, "member left")
+    remove_and_rebalance(ctx, group, member, "member left")
     return ErrorCode.NONE

@@ -110,7 +110,7 @@ class ClusterView:
         digest = blake2b(topic.topic_id + text.encode(errors="replace"), digest_size=8).digest()
         return TopicShape(name, topic.topic_id, len(topic.partitions), tuple(racks), int.from_bytes(digest, "big"))
 
-    def digest(self, names: Iterable[str]) -> int:
+    def metadata_hash(self, names: Iterable[str]) -> int:
         """Return an int64 hash of the ids, partition counts and racks of the named topics, by which a group notices
         that they changed. It is equal on all nodes that have the same metadata, and 0 if none of the topics exists. No
         name may occur twice in `names`."""
@@ -138,14 +138,14 @@ class ClusterView:
         return tuple(filter(None, map(str.strip, text.split(","))))
 
     @property
-    def has_rights(self) -> bool:
+    def has_authorizer(self) -> bool:
         """Whether an authorizer is enabled, so that some clients may not see all topics."""
         return self._authorizer is not None
 
     @property
-    def rights_version(self) -> int:
+    def acls_version(self) -> int:
         """A counter that grows when an ACL changes. It is local to this node."""
-        return self.image.access.changes if self.has_rights else 0
+        return self.image.access.changes if self.has_authorizer else 0
 
     def may_describe(self, viewer: Viewer, topic: str) -> bool:
         """Whether a client has the right to describe a topic."""

@@ -63,10 +63,10 @@ class AnyGroup(Protocol):
     def topics(self) -> tuple[str, ...] | None:
         """The topics that the members subscribe to; None if they are not known."""
 
-    def retained(self) -> tuple[str, ...] | None:
+    def retained_topics(self) -> tuple[str, ...] | None:
         """The topics whose offsets must not expire now; None for all topics."""
 
-    def age_from(self, committed: WallMs) -> WallMs:
+    def retention_start(self, committed: WallMs) -> WallMs:
         """Return the time at which the retention period begins for an offset that was committed at `committed`."""
 
 
@@ -86,7 +86,7 @@ class GroupRules(ABC, Generic[GroupOfType]):
     """The rules of one type of group, as its shard needs them.  They get only groups of their type."""
 
     @abstractmethod
-    def blank(self, ctx: ShardContext, group_id: str) -> GroupOfType:
+    def new_group(self, ctx: ShardContext, group_id: str) -> GroupOfType:
         """Create a group without members.  It is not added to the shard's table."""
 
     @abstractmethod

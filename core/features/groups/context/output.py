@@ -6,7 +6,7 @@ from typing import Any, Final, NamedTuple
 from odradek.core.coordinator.out import ShardOut, Ticket
 from odradek.core.errors import ErrorCode, Refused
 
-FINAL: Final = (
+FINAL_ERRORS: Final = (
     ErrorCode.FENCED_INSTANCE_ID,
     ErrorCode.FENCED_MEMBER_EPOCH,
     ErrorCode.GROUP_ID_NOT_FOUND,
@@ -31,10 +31,10 @@ class GroupAction(NamedTuple):
 def refuse(out: ShardOut, ticket: Ticket, body: Any, refused: Refused) -> None:
     """Send the response to a request that was rejected.
 
-    An error in `FINAL` makes the client give up or join anew, so it is sent only after this node has confirmed that it
-    is still the coordinator. GROUP_ID_NOT_FOUND also waits for the commit of the tombstones that may have removed the
-    group: otherwise a fail-over could bring the group back.
+    An error in `FINAL_ERRORS` makes the client give up or join anew, so it is sent only after this node has confirmed
+    that it is still the coordinator. GROUP_ID_NOT_FOUND also waits for the commit of the tombstones that may have
+    removed the group: otherwise a fail-over could bring the group back.
     """
     code = refused.code
     out.refusal = (ticket, refused)
-    out.reply(ticket, body, code is ErrorCode.GROUP_ID_NOT_FOUND, code in FINAL)
+    out.reply(ticket, body, code is ErrorCode.GROUP_ID_NOT_FOUND, code in FINAL_ERRORS)

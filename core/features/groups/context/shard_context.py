@@ -140,7 +140,7 @@ class ShardContext:
         bound = f"{subject} is too large for a batch of {self.config.batch_bytes_max} bytes."
         return BoundExceeded(code, bound, "max.message.bytes of __consumer_offsets")
 
-    def fits(self, changes: list[StoredChange]) -> bool:
+    def fits_in_batch(self, changes: list[StoredChange]) -> bool:
         """Whether the changes fit in one batch."""
         return BATCH_OVERHEAD + sum([record_bytes(change.record) for change in changes]) <= self.config.batch_bytes_max
 
@@ -153,7 +153,7 @@ class ShardContext:
         """Apply the changes and append them as one batch; the replies wait until it is committed.  With a `producer`
         they are offsets in its transaction."""
         # The tombstone or the empty generation of a group with a long id may not fit, and cannot be rejected.
-        assert len(changes) == 1 or self.fits(changes)
+        assert len(changes) == 1 or self.fits_in_batch(changes)
         stored_groups = self.stored_groups
         undo: list[tuple[Any, Any]] = []
         for key, value, _ in changes:
@@ -187,7 +187,7 @@ class ShardContext:
         self.out.steps.append(undo)
         return undo
 
-    def write_split(self, changes: list[StoredChange], replies: list[tuple[Ticket, Any]] | None = None) -> None:
+    def write_in_batches(self, changes: list[StoredChange], replies: list[tuple[Ticket, Any]] | None = None) -> None:
         """Apply and append changes that need not be atomic, in as many batches as they need. The replies wait until the
         last batch is committed."""
         batch: list[StoredChange] = []

@@ -37,7 +37,7 @@ class GroupTable:
             why = "The coordinator has no room for another group."
             raise BoundExceeded(ErrorCode.POLICY_VIOLATION, why, "limits.groups.bytes")
 
-    def enter(self, ctx: ShardContext, group: AnyGroup) -> None:
+    def add(self, ctx: ShardContext, group: AnyGroup) -> None:
         """Add a group, unless it is in the table already. It replaces any other group with the same id, and continues
         that group's history."""
         old = self.groups.get(group.id)

@@ -21,8 +21,8 @@ from odradek.core.features.groups.handlers.protocol_handlers import (
     check_may_describe,
     describe_groups,
 )
-from odradek.core.features.groups.handlers.provision import Provision
 from odradek.core.features.groups.handlers.shard_calls import ShardCall, client_of, run_in_shard
+from odradek.core.features.groups.handlers.share_state_change import ShareStateChange
 from odradek.core.features.groups.modern.share import describe as viewing
 from odradek.core.features.groups.modern.share import heartbeats
 from odradek.core.features.groups.modern.share.group import ShareGroup
@@ -68,8 +68,12 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
     run_in_shard(broker, body.group_id, ticket, _refusal, run_on_shard, now, out)
     for group in accepted:
-        if group.members and not group.working and (group.initializing or group.deleting or group.needs_state_check):
-            Provision(broker, group.id, None).complete(now, out)
+        if (
+            group.members
+            and not group.is_changing_state
+            and (group.initializing or group.deleting or group.needs_state_check)
+        ):
+            ShareStateChange(broker, group.id, None).complete(now, out)
 
 
 def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
@@ -86,10 +90,10 @@ _DESCRIBE = DescribeApi(check_shares, ShareGroupDescribeResponse, DescribedGroup
 
 def delete(broker: Broker, group_id: str, ticket: ShardRequester, now: Now, out: Out) -> None:
     """Delete one share group of a DeleteGroups request. Its share state is deleted first."""
-    Provision(broker, group_id, partial(_state_deleted, broker, ticket)).delete(None, now, out)
+    ShareStateChange(broker, group_id, partial(_state_deleted, broker, ticket)).delete(None, now, out)
 
 
-def _state_deleted(broker: Broker, ticket: ShardRequester, change: Provision, now: Now, out: Out) -> None:
+def _state_deleted(broker: Broker, ticket: ShardRequester, change: ShareStateChange, now: Now, out: Out) -> None:
     def refusal(code: ErrorCode) -> DeletableGroupResult:
         return DeletableGroupResult(group_id=change.group_id, error_code=code)
 

@@ -72,8 +72,8 @@ class ReaderSearch:
 
 
 def _has_offsets(shard: Shard, group_id: str, topics: list[str]) -> bool:
-    if group_id in shard.misplaced.groups:
-        homes = shard.misplaced.homes(group_id, shard.stored_groups.group_offsets(group_id))
+    if group_id in shard.misplaced_offsets.groups:
+        homes = shard.misplaced_offsets.homes(group_id, shard.stored_groups.group_offsets(group_id))
         return any(home in topics for home in homes.values())
     return any(group_id in shard.stored_groups.by_topic.get(topic, ()) for topic in topics)
 

@@ -132,9 +132,9 @@ class GroupHistory:
                 self._cause = text
             standstills.stop_all(member, at - fields.get("silent_ms", 0), text, release=text != PAUSED)
         elif text in (REPLACED, RESUMED):
-            standstills.hand_over(fields.get("old", member), member, at, PAUSED)
+            standstills.transfer(fields.get("old", member), member, at, PAUSED)
         elif text in (STORED, CONVERTED):
-            standstills.resume_held(at)
+            standstills.resume_owned(at)
 
     def clear(self) -> None:
         """Drop all events, and the measurements of how long partitions had no reader, to free their memory."""

@@ -2,7 +2,7 @@
 
 Such a period is a *standstill*.  The coordinator does not know what a client does between two requests.
 
-Invariant: `Standstills.held` has exactly the partitions that have an owner.  At most PARTITIONS_MAX partitions are
+Invariant: `Standstills.owned` has exactly the partitions that have an owner.  At most PARTITIONS_MAX partitions are
 tracked.
 """
 
@@ -54,11 +54,11 @@ class Standstills:
     """This tracks, for all partitions of one group, the standstills: the periods in which no member was reading a
     partition."""
 
-    __slots__ = ("held", "partial", "partitions")
+    __slots__ = ("owned", "partial", "partitions")
 
     def __init__(self) -> None:
         self.partitions: dict[NamedPartition, Standstill] = {}
-        self.held: dict[str, dict[NamedPartition, Standstill]] = {}
+        self.owned: dict[str, dict[NamedPartition, Standstill]] = {}
         """The partitions that each member owns, by member id."""
         self.partial = False
         """Whether the group has partitions that are not tracked."""
@@ -81,18 +81,18 @@ class Standstills:
 
     def stop_all(self, member: str, at: WallMs, cause: str, release: bool) -> None:
         """Like `stop`, for all partitions that the member holds."""
-        self.stop(member, list(self.held.get(member, ())), at, cause, release)
+        self.stop(member, list(self.owned.get(member, ())), at, cause, release)
 
-    def resume_held(self, at: WallMs) -> None:
+    def resume_owned(self, at: WallMs) -> None:
         """Record that every partition which has an owner is being read again from the time `at`."""
-        for partitions in self.held.values():
+        for partitions in self.owned.values():
             for standstill in partitions.values():
                 standstill.resume(at)
 
-    def hand_over(self, old: str, new: str, at: WallMs, cause: str) -> None:
+    def transfer(self, old: str, new: str, at: WallMs, cause: str) -> None:
         """Move the partitions of the member `old` to the member `new`, which may be the same member. Those that have
         had no reader for the reason `cause` count as being read again from the time `at`."""
-        for partition, standstill in list(self.held.get(old, {}).items()):
+        for partition, standstill in list(self.owned.get(old, {}).items()):
             if standstill.cause == cause:
                 standstill.resume(at)
             self._own(partition, standstill, new)
@@ -110,9 +110,9 @@ class Standstills:
 
     def _own(self, partition: NamedPartition, standstill: Standstill, member: str | None) -> None:
         if standstill.owner is not None:
-            del self.held[standstill.owner][partition]
-            if not self.held[standstill.owner]:
-                del self.held[standstill.owner]
+            del self.owned[standstill.owner][partition]
+            if not self.owned[standstill.owner]:
+                del self.owned[standstill.owner]
         standstill.owner = member
         if member is not None:
-            self.held.setdefault(member, {})[partition] = standstill
+            self.owned.setdefault(member, {})[partition] = standstill

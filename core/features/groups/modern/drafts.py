@@ -29,12 +29,12 @@ class Draft:
     records only in `write`.
     """
 
-    __slots__ = ("changes", "client_events", "ctx", "events", "first", "group")
+    __slots__ = ("changes", "client_events", "ctx", "events", "group", "preceding_changes")
 
     def __init__(self, ctx: ShardContext, group: RecordGroup) -> None:
         self.ctx = ctx
         self.group = group
-        self.first: list[StoredChange] = []
+        self.preceding_changes: list[StoredChange] = []
         """Further records that are written before `changes`, in the same batch, such as the tombstones of a group that
         this one replaces."""
         self.changes: dict[RecordKey, StoredChange] = {}
@@ -70,7 +70,7 @@ class Draft:
     @property
     def is_one_batch(self) -> bool:
         """Whether the changes fit into one batch, so that they are committed together or not at all."""
-        return self.ctx.fits([*self.first, *self.changes.values()])
+        return self.ctx.fits_in_batch([*self.preceding_changes, *self.changes.values()])
 
     def extra_bytes(self) -> int:
         """Return the memory that the changes add to the group."""
@@ -95,13 +95,13 @@ class Draft:
 
         Raises `Refused(UNKNOWN_SERVER_ERROR)` if one record is too large. The caller must then discard the draft.
         """
-        changes = [*self.first, *self.changes.values()]
-        if not all(self.ctx.fits([change]) for change in changes):
+        changes = [*self.preceding_changes, *self.changes.values()]
+        if not all(self.ctx.fits_in_batch([change]) for change in changes):
             self.ctx.report(self.group, "assignment too large to store")
             raise self.ctx.batch_exceeded(ErrorCode.UNKNOWN_SERVER_ERROR, "A record of the group")
         self.publish_events()
-        self.ctx.write_split(changes, replies)
-        self.first, self.changes = [], {}
+        self.ctx.write_in_batches(changes, replies)
+        self.preceding_changes, self.changes = [], {}
 
     def respond(self, ticket: Ticket, body: Any, *, after_commit: bool) -> None:
         """Write the draft's changes, and send the response `body` once they are committed. Raises `Refused` as `write`
@@ -121,7 +121,7 @@ class Draft:
         stored_records = self.ctx.stored_groups.records_of(self.group.id)
         for key in reversed(self.changes):
             apply_record(self.group, key, stored_records.get(key))
-        self.first, self.changes = [], {}
+        self.preceding_changes, self.changes = [], {}
         self.events = []
         self.client_events = []
 

@@ -81,7 +81,16 @@ class EpochGroup(ABC, Generic[Member]):
     """A consumer, share or streams group at its coordinator.  It implements `kinds.RecordGroup`."""
 
     __slots__ = (
-        "checked", "digest", "epoch", "history", "id", "kind", "members", "static", "target_at", "target_epoch",
+        "assignment_timestamp",
+        "checked_version",
+        "epoch",
+        "history",
+        "id",
+        "kind",
+        "members",
+        "metadata_hash",
+        "static_members",
+        "target_epoch",
         "weight",
     )  # fmt: skip
 
@@ -100,14 +109,14 @@ class EpochGroup(ABC, Generic[Member]):
         self.epoch = FIRST_EPOCH
         self.target_epoch = FIRST_EPOCH
         """The group epoch for which the target assignment was computed."""
-        self.target_at: WallMs = 0
+        self.assignment_timestamp: WallMs = 0
         """When the target was computed; in an empty group, when it became empty."""
         self.members: dict[str, Member] = {}
-        self.static: dict[str, str] = {}
+        self.static_members: dict[str, str] = {}
         """The ids of the static members, by instance id."""
-        self.digest = 0
+        self.metadata_hash = 0
         """The hash of the group's topics, by which their changes are noticed."""
-        self.checked = -1
+        self.checked_version = -1
         """The version of the cluster metadata (`ClusterView.version`) at which the group last checked whether its
         topics have changed. It is only kept in memory."""
 
@@ -119,7 +128,7 @@ class EpochGroup(ABC, Generic[Member]):
             self._apply_epoch(value)
         elif key.kind == kinds.target_epoch:
             self.target_epoch = FIRST_EPOCH if value is None else value.assignment_epoch
-            self.target_at = 0 if value is None else value.assignment_timestamp
+            self.assignment_timestamp = 0 if value is None else value.assignment_timestamp
         elif key.kind in (kinds.member_metadata, kinds.member_target, kinds.member_assignment):
             self._apply_to_member(key, value)
         else:
@@ -130,11 +139,11 @@ class EpochGroup(ABC, Generic[Member]):
         if member is None:
             member = self.members[key.name] = self._new_member(key.name)
         if key.kind == self.KINDS.member_metadata:
-            if member.instance_id is not None and self.static.get(member.instance_id) == member.id:
-                del self.static[member.instance_id]
+            if member.instance_id is not None and self.static_members.get(member.instance_id) == member.id:
+                del self.static_members[member.instance_id]
             self._apply_metadata(member, value)
             if member.instance_id is not None:
-                self.static[member.instance_id] = member.id
+                self.static_members[member.instance_id] = member.id
         elif key.kind == self.KINDS.member_target:
             self._apply_target(member, value)
         else:
@@ -149,7 +158,7 @@ class EpochGroup(ABC, Generic[Member]):
     def _apply_epoch(self, value: Any) -> None:
         """Apply the record of the group epoch."""
         self.epoch = FIRST_EPOCH if value is None else value.epoch
-        self.digest = 0 if value is None else value.metadata_hash
+        self.metadata_hash = 0 if value is None else value.metadata_hash
 
     @abstractmethod
     def _new_member(self, member_id: str) -> Member:
@@ -203,20 +212,20 @@ class EpochGroup(ABC, Generic[Member]):
 
     def holder_of(self, instance_id: str | None) -> Member | None:
         """The static member with this instance id."""
-        return self.members[self.static[instance_id]] if instance_id in self.static else None
+        return self.members[self.static_members[instance_id]] if instance_id in self.static_members else None
 
-    def retained(self) -> tuple[str, ...] | None:
+    def retained_topics(self) -> tuple[str, ...] | None:
         """The topics whose offsets do not expire, which are the subscribed ones."""
         return self.topics()
 
-    def age_from(self, committed: WallMs) -> WallMs:
+    def retention_start(self, committed: WallMs) -> WallMs:
         """Return the time from which the retention of an offset counts: its commit time `committed`, but not before the
         group became empty, as for classic groups.
 
         Kafka counts from the commit alone, so in Kafka the offset of a quiet partition may expire while its consumers
         restart.
         """
-        return committed if self.members else max(committed, self.target_at)
+        return committed if self.members else max(committed, self.assignment_timestamp)
 
 
 AnyEpochGroup = EpochGroup[Any]

@@ -28,11 +28,11 @@ class EpochRules(GroupRules[Group]):
     def __init__(self, membership: Membership[Group, Any, Any]) -> None:
         self.membership = membership
 
-    def loaded(self, t: ShardContext, group: Group) -> None:
+    def loaded(self, ctx: ShardContext, group: Group) -> None:
         """Begin the sessions and the rebalance timeouts of the members."""
-        self.membership.repair(t, group, list(group.members))
+        self.membership.repair(ctx, group, list(group.members))
 
-    def remove_expired(self, t: ShardContext, group: Group, due: Timer) -> bool:
+    def remove_expired(self, ctx: ShardContext, group: Group, due: Timer) -> bool:
         """Remove a member whose session or rebalance timeout has expired. Returns False if the records of the removal
         could not be written, in which case the member stays."""
         member = group.members[due.member]
@@ -40,7 +40,7 @@ class EpochRules(GroupRules[Group]):
             event = events.TIMED_OUT
         else:
             event = events.LATE if member.is_classic else events.NEVER_REVOKED
-        draft = Draft(t, group)
+        draft = Draft(ctx, group)
         self.membership.remove(draft, group, member, event)
         try:
             self.membership.write(draft, group)
@@ -48,27 +48,27 @@ class EpochRules(GroupRules[Group]):
             return False
         return True
 
-    def refused(self, t: ShardContext, group: Group, undo: Undo) -> None:
+    def refused(self, ctx: ShardContext, group: Group, undo: Undo) -> None:
         """Handle a batch that the log rejected: bring the timers in line again for the members that the batch had
         removed or added."""
         keys = [key for key, _ in undo if isinstance(key, RecordKey) and key.group == group.id]
-        self.membership.rolled_back(t, group, keys)
+        self.membership.rolled_back(ctx, group, keys)
 
-    def retire(self, t: ShardContext, group: Group, resigning: bool) -> None:
+    def retire(self, ctx: ShardContext, group: Group, resigning: bool) -> None:
         """Cancel the timers of the group and of its members."""
         if resigning:
             return
         for kind in self.GROUP_TIMERS:
-            t.disarm(Timer(kind, group.id))
+            ctx.disarm(Timer(kind, group.id))
         for member_id in group.members:
-            epochs.disarm(t, group, member_id)
+            epochs.disarm(ctx, group, member_id)
 
     def check_fetch(self, group: Group, request: OffsetFetchRequestGroup) -> None:
         """Reject an OffsetFetch that names a member with the wrong epoch."""
         epochs.check_fetch(group, request)
 
     def handle_classic(
-        self, t: ShardContext, group: Group, request: ClassicRequest, version: int, ticket: Ticket
+        self, ctx: ShardContext, group: Group, request: ClassicRequest, version: int, ticket: Ticket
     ) -> None:
         """Reject a request of the classic protocol."""
         if isinstance(request, Join):

@@ -85,8 +85,8 @@ def no_group(kind: str, group_id: str, exists: bool, member_epoch: int = 0) -> R
 
 def find(group: EpochGroup[Member], member_id: str, instance_id: str | None) -> Member:
     """The member that a request names.  Raises `Refused`: UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID."""
-    if instance_id is not None and group.static.get(instance_id) != member_id:
-        if instance_id in group.static:
+    if instance_id is not None and group.static_members.get(instance_id) != member_id:
+        if instance_id in group.static_members:
             raise Refused(ErrorCode.FENCED_INSTANCE_ID, "Another member has taken this instance id.")
         raise Refused(ErrorCode.UNKNOWN_MEMBER_ID, "No member of the group has this instance id.")
     member = group.members.get(member_id)
@@ -104,7 +104,7 @@ def check_size(ctx: ShardContext, group: AnyEpochGroup, member_id: str, instance
     """Reject a new member if the group is full.  A full group still accepts the member ids and instance ids that it
     knows (KAFKA-20601)."""
     max_members = size_max(ctx, group.SETTINGS)
-    if len(group.members) >= max_members and member_id not in group.members and instance_id not in group.static:
+    if len(group.members) >= max_members and member_id not in group.members and instance_id not in group.static_members:
         ctx.report(group, "group is full", members=len(group.members))
         raise BoundExceeded(
             ErrorCode.GROUP_MAX_SIZE_REACHED,
@@ -116,7 +116,7 @@ def check_size(ctx: ShardContext, group: AnyEpochGroup, member_id: str, instance
 def check_join(draft: Draft, group: AnyEpochGroup, member_id: str, instance_id: str | None) -> None:
     """Reject a heartbeat with epoch 0 if the group is full, or if its instance id is in use."""
     check_size(draft.ctx, group, member_id, instance_id)
-    holder = group.members.get(group.static.get(instance_id or "", member_id))
+    holder = group.members.get(group.static_members.get(instance_id or "", member_id))
     # Kafka refuses the holder itself too, which stops a client whose first response was lost.
     if holder is not None and holder.id != member_id and holder.epoch != PAUSED and not holder.is_classic:
         raise Refused(
@@ -183,7 +183,7 @@ def interval_ms(ctx: ShardContext, group: AnyEpochGroup, waits: bool) -> int:
 def delay_ms(ctx: ShardContext, group: AnyEpochGroup) -> int:
     """How long to wait before the next target assignment may be computed.  A group with a single member never waits."""
     least_ms = ctx.cluster.setting(group.id, group.SETTINGS.assignment_interval_ms)
-    age_ms = ctx.now.wall - group.target_at
+    age_ms = ctx.now.wall - group.assignment_timestamp
     return least_ms - age_ms if 0 <= age_ms < least_ms and len(group.members) > 1 else 0
 
 
@@ -207,7 +207,7 @@ def session_timeout_ms(ctx: ShardContext, group: AnyEpochGroup, member: EpochMem
     return ctx.cluster.setting(group.id, group.SETTINGS.session_timeout_ms) if own_ms is None else own_ms
 
 
-def rearm(ctx: ShardContext, group: AnyEpochGroup, member: EpochMember[Any]) -> None:
+def restart_session(ctx: ShardContext, group: AnyEpochGroup, member: EpochMember[Any]) -> None:
     """Restart the member's session."""
     ctx.arm(Timer(SESSION, group.id, member.id), session_timeout_ms(ctx, group, member))
 
@@ -221,10 +221,10 @@ def await_revocation(ctx: ShardContext, group: AnyEpochGroup, member: EpochMembe
         ctx.disarm(timer)
 
 
-def settle_timers(ctx: ShardContext, group: AnyEpochGroup, member: EpochMember[Any]) -> None:
+def ensure_timers(ctx: ShardContext, group: AnyEpochGroup, member: EpochMember[Any]) -> None:
     """Give a member that was loaded or restored the timers that it lacks."""
     if Timer(SESSION, group.id, member.id) not in ctx.timers:
-        rearm(ctx, group, member)
+        restart_session(ctx, group, member)
     if not member.revoking or Timer(REVOKE, group.id, member.id) not in ctx.timers:
         await_revocation(ctx, group, member)
 

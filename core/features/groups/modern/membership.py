@@ -55,15 +55,15 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
         `respond` gets the updated member.  It refreshes the group, reconciles the member and writes the draft.  A group
         that is new then enters the shard's table.  Raises `Refused`, after discarding the draft.
         """
-        t = draft.ctx
+        ctx = draft.ctx
         with self.discarding_if_refused(draft, group):
             member = self.update(draft, group, member_id, metadata)
             revoking = member.revoking
             respond(member)
-        t.table.enter(t, group)
-        epochs.rearm(t, group, member)
+        ctx.table.add(ctx, group)
+        epochs.restart_session(ctx, group, member)
         if member.revoking is not revoking and member.revoking.keys() != revoking.keys():
-            epochs.await_revocation(t, group, member)
+            epochs.await_revocation(ctx, group, member)
         return member
 
     def leave(self, draft: Draft, group: Group, member: Member, reply: tuple[Ticket, Any]) -> None:
@@ -170,23 +170,23 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
             self.rolled_back(draft.ctx, group, keys)
             raise
 
-    def rolled_back(self, t: ShardContext, group: Group, keys: list[RecordKey]) -> None:
+    def rolled_back(self, ctx: ShardContext, group: Group, keys: list[RecordKey]) -> None:
         """Update a group's timers and caches after the records with these keys were restored to their earlier
         values."""
         # A new target does not change the timers of a member.
         kinds = (group.KINDS.member_metadata, group.KINDS.member_assignment)
         if keys:
-            self.repair(t, group, [key.name for key in keys if key.kind in kinds])
+            self.repair(ctx, group, [key.name for key in keys if key.kind in kinds])
 
-    def repair(self, t: ShardContext, group: Group, member_ids: Iterable[str]) -> None:
+    def repair(self, ctx: ShardContext, group: Group, member_ids: Iterable[str]) -> None:
         """Make the state that is not stored, such as timers and caches, agree with the records of these members. Call
         this after those records were loaded from the log or rolled back."""
         self._drop_caches(group)
         for member_id in member_ids:
             if member_id not in group.members:
-                self._forget(t, group, member_id)
-            elif t.table.groups.get(group.id) is group:
-                epochs.settle_timers(t, group, group.members[member_id])
+                self._forget(ctx, group, member_id)
+            elif ctx.table.groups.get(group.id) is group:
+                epochs.ensure_timers(ctx, group, group.members[member_id])
 
     # What each type of group decides -----------------------------------------------------------------------------
     @abstractmethod
@@ -195,7 +195,7 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
         member that it has replaced; None for a new member."""
 
     @abstractmethod
-    def _epoch_record(self, t: ShardContext, group: Group, epoch: int) -> object:
+    def _epoch_record(self, ctx: ShardContext, group: Group, epoch: int) -> object:
         """The value of the record that begins this group epoch."""
 
     @abstractmethod
@@ -228,7 +228,7 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
     def _drop_caches(self, group: Group) -> None:
         """Drop what was derived from records that may have changed."""
 
-    def _label(self, t: ShardContext, group: Group, action: str, *witnesses: Any) -> None:
+    def _label(self, ctx: ShardContext, group: Group, action: str, *witnesses: Any) -> None:
         """Report to the simulator's checker which action of the TLA+ specification the group has just taken, with the
         `witnesses` (arguments) of that action. It does nothing for a type of group without a specification."""
 
@@ -278,8 +278,8 @@ class ExclusiveMembership(Membership[Group, Member, Metadata]):
     def _identity(self, member: Member) -> dict[str, str | None]:
         return {"member": member.id, "instance": member.instance_id}
 
-    def _label(self, t: ShardContext, group: Group, action: str, *witnesses: Any) -> None:
-        t.label(group.id, "Consumer", action, *witnesses)
+    def _label(self, ctx: ShardContext, group: Group, action: str, *witnesses: Any) -> None:
+        ctx.label(group.id, "Consumer", action, *witnesses)
 
     @abstractmethod
     def _instance_id(self, metadata: Metadata) -> str | None:

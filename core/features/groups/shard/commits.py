@@ -52,15 +52,15 @@ _offset = maker(OffsetFetchResponsePartitions)
 class Growth:
     """What one commit request adds to a group, counted while its partitions are checked against the limits."""
 
-    __slots__ = ("bytes", "exceeded", "fresh", "replaces")
+    __slots__ = ("bytes", "exceeded", "new_partitions", "replaces")
 
-    def __init__(self, first: int, replaces: bool) -> None:
+    def __init__(self, initial_bytes: int, replaces: bool) -> None:
         self.replaces = replaces
         """Whether the new offsets replace the committed ones at once.  The offsets of a transaction do not."""
-        self.bytes = first
+        self.bytes = initial_bytes
         """The memory that the commit adds to the group, in bytes. If the commit creates the group, this includes the
-        group itself, whose size is the constructor's argument `first`."""
-        self.fresh: dict[TopicAndPartition, None] = {}
+        group itself, whose size is the constructor's argument `initial_bytes`."""
+        self.new_partitions: dict[TopicAndPartition, None] = {}
         """The partitions that had no committed offset before."""
         self.exceeded: BoundExceeded | None = None
         """Why the last of the partitions that exceed a limit was refused."""
@@ -95,7 +95,7 @@ def commit(
         ctx.out.refusal = (ticket, growth.exceeded)
     if not changes:
         ctx.out.reply(ticket, body)
-    elif ctx.fits(changes):
+    elif ctx.fits_in_batch(changes):
         witnesses = (request.member_id, request.generation_id_or_member_epoch, changes)
         if producer is None:
             ctx.label(group.id, "CommitOffset", *witnesses)
@@ -130,8 +130,8 @@ def _commit_partition(
         return growth.refuse(BoundExceeded(ErrorCode.OFFSET_METADATA_TOO_LARGE, bound, "offset.metadata.max.bytes"))
     committed = ctx.stored_groups.offsets_of(request.group_id)
     topic_partition = (topic, part.partition_index)
-    is_fresh = topic_partition not in committed and topic_partition not in growth.fresh
-    if is_fresh and len(committed) + len(growth.fresh) >= ctx.limits.offsets_per_group:
+    is_new = topic_partition not in committed and topic_partition not in growth.new_partitions
+    if is_new and len(committed) + len(growth.new_partitions) >= ctx.limits.offsets_per_group:
         bound = f"A group has at most {ctx.limits.offsets_per_group} offsets."
         return growth.refuse(BoundExceeded(ErrorCode.POLICY_VIOLATION, bound, "limits.group.offsets"))
     expires = NO_TIMESTAMP
@@ -156,8 +156,8 @@ def _commit_partition(
         if not stored.memory_budget.has(growth.bytes + extra_bytes):
             return growth.refuse(ctx.memory_exceeded(ErrorCode.INVALID_COMMIT_OFFSET_SIZE, growth.bytes + extra_bytes))
         growth.bytes += extra_bytes
-    if is_fresh:
-        growth.fresh[topic_partition] = None
+    if is_new:
+        growth.new_partitions[topic_partition] = None
     changes.append(offset_change(key, value))
     return ErrorCode.NONE
 
@@ -317,4 +317,4 @@ def delete(ctx: ShardContext, group: AnyGroup, request: OffsetDeleteRequest, tic
                 changes.append(offset_change(OffsetKey(group.id, *topic_partition), None))
             parts.append(OffsetDeleteResponsePartition(partition_index=part.partition_index, error_code=code))
         topics.append(OffsetDeleteResponseTopic(name=topic.name, partitions=tuple(parts)))
-    ctx.write_split(changes, [(ticket, OffsetDeleteResponse(topics=tuple(topics)))])
+    ctx.write_in_batches(changes, [(ticket, OffsetDeleteResponse(topics=tuple(topics)))])

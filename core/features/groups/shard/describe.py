@@ -108,7 +108,7 @@ def committed(ctx: ShardContext, group_id: str) -> tuple[AnyGroup, Enum] | None:
     records = ctx.uncommitted.records(ctx.stored_groups, group_id)
     if records:
         kind = RECORD_KINDS[next(iter(records)).kind].group_type
-        earlier = rules_of(kind).blank(ctx, group_id)
+        earlier = rules_of(kind).new_group(ctx, group_id)
         for key, data in records.items():
             if RECORD_KINDS[key.kind].group_type == kind:
                 apply_record(earlier, key, data)
@@ -120,7 +120,7 @@ def committed(ctx: ShardContext, group_id: str) -> tuple[AnyGroup, Enum] | None:
 
 def _committed_classic(ctx: ShardContext, group_id: str, group: Group | None) -> tuple[Group, GroupState] | None:
     stored = ctx.uncommitted.generation(ctx.stored_groups, group_id)
-    if group is not None and (group.members or group.pending):
+    if group is not None and (group.members or group.pending_members):
         unsynced = group.state is GroupState.STABLE and (stored is None or stored.generation != group.generation)
         return group, GroupState.COMPLETING if unsynced else group.state
     if stored is None and not ctx.uncommitted.offsets(ctx.stored_groups, group_id).committed:

@@ -98,14 +98,14 @@ def log_dropped_offsets(ctx: ShardContext, tombstones: list[StoredChange], why: 
 
 def _candidates(group: AnyGroup, partitions: list[TopicAndPartition]) -> list[TopicAndPartition]:
     """The offsets that may expire in the current state of the group. Those in the trash go with their topic."""
-    topics = group.retained()
+    topics = group.retained_topics()
     if topics is None:
         return []
-    retained = frozenset(topics)
+    retained_topics = frozenset(topics)
     return [
         partition
         for partition in partitions
-        if partition[0] not in retained and not partition[0].startswith(TRASH_PREFIX)
+        if partition[0] not in retained_topics and not partition[0].startswith(TRASH_PREFIX)
     ]
 
 
@@ -116,4 +116,4 @@ def _has_expired(ctx: ShardContext, group: AnyGroup, value: OffsetCommitValue) -
         return False
     if value.expire_timestamp != NO_TIMESTAMP:
         return ctx.now.wall >= value.expire_timestamp
-    return ctx.now.wall - group.age_from(value.commit_timestamp) >= ctx.config.offsets_retention_ms
+    return ctx.now.wall - group.retention_start(value.commit_timestamp) >= ctx.config.offsets_retention_ms

@@ -87,7 +87,7 @@ from odradek.core.wire.membership import (
 GROUP_ID_MISSING_SINCE = 9
 """The first version of OffsetCommit that returns GROUP_ID_NOT_FOUND for an unknown group (KIP-848)."""
 
-NEVER = Now(0, 0)
+NO_TIME = Now(0, 0)
 """A placeholder for the time, in a step that only reads."""
 
 RECORD_WORK = 3
@@ -127,7 +127,7 @@ class Shard:
         "labels",
         "limits",
         "memory_budget",
-        "misplaced",
+        "misplaced_offsets",
         "partition",
         "rng",
         "serving",
@@ -172,7 +172,7 @@ class Shard:
         self.txn_ids: dict[int, str] = {}
         """The transactional id of each producer with pending offsets. It is missing if the offsets were loaded from the
         log."""
-        self.misplaced = MisplacedOffsets(self.stored_groups, self.cluster.image)
+        self.misplaced_offsets = MisplacedOffsets(self.stored_groups, self.cluster.image)
         self._moves: list[tuple[Undo, dict[str, dict[str, TopicId]]]] = []
         """The undo values of the latest batches that move offsets, by which `refused` knows them. Each comes with the
         entries of `MisplacedOffsets.groups` that are valid again if the log rejects it."""
@@ -214,7 +214,7 @@ class Shard:
             refuse(out, ticket, responses.join_error(refused.code, version, request.member_id), refused)
         else:
             if group.id not in self.groups:
-                self.table.enter(ctx, group)
+                self.table.add(ctx, group)
         self.table.drop_if_unused(ctx, request.group_id)
 
     def _group_to_join(self, ctx: ShardContext, request: JoinGroupRequest) -> AnyGroup:
@@ -228,8 +228,8 @@ class Shard:
             return self._new_group(ctx, request.group_id)
         if not request.protocol_type or not request.protocols:
             raise Refused(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
-        ctx.write_split(self.stored_groups.membership_tombstones(group.id))
-        self.table.enter(ctx, group := classic.blank(ctx, group.id))
+        ctx.write_in_batches(self.stored_groups.membership_tombstones(group.id))
+        self.table.add(ctx, group := classic.new_group(ctx, group.id))
         return group
 
     def sync(self, request: SyncGroupRequest, version: int, ticket: Ticket, now: Now, out: ShardOut) -> None:
@@ -277,7 +277,7 @@ class Shard:
         ctx = self.context(now, out)
         try:
             self.check_writable(request.group_id)
-            if request.group_id in self.misplaced.groups:
+            if request.group_id in self.misplaced_offsets.groups:
                 self._move_now(ctx, request.group_id, {topic.name for topic in request.topics})
             group = self.groups.get(request.group_id)
             if group is None:
@@ -288,7 +288,7 @@ class Shard:
             refuse(out, ticket, commits.commit_refused(request, refused.code), refused)
             return
         if self.stored_groups.has_group(group.id):
-            self.table.enter(ctx, group)
+            self.table.add(ctx, group)
 
     def _group_to_commit_to(self, ctx: ShardContext, request: OffsetCommitRequest, version: int) -> Group:
         """Create the group for a commit to an unknown group id. Only a commit without a generation, from a consumer
@@ -321,21 +321,21 @@ class Shard:
             refuse(out, ticket, body, refused)
             return
         offsets = self.stored_groups.group_offsets(request.group_id)
-        if request.group_id in self.misplaced.groups or request.topics is None:
-            offsets = self.misplaced.visible_in(request.group_id, offsets)
+        if request.group_id in self.misplaced_offsets.groups or request.topics is None:
+            offsets = self.misplaced_offsets.visible_in(request.group_id, offsets)
         out.show(ticket, commits.fetch(offsets, request, stable), partial(self._fetched_committed, request, stable))
 
     def committed_offsets(self, group_id: str) -> Mapping[TopicAndPartition, OffsetCommitValue]:
         """Return a group's committed offsets, with none under a name that now belongs to another topic."""
-        if group_id in self.misplaced.groups:
-            return self.misplaced.visible_in(group_id, self.stored_groups.group_offsets(group_id)).committed
+        if group_id in self.misplaced_offsets.groups:
+            return self.misplaced_offsets.visible_in(group_id, self.stored_groups.group_offsets(group_id)).committed
         return self.stored_groups.offsets_of(group_id)
 
     def _fetched_committed(self, request: OffsetFetchRequestGroup, stable: bool) -> OffsetFetchResponseGroup:
         group_id = request.group_id
         if self.unconfirmed is None or group_id in self.unconfirmed:
             return OffsetFetchResponseGroup(group_id=group_id, error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
-        offsets = self.misplaced.visible_in(group_id, self.uncommitted.offsets(self.stored_groups, group_id))
+        offsets = self.misplaced_offsets.visible_in(group_id, self.uncommitted.offsets(self.stored_groups, group_id))
         return commits.fetch(offsets, request, stable)
 
     def delete_offsets(self, request: OffsetDeleteRequest, ticket: Ticket, now: Now, out: ShardOut) -> None:
@@ -345,7 +345,7 @@ class Shard:
             self._check_serving()
             if not request.group_id:
                 raise Refused(ErrorCode.INVALID_GROUP_ID)
-            if request.group_id in self.misplaced.groups:
+            if request.group_id in self.misplaced_offsets.groups:
                 self._move_now(ctx, request.group_id, {topic.name for topic in request.topics})
             group = self._existing(request.group_id)
             if group.kind == "share":  # It has no committed offsets, and an API of its own.
@@ -362,20 +362,20 @@ class Shard:
         if not self.serving:
             self._deleted_meanwhile.setdefault(topic, topic_id)
             return
-        self.misplaced.add(topic, topic_id)
+        self.misplaced_offsets.add(topic, topic_id)
         self._schedule_moves(now)
 
     def levels_changed(self, now: Now) -> None:
         """Give the offsets of earlier releases their topics' ids, if the cluster's feature level now allows it."""
-        self.misplaced.follow_level()
+        self.misplaced_offsets.follow_level()
         self._schedule_moves(now)
 
     def _schedule_moves(self, now: Now) -> None:
-        if self.serving and self.misplaced.queue:
+        if self.serving and self.misplaced_offsets.queue:
             self.timers.set(Timer(ERASE, ""), now.mono)
 
     def _resume_moves(self, ctx: ShardContext, group_id: str) -> None:
-        if self.misplaced.resume(group_id):
+        if self.misplaced_offsets.resume(group_id):
             ctx.arm(Timer(ERASE, ""), 1)
 
     def trash_changed(self, topic_id: TopicId | None, now: Now) -> bool:
@@ -390,9 +390,11 @@ class Shard:
     def _move_now(self, ctx: ShardContext, group_id: str, topics: set[str]) -> None:
         """Finish the moves that concern these topics of a group, before a request changes their offsets."""
         self._resume_moves(ctx, group_id)
-        before = {group_id: self.misplaced.groups[group_id]}
-        self._moves = [(undo, before) for undo in self._move(ctx, self.misplaced.take_leaving(group_id, topics))]
-        self._move(ctx, self.misplaced.take_returning(group_id, topics))
+        before = {group_id: self.misplaced_offsets.groups[group_id]}
+        self._moves = [
+            (undo, before) for undo in self._move(ctx, self.misplaced_offsets.take_leaving(group_id, topics))
+        ]
+        self._move(ctx, self.misplaced_offsets.take_returning(group_id, topics))
 
     def _move(self, ctx: ShardContext, changes: list[StoredChange]) -> list[Undo]:
         """Write changes of `MisplacedOffsets`, and return the undo values of their batches."""
@@ -413,7 +415,7 @@ class Shard:
             return
         group = self.groups.get(group_id)
         body = viewing.description(group_id, version, None if group is None else (group, group.state))
-        out.show(ticket, body, partial(self._described_committed, self.context(NEVER, out), group_id, version))
+        out.show(ticket, body, partial(self._described_committed, self.context(NO_TIME, out), group_id, version))
 
     def explain(self, group_id: str, viewer: HistoryViewer, ticket: Ticket, now: Now, out: ShardOut) -> None:
         """Handle DescribeGroupHistory, Odradek's own API that returns the recent events of a group of any type."""
@@ -429,7 +431,7 @@ class Shard:
 
     def _described_committed(self, ctx: ShardContext, group_id: str, version: int) -> DescribedGroup:
         try:
-            return viewing.description(group_id, version, self.seen_committed(ctx, group_id))
+            return viewing.description(group_id, version, self.committed_group(ctx, group_id))
         except Refused as refused:
             return DescribedGroup(group_id=group_id, error_code=refused.code)
 
@@ -450,12 +452,12 @@ class Shard:
 
     def _committed_as(self, entry: Any, described: Callable[..., Any], group_id: str, ctx: ShardContext) -> Any:
         try:
-            seen = self.seen_committed(ctx, group_id)
+            seen = self.committed_group(ctx, group_id)
         except Refused as refused:
             return entry(group_id=group_id, error_code=refused.code)
         return described(ctx.cluster, group_id, None if seen is None else seen[0])
 
-    def seen_committed(self, ctx: ShardContext, group_id: str) -> tuple[AnyGroup, Enum] | None:
+    def committed_group(self, ctx: ShardContext, group_id: str) -> tuple[AnyGroup, Enum] | None:
         """Return a group and its state according to the committed records only, or None if it does not exist there.
         Raises `Refused(COORDINATOR_LOAD_IN_PROGRESS)` if it is not yet known whether the group exists."""
         seen = viewing.committed(ctx, group_id)
@@ -477,7 +479,7 @@ class Shard:
         ]
         body = viewing.listed([(group, group.state) for group in groups], request)
         out.show(
-            ticket, body, partial(viewing.listed_committed, self.context(NEVER, out), body, request), current=False
+            ticket, body, partial(viewing.listed_committed, self.context(NO_TIME, out), body, request), current=False
         )
 
     def delete_group(self, group_id: str, ticket: Ticket, now: Now, out: ShardOut) -> None:
@@ -492,8 +494,8 @@ class Shard:
             refuse(out, ticket, DeletableGroupResult(group_id=group_id, error_code=refused.code), refused)
             return
         if isinstance(group, Group):
-            for member_id in list(group.pending):
-                rebalance.forget_pending(ctx, group, member_id)
+            for member_id in list(group.pending_members):
+                rebalance.remove_pending_member(ctx, group, member_id)
         self.deleting[group_id] = ticket
         self._delete(ctx, group_id, Budget(self.limits.shard_work_per_step))
 
@@ -502,11 +504,11 @@ class Shard:
         offsets = self.stored_groups.offsets_of(group_id)
         if len(offsets) > budget.left:
             changes = [offset_change(OffsetKey(group_id, *where), None) for where in islice(offsets, budget.left)]
-            ctx.write_split(changes)
+            ctx.write_in_batches(changes)
             ctx.arm(Timer(DELETE, group_id), 1)
         else:
             changes = self.stored_groups.tombstones(group_id)
-            ctx.write_split(changes, [(self.deleting.pop(group_id), DeletableGroupResult(group_id=group_id))])
+            ctx.write_in_batches(changes, [(self.deleting.pop(group_id), DeletableGroupResult(group_id=group_id))])
             self.memory_budget.histories.forget(self.table.histories, group_id)
             self._resume_moves(ctx, group_id)
             self.table.drop_if_unused(ctx, group_id)
@@ -536,8 +538,8 @@ class Shard:
             if timer.kind == EXPIRY:
                 self._expire(ctx, budget)
             elif timer.kind == ERASE:
-                self._moves = [(undo, {}) for undo in self._move(ctx, self.misplaced.take(budget))]
-                if self.misplaced.queue:
+                self._moves = [(undo, {}) for undo in self._move(ctx, self.misplaced_offsets.take(budget))]
+                if self.misplaced_offsets.queue:
                     ctx.arm(timer, 1)
             elif timer.kind == DELETE:
                 self._delete(ctx, timer.group, budget)
@@ -557,7 +559,7 @@ class Shard:
         ctx.arm(Timer(EXPIRY, ""), self.config.offsets_retention_check_interval_ms if self._expiring.complete else 1)
 
     def _erase(self, ctx: ShardContext, changes: list[StoredChange]) -> None:
-        ctx.write_split(changes)
+        ctx.write_in_batches(changes)
         for group_id in dict.fromkeys([change.key.group for change in changes]):
             if group_id not in self.groups:
                 continue
@@ -590,7 +592,7 @@ class Shard:
             self._groups_to_build = list(reversed(self.stored_groups.weights))
         while self._groups_to_build and budget.left > 0:
             if self._build_group(ctx, self._groups_to_build[-1], budget):
-                self.misplaced.review(self._groups_to_build.pop(), budget)
+                self.misplaced_offsets.review(self._groups_to_build.pop(), budget)
         if self._groups_to_build:
             return False
         self.serving = True
@@ -603,7 +605,7 @@ class Shard:
             if not name.startswith(TRASH_PREFIX)
         ]
         for topic in [*self._deleted_meanwhile, *missing]:
-            self.misplaced.add(topic, self._deleted_meanwhile.get(topic))
+            self.misplaced_offsets.add(topic, self._deleted_meanwhile.get(topic))
         self._deleted_meanwhile.clear()
         self._schedule_moves(now)
         return True
@@ -613,7 +615,7 @@ class Shard:
         rules = rules_of(self.stored_groups.type_of(group_id) or CLASSIC)
         records = self.stored_groups.records_of(group_id)
         if not self._keys_to_apply:
-            self.table.enter(ctx, rules.blank(ctx, group_id))
+            self.table.add(ctx, rules.new_group(ctx, group_id))
             self._keys_to_apply = sorted(records, reverse=True)
         group = self.groups[group_id]
         while self._keys_to_apply and budget.left > 0:
@@ -677,7 +679,7 @@ class Shard:
                 self.stored_groups.put(key, value)
         for undo, groups in self._moves:
             if undo is appended.undo:
-                self.misplaced.groups.update(groups)
+                self.misplaced_offsets.groups.update(groups)
                 ctx.arm(Timer(ERASE, ""), ERASE_RETRY_MS)
         for ticket, body in appended.replies:
             out.reply(ticket, responses.failed(body, code))
@@ -746,4 +748,4 @@ class Shard:
     def _new_group(self, ctx: ShardContext, group_id: str) -> Group:
         """Create a classic group without adding it to the shard, so that a rejected request leaves no group behind."""
         self.table.check_capacity(group_id)
-        return classic.blank(ctx, group_id)
+        return classic.new_group(ctx, group_id)

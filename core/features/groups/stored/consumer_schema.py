@@ -15,7 +15,7 @@ GROUP, MEMBER, TARGET_EPOCH, TARGET, CURRENT, REGEX = 3, 5, 6, 7, 8, 16
 STABLE, UNREVOKED, UNRELEASED = 0, 1, 2
 """States of a member: it has its target; it must give up partitions; it waits for others to give them up."""
 
-Held = dict[TopicPartition, int]
+AssignmentEpochs = dict[TopicPartition, int]
 """Partitions of a member, each with the member epoch in which it was assigned (KIP-1251)."""
 
 _RECORD_FORMAT: Final[dict[str, Any]] = {"versions": (0, 0), "flexible": 0}
@@ -87,7 +87,7 @@ class ConsumerGroupTargetAssignmentMemberValue:
 
 
 @struct
-class HeldPartitions:
+class AssignedPartitions:
     """Partitions of one topic, and the epoch in which each was assigned."""
 
     topic_id: bytes = uuid()
@@ -102,8 +102,8 @@ class ConsumerGroupCurrentMemberAssignmentValue:
     member_epoch: int = int32()
     previous_member_epoch: int = int32()
     state: int = int8()
-    assigned_partitions: tuple[HeldPartitions, ...] = array(HeldPartitions)
-    partitions_pending_revocation: tuple[HeldPartitions, ...] = array(HeldPartitions)
+    assigned_partitions: tuple[AssignedPartitions, ...] = array(AssignedPartitions)
+    partitions_pending_revocation: tuple[AssignedPartitions, ...] = array(AssignedPartitions)
 
 
 @record(**_RECORD_FORMAT)
@@ -159,10 +159,10 @@ def current_value(
     )
 
 
-def _with_epochs(held: Mapping[TopicPartition, int]) -> tuple[HeldPartitions, ...]:
+def _with_epochs(held: Mapping[TopicPartition, int]) -> tuple[AssignedPartitions, ...]:
     return tuple(
         [
-            HeldPartitions(
+            AssignedPartitions(
                 topic_id=topic,
                 partitions=indexes,
                 assignment_epochs=tuple([held[made(TopicPartition, (topic, index))] for index in indexes]),
@@ -172,9 +172,10 @@ def _with_epochs(held: Mapping[TopicPartition, int]) -> tuple[HeldPartitions, ..
     )
 
 
-def held_in(topics: Iterable[HeldPartitions], member_epoch: int) -> Held:
-    """Convert the partitions of a record to `Held`. A partition without an epoch of its own gets the member's."""
-    held: Held = {}
+def assignment_epochs_in(topics: Iterable[AssignedPartitions], member_epoch: int) -> AssignmentEpochs:
+    """Convert the partitions of a record to `AssignmentEpochs`. A partition without an epoch of its own gets the
+    member's."""
+    held: AssignmentEpochs = {}
     for topic in topics:
         epochs = topic.assignment_epochs or ()
         if len(epochs) != len(topic.partitions):

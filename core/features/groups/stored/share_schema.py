@@ -8,7 +8,7 @@ from typing import Any, Final
 from odradek.core.features.groups.stored.consumer_schema import TargetPartitions
 from odradek.core.wire.schema import array, int8, int32, int64, record, string, struct, uuid
 
-MEMBER, GROUP, TARGET_EPOCH, TARGET, CURRENT, STATES = 10, 11, 12, 13, 14, 15
+MEMBER, GROUP, TARGET_EPOCH, TARGET, CURRENT, STATE_PARTITIONS = 10, 11, 12, 13, 14, 15
 """The kinds of record, by the numbers in their keys."""
 
 _RECORD_FORMAT: Final[dict[str, Any]] = {"versions": (0, 0), "flexible": 0}

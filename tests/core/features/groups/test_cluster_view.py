@@ -12,16 +12,16 @@ def test_a_topic_has_its_id_its_size_and_the_racks_of_each_partition():
 
 def test_the_digest_changes_only_with_the_topics_that_it_covers():
     cluster = FakeCluster()
-    seen = [cluster.view.digest(["t"])]
+    seen = [cluster.view.metadata_hash(["t"])]
     for change in (lambda: cluster.topic("t", 1), lambda: cluster.topic("t", 2)):
         change()
-        seen.append(cluster.view.digest(["t"]))
+        seen.append(cluster.view.metadata_hash(["t"]))
     cluster.topic("other", 1)
-    assert cluster.view.digest(["t"]) == seen[-1]
+    assert cluster.view.metadata_hash(["t"]) == seen[-1]
 
     cluster.delete("t")
     cluster.topic("t", 2)
-    seen.append(cluster.view.digest(["t"]))
+    seen.append(cluster.view.metadata_hash(["t"]))
 
     assert seen[0] == 0
     assert len(set(seen)) == 4

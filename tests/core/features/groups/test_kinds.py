@@ -10,7 +10,7 @@ from odradek.core.features.groups.stored.state_records import RECORD_KINDS
 def test_the_rules_of_a_type_make_groups_of_that_type(make_lab, kind):
     lab = make_lab()
 
-    assert rules_of(kind).blank(lab.shard.context(lab.now, ShardOut()), "g").kind == kind
+    assert rules_of(kind).new_group(lab.shard.context(lab.now, ShardOut()), "g").kind == kind
 
 
 def test_every_kind_of_row_belongs_to_a_type():

@@ -245,7 +245,7 @@ def test_an_offset_in_an_open_transaction_stays_with_the_deleted_topic(commits, 
     assert restore(lab, "old").error_code == 0
     lab.sleep(100)
     assert x.committed(client, "g", "old").committed_offset == expected
-    assert not shard_of(lab).misplaced.groups
+    assert not shard_of(lab).misplaced_offsets.groups
 
 
 def test_a_transaction_of_the_deleted_topic_does_not_replace_a_commit_for_the_new_one():
@@ -262,4 +262,4 @@ def test_a_transaction_of_the_deleted_topic_does_not_replace_a_commit_for_the_ne
 
     lab.sleep(100)
     assert x.committed(client, "g", "t").committed_offset == 5
-    assert not shard_of(lab).misplaced.groups
+    assert not shard_of(lab).misplaced_offsets.groups

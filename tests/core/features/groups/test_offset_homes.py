@@ -94,7 +94,7 @@ class Model:
         for group in GROUPS:
             stored = self.lab.shard.stored_groups.offsets_of(group)
             assert {where: value.offset for where, value in stored.items()} == self.expected(group, names)
-        assert not self.lab.shard.misplaced.groups
+        assert not self.lab.shard.misplaced_offsets.groups
 
 
 @pytest.mark.parametrize("seed", range(20))

@@ -67,7 +67,7 @@ def test_join_answers_can_be_written_in_every_version(version: int) -> None:
     group = Group("g", 0, 4, CoordinatorMemory(1 << 20))
     member = GroupMember("m", "i", Client("c", "h"), 1, 1, {"range": b"x"})
     group.add(member, "consumer")
-    group.move(GroupState.PREPARING, 0)
+    group.transition_to(GroupState.PREPARING, 0)
     group.next_generation(0)
     for body in (
         joined(group, member, True, skip_assignment=version >= 9),

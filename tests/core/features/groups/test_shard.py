@@ -128,11 +128,11 @@ def test_a_replay_that_begins_above_the_high_watermark_proves_no_group_absent(la
     context = shard.context(lab.now, ShardOut())
 
     with pytest.raises(Refused) as refused:
-        shard.seen_committed(context, "deleted at offset 4")
+        shard.committed_group(context, "deleted at offset 4")
     assert refused.value.code is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
 
     lab.step(shard.committed, [None])
-    assert shard.seen_committed(context, "deleted at offset 4") is None
+    assert shard.committed_group(context, "deleted at offset 4") is None
 
 
 @pytest.mark.parametrize(("kind", "name"), [(3, ""), (5, "a"), (6, ""), (7, "a"), (8, "a")])

@@ -71,7 +71,7 @@ def test_undoing_newest_first_gives_back_what_was() -> None:
 def test_what_does_not_fit_one_batch_is_split_and_the_last_one_carries_the_replies() -> None:
     size = record_bytes(change(0).record)
     t = turn(batch_bytes_max=BATCH_OVERHEAD + 2 * size)
-    t.write_split([change(partition) for partition in range(5)], [("ticket", "body")])
+    t.write_in_batches([change(partition) for partition in range(5)], [("ticket", "body")])
     acts = [act for act in t.out.acts if isinstance(act, ShardAppend)]
     assert [len(act.records) for act in acts] == [2, 2, 1]
     assert [len(act.replies) for act in acts] == [0, 0, 1]
@@ -79,7 +79,7 @@ def test_what_does_not_fit_one_batch_is_split_and_the_last_one_carries_the_repli
 
 def test_replies_to_no_change_at_all_wait_for_earlier_ones() -> None:
     t = turn()
-    t.write_split([], [("ticket", "body")])
+    t.write_in_batches([], [("ticket", "body")])
     assert t.out.acts == [Reply("ticket", "body", True, True)]
 
 
@@ -92,7 +92,7 @@ def test_a_batch_that_does_not_fit_is_a_bug() -> None:
 
 def test_a_tombstone_that_fits_into_no_batch_is_written_alone() -> None:
     t = turn(batch_bytes_max=BATCH_OVERHEAD)
-    t.write_split([change(0, None), change(1, None)])
+    t.write_in_batches([change(0, None), change(1, None)])
     assert [len(act.records) for act in t.out.acts if isinstance(act, ShardAppend)] == [1, 1]
 
 

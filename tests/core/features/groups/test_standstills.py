@@ -10,11 +10,11 @@ def test_a_standstill_lasts_from_the_first_stop_to_the_next_assignment():
     table.stop("a", ONE, 20, "second", release=True)
     table.assign("b", ONE, 50)
     table.stop_all("b", 60, "third", release=False)
-    table.resume_held(65)
+    table.resume_owned(65)
 
     it = table.partitions["t", 0]
     assert (it.count, it.last_ms, it.longest_ms, it.total_ms, it.cause) == (2, 5, 40, 45, "third")
-    assert list(table.held) == ["b"]
+    assert list(table.owned) == ["b"]
 
 
 def test_the_old_owner_may_be_reported_after_the_new_one():

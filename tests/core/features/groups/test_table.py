@@ -9,7 +9,7 @@ def test_a_group_that_replaces_another_continues_its_history_and_nothing_else(la
     parked, timers = lab.join(), len(lab.shard.timers)
     t = lab.shard.context(lab.now, ShardOut())
 
-    lab.shard.table.enter(t, new := classic.blank(t, "g"))
+    lab.shard.table.add(t, new := classic.new_group(t, "g"))
     lab.take(t.out)
 
     assert lab.answers[parked].error_code == ErrorCode.REBALANCE_IN_PROGRESS

@@ -71,7 +71,7 @@ def join(ctx: ShardContext, group: ConsumerGroup, joining: Join) -> None:
             generation_id=member.epoch, protocol_type=CONSUMER, protocol_name=chosen, member_id=member_id
         )
         draft.write([(joining.waiting.ticket, body)])
-    epochs.rearm(ctx, group, member)
+    epochs.restart_session(ctx, group, member)
     ctx.arm(Timer(epochs.REVOKE, group.id, member_id), metadata.rebalance_timeout_ms)
     if instance_id is not None and not request.member_id:
         migration.downgrade_if_due(ctx, group, chosen)
@@ -110,7 +110,7 @@ def sync(ctx: ShardContext, group: ConsumerGroup, request: SyncGroupRequest, tic
     if member.epoch < group.target_epoch and member.state != schema.UNREVOKED:
         raise Refused(ErrorCode.REBALANCE_IN_PROGRESS)
 
-    epochs.rearm(ctx, group, member)
+    epochs.restart_session(ctx, group, member)
     epochs.await_revocation(ctx, group, member)
     assignment = migration.assignment_bytes(ctx, member.assigned, protocols[0].metadata)
     body = SyncGroupResponse(protocol_type=CONSUMER, protocol_name=name, assignment=assignment)
@@ -124,7 +124,7 @@ def heartbeat(ctx: ShardContext, group: ConsumerGroup, request: HeartbeatRequest
     """
     member = _find(group, request.member_id, request.group_instance_id, request.generation_id)
 
-    epochs.rearm(ctx, group, member)
+    epochs.restart_session(ctx, group, member)
     if not targets.is_current(ctx, group):
         draft = Draft(ctx, group)
         MEMBERSHIP.refresh(draft, group)

@@ -15,7 +15,7 @@ from odradek.core.features.groups.context.cluster_view import Viewer
 from odradek.core.features.groups.context.settings import CONSUMER_SETTINGS
 from odradek.core.features.groups.modern.epoch_group import EpochGroup, EpochMember, RecordKinds
 from odradek.core.features.groups.stored import consumer_schema as schema
-from odradek.core.features.groups.stored.consumer_schema import ConsumerGroupMemberMetadataValue, Held
+from odradek.core.features.groups.stored.consumer_schema import AssignmentEpochs, ConsumerGroupMemberMetadataValue
 from odradek.core.features.groups.stored.state_records import RecordKey
 from odradek.core.features.groups.stored.subscription import CONSUMER
 from odradek.core.types import TopicPartition
@@ -41,7 +41,7 @@ class ConsumerMember(EpochMember[ConsumerGroupMemberMetadataValue]):
 
     __slots__ = ("assigned", "by_name", "state", "target", "viewer")
 
-    revoking: Held
+    revoking: AssignmentEpochs
 
     def __init__(self, member_id: str) -> None:
         super().__init__(member_id, NO_METADATA)
@@ -49,7 +49,7 @@ class ConsumerMember(EpochMember[ConsumerGroupMemberMetadataValue]):
         """The topics that the member subscribes to by name."""
         self.target: dict[TopicPartition, None] = {}
         self.state = schema.STABLE
-        self.assigned: Held = {}
+        self.assigned: AssignmentEpochs = {}
         self.viewer: Viewer | None = None
         """The member's identity for ACL checks. It is not stored, so it is None until the member's first heartbeat at
         this coordinator."""
@@ -147,8 +147,8 @@ class ConsumerGroup(EpochGroup[ConsumerMember]):
             if self.owners.get(partition) == member.id:
                 del self.owners[partition]
         member.epoch, member.previous_epoch, member.state = value.member_epoch, value.previous_member_epoch, value.state
-        member.assigned = schema.held_in(value.assigned_partitions, member.epoch)
-        member.revoking = schema.held_in(value.partitions_pending_revocation, member.epoch)
+        member.assigned = schema.assignment_epochs_in(value.assigned_partitions, member.epoch)
+        member.revoking = schema.assignment_epochs_in(value.partitions_pending_revocation, member.epoch)
         self.owners.update(dict.fromkeys((*member.assigned, *member.revoking), member.id))
 
     # What other modules read --------------------------------------------------------------------------------------

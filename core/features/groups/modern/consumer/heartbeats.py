@@ -94,7 +94,7 @@ def heartbeat(ctx: ShardContext, incoming: ConsumerHeartbeat) -> None:
         metadata = _updated_metadata(member.metadata, incoming)
         _check_regex(group, metadata)
         if metadata is member.metadata and group.is_reconciled(member) and targets.is_current(ctx, group):
-            epochs.rearm(ctx, group, member)
+            epochs.restart_session(ctx, group, member)
             if member.regex:
                 regexes.watch(ctx, group, member, incoming.viewer)
             body = _response(ctx, group, member, incoming, changed=False)

@@ -51,14 +51,16 @@ class ConsumerMembership(ExclusiveMembership[ConsumerGroup, ConsumerMember, Cons
             self.begin_epoch(draft, group, "member changed its rack", member=member.id)
 
     def _epoch_record(self, ctx: ShardContext, group: ConsumerGroup, epoch: int) -> schema.ConsumerGroupMetadataValue:
-        group.checked = ctx.cluster.version
-        return schema.ConsumerGroupMetadataValue(epoch=epoch, metadata_hash=ctx.cluster.digest(group.known_topics()))
+        group.checked_version = ctx.cluster.version
+        return schema.ConsumerGroupMetadataValue(
+            epoch=epoch, metadata_hash=ctx.cluster.metadata_hash(group.known_topics())
+        )
 
     def _outside_change(self, draft: Draft, group: ConsumerGroup) -> str | None:
         cluster = draft.ctx.cluster
-        if group.checked != cluster.version:
-            group.checked = cluster.version
-            if cluster.digest(group.known_topics()) != group.digest:
+        if group.checked_version != cluster.version:
+            group.checked_version = cluster.version
+            if cluster.metadata_hash(group.known_topics()) != group.metadata_hash:
                 return "topics changed"
         return None
 
@@ -85,7 +87,7 @@ class ConsumerMembership(ExclusiveMembership[ConsumerGroup, ConsumerMember, Cons
         report_moved(draft, member, events.REVOKED, member.assigned, member.revoking)
 
     def _drop_caches(self, group: ConsumerGroup) -> None:
-        group.checked = -1
+        group.checked_version = -1
         group.resolved_at = None
         group.resolution = None
         group.visible = {}

@@ -109,7 +109,7 @@ def upgraded(ctx: ShardContext, group_id: str, old: AnyGroup | None) -> tuple[Dr
         ctx.table.check_capacity(group_id)
     group = ConsumerGroup(group_id, ctx.limits.group_history)
     draft = Draft(ctx, group)
-    draft.first = ctx.stored_groups.membership_tombstones(group_id)
+    draft.preceding_changes = ctx.stored_groups.membership_tombstones(group_id)
     epoch = FIRST_EPOCH
     if old is not None:
         group.history = old.history
@@ -119,7 +119,7 @@ def upgraded(ctx: ShardContext, group_id: str, old: AnyGroup | None) -> tuple[Dr
         epoch = max(old.generation, FIRST_EPOCH)
         _take_over(draft, old, epoch)
     is_settled = isinstance(old, Group) and old.state is GroupState.STABLE and _has_whole_assignment(ctx, group)
-    digest = ctx.cluster.digest(group.known_topics()) if is_settled else 0
+    digest = ctx.cluster.metadata_hash(group.known_topics()) if is_settled else 0
     draft.put(schema.GROUP, "", schema.ConsumerGroupMetadataValue(epoch=epoch, metadata_hash=digest))
     if group.members:
         epochs.put_target_epoch(draft, group, 0)
@@ -210,9 +210,9 @@ def write(draft: Draft, group: ConsumerGroup, replies: list[tuple[Ticket, Any]])
         raise _cannot_upgrade(ctx, old, "its records are larger than message.max.bytes")
     draft.write(replies)
     if old is not group:
-        ctx.table.enter(ctx, group)
+        ctx.table.add(ctx, group)
         for member in group.members.values():
-            epochs.settle_timers(ctx, group, member)
+            epochs.ensure_timers(ctx, group, member)
 
 
 # Down ----------------------------------------------------------------------------------------------------------------
@@ -235,14 +235,14 @@ def downgrade_if_due(ctx: ShardContext, group: ConsumerGroup, successor_protocol
     if not stays_stable:
         stored.leader = None
     changes = [*ctx.stored_groups.membership_tombstones(group.id), group_change(GroupKey(group.id), stored)]
-    if new.protocol is None or len(new.members) > ctx.config.group_max_size or not ctx.fits(changes):
+    if new.protocol is None or len(new.members) > ctx.config.group_max_size or not ctx.fits_in_batch(changes):
         ctx.stored_groups.memory_budget.take(-new.weight)
         ctx.report(group, "group cannot be downgraded", members=len(group.members))
         return
-    ctx.write_split(changes)
-    ctx.table.enter(ctx, new)
+    ctx.write_in_batches(changes)
+    ctx.table.add(ctx, new)
     for member in new.members.values():
-        rebalance.rearm(ctx, new, member)
+        rebalance.restart_session(ctx, new, member)
     if not stays_stable:
         rebalance.prepare(ctx, new, "group became classic")
 
@@ -256,7 +256,7 @@ def _is_reconciled(group: ConsumerGroup) -> bool:
 
 def _as_classic(ctx: ShardContext, group: ConsumerGroup) -> Group:
     """Build the classic group. Its generation is the newest member epoch, so members with that epoch can commit."""
-    new = classic.blank(ctx, group.id)
+    new = classic.new_group(ctx, group.id)
     for member in group.members.values():
         metadata, own = member.metadata, member.metadata.classic_member_metadata
         assert own is not None
@@ -271,6 +271,6 @@ def _as_classic(ctx: ShardContext, group: ConsumerGroup) -> Group:
         new.add(protocol, CONSUMER)
         new.generation = max(new.generation, member.epoch)
     new.state = GroupState.STABLE
-    if len(new.members) in new.supporters.values():
+    if len(new.members) in new.supported_protocols.values():
         new.protocol = new.elected_protocol()
     return new

@@ -15,7 +15,7 @@ from odradek.core.features.groups.modern.consumer import targets
 from odradek.core.features.groups.modern.consumer.group import ConsumerGroup, ConsumerMember
 from odradek.core.features.groups.modern.drafts import Draft
 from odradek.core.features.groups.stored import consumer_schema as schema
-from odradek.core.features.groups.stored.consumer_schema import STABLE, UNRELEASED, UNREVOKED, Held
+from odradek.core.features.groups.stored.consumer_schema import STABLE, UNRELEASED, UNREVOKED, AssignmentEpochs
 from odradek.core.types import TopicPartition
 
 
@@ -40,7 +40,7 @@ def reconcile(
     set_assignment(draft, member, group.target_epoch, STABLE if len(free) == len(wanted) else UNRELEASED, assigned, {})
 
 
-def _still_owns(owned: Collection[TopicPartition] | None, partitions: Held) -> bool:
+def _still_owns(owned: Collection[TopicPartition] | None, partitions: AssignmentEpochs) -> bool:
     return bool(partitions) and (owned is None or any(partition in owned for partition in partitions))
 
 
@@ -53,7 +53,7 @@ def wanted_by(ctx: ShardContext, group: ConsumerGroup, member: ConsumerMember) -
 
 
 def set_assignment(
-    draft: Draft, member: ConsumerMember, epoch: int, state: int, assigned: Held, revoking: Held
+    draft: Draft, member: ConsumerMember, epoch: int, state: int, assigned: AssignmentEpochs, revoking: AssignmentEpochs
 ) -> None:
     """Set the member's epoch, state and partitions, and report the partitions that move as group events."""
     if (epoch, state, assigned, revoking) == (member.epoch, member.state, member.assigned, member.revoking):

@@ -39,7 +39,7 @@ def check(regex: str) -> None:
 def is_resolved(cluster: ClusterView, group: ConsumerGroup, member: ConsumerMember) -> bool:
     """Return whether the member's regular expression has been matched against the topics, even if that result is out of
     date."""
-    if cluster.has_rights:
+    if cluster.has_authorizer:
         return member.viewer is not None and (member.regex, member.viewer.principal) in group.visible
     return member.regex in group.resolved
 
@@ -54,7 +54,7 @@ def watch(ctx: ShardContext, group: ConsumerGroup, member: ConsumerMember, viewe
 
 
 def _versions(cluster: ClusterView) -> tuple[int, int]:
-    return cluster.version, cluster.rights_version
+    return cluster.version, cluster.acls_version
 
 
 class RegexResolution:
@@ -67,7 +67,7 @@ class RegexResolution:
         """The versions of the metadata and of the ACLs when the pass began."""
         self.viewers: dict[str, dict[str, Viewer]] = {regex: {} for regex in group.regexes}
         """The identities of the subscribers for ACL checks, by expression and principal."""
-        for member in group.members.values() if cluster.has_rights else ():
+        for member in group.members.values() if cluster.has_authorizer else ():
             if member.regex and member.viewer is not None:
                 self.viewers[member.regex].setdefault(member.viewer.principal, member.viewer)
         self.found: dict[str, list[str]] = {regex: [] for regex in group.regexes}
@@ -141,7 +141,7 @@ def _store(draft: Draft, group: ConsumerGroup, resolution: RegexResolution) -> N
     for regex, names in resolution.found.items():
         if regex not in group.regexes:
             continue
-        if ctx.cluster.has_rights:
+        if ctx.cluster.has_authorizer:
             # After a fail-over, a topic may be stored for a member whose principal is not known yet.
             earlier = group.resolved.get(regex, ()) if regex in unheard else ()
             allowed = frozenset(earlier).union(*[visible[regex, principal] for principal in resolution.viewers[regex]])

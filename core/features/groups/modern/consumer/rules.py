@@ -28,7 +28,7 @@ class ConsumerRules(EpochRules[ConsumerGroup]):
     def __init__(self) -> None:
         super().__init__(MEMBERSHIP)
 
-    def blank(self, ctx: ShardContext, group_id: str) -> ConsumerGroup:
+    def new_group(self, ctx: ShardContext, group_id: str) -> ConsumerGroup:
         """Return a new group without members."""
         return ConsumerGroup(group_id, ctx.limits.group_history)
 

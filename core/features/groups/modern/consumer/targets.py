@@ -26,7 +26,7 @@ PARTITION_BYTES: Final = 400
 def is_current(ctx: ShardContext, group: ConsumerGroup) -> bool:
     """Return whether the group is up to date with the cluster metadata, and its target assignment with the group epoch.
     `Membership.refresh` then has nothing to do."""
-    return group.checked == ctx.cluster.version and group.epoch == group.target_epoch
+    return group.checked_version == ctx.cluster.version and group.epoch == group.target_epoch
 
 
 def assign_if_due(draft: Draft, group: ConsumerGroup) -> None:
@@ -61,7 +61,7 @@ def matched(cluster: ClusterView, group: ConsumerGroup, member: ConsumerMember) 
     if not member.regex:
         return ()
     topics = group.resolved.get(member.regex)
-    if cluster.has_rights:
+    if cluster.has_authorizer:
         topics = None if member.viewer is None else group.visible.get((member.regex, member.viewer.principal))
     if topics is None:
         hidden = hidden_topics(cluster, member)
@@ -76,7 +76,7 @@ def _target_topics(cluster: ClusterView, member: ConsumerMember) -> list[str]:
 def hidden_topics(cluster: ClusterView, member: ConsumerMember) -> set[str]:
     """The topics of a member's target that its principal may not describe, as far as that is known.  A static member
     can inherit them from a predecessor with other rights."""
-    if member.viewer is None or not cluster.has_rights:
+    if member.viewer is None or not cluster.has_authorizer:
         return set()
     return {name for name in _target_topics(cluster, member) if not cluster.may_describe(member.viewer, name)}
 

@@ -1,6 +1,6 @@
 """This module holds a share group (KIP-932) in memory: the content of its records, with indexes.
 
-The rules that change a group are in `members.py`, `heartbeats.py`, `targets.py` and `provision.py`.
+The rules that change a group are in `members.py`, `heartbeats.py`, `targets.py` and `share_state_change.py`.
 Invariant: only `apply` changes what is durable.
 """
 
@@ -42,8 +42,15 @@ class ShareGroup(EpochGroup[ShareMember]):
     """A share group at its group coordinator: members, epochs, and the partitions that have share state."""
 
     __slots__ = (
-        "deleting", "initialized", "initializing", "names", "needs_state_check", "read_from_start", "topic_names",
-        "used_state_epoch", "working",
+        "deleting",
+        "initialized",
+        "initializing",
+        "is_changing_state",
+        "names",
+        "needs_state_check",
+        "read_from_start",
+        "topic_names",
+        "used_state_epoch",
     )  # fmt: skip
 
     KINDS = RecordKinds(schema.GROUP, schema.TARGET_EPOCH, schema.MEMBER, schema.TARGET, schema.CURRENT)
@@ -65,8 +72,8 @@ class ShareGroup(EpochGroup[ShareMember]):
         """The names of the topics whose partitions, when they next get share state, begin at offset 0 whatever
         `share.auto.offset.reset` says. The group is older than these partitions, so it must skip none of their
         records."""
-        self.working = False
-        """Whether a change at the share coordinators is in progress (see `provision.py`). It is not stored."""
+        self.is_changing_state = False
+        """Whether a change at the share coordinators is in progress (see `share_state_change.py`). It is not stored."""
         self.needs_state_check = False
         """Whether to verify that the share coordinators still have the state of every initialized partition."""
         self.used_state_epoch = 0
@@ -76,7 +83,7 @@ class ShareGroup(EpochGroup[ShareMember]):
         return ShareMember(member_id)
 
     def _apply_other(self, key: RecordKey, value: schema.ShareGroupStatePartitionMetadataValue | None) -> None:
-        assert key.kind == schema.STATES
+        assert key.kind == schema.STATE_PARTITIONS
         value = value or schema.ShareGroupStatePartitionMetadataValue()
         self.initializing = partitions_in(value.initializing_topics)
         self.initialized = partitions_in(value.initialized_topics)
@@ -84,13 +91,13 @@ class ShareGroup(EpochGroup[ShareMember]):
         topics = (*value.initializing_topics, *value.initialized_topics)
         self.topic_names = {topic.topic_id: topic.topic_name for topic in topics if topic.partitions}
         self.read_from_start = {topic.topic_name: None for topic in topics if not topic.partitions}
-        self.checked = -1
+        self.checked_version = -1
 
     def _apply_metadata(self, member: ShareMember, value: schema.ShareGroupMemberMetadataValue | None) -> None:
         self.names -= Counter(member.metadata.subscribed_topic_names)
         member.metadata = value or NO_METADATA
         self.names.update(member.metadata.subscribed_topic_names)
-        self.checked = -1
+        self.checked_version = -1
 
     def _apply_target(self, member: ShareMember, value: Any) -> None:
         member.target = {} if value is None else partitions_in(value.topic_partitions)

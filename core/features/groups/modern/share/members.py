@@ -33,19 +33,19 @@ class ShareMembership(Membership[ShareGroup, ShareMember, schema.ShareGroupMembe
         elif old_metadata.subscribed_topic_names != member.metadata.subscribed_topic_names:
             self.begin_epoch(draft, group, "member changed its subscription", member=member.id)
 
-    def _epoch_record(self, t: ShardContext, group: ShareGroup, epoch: int) -> schema.ShareGroupMetadataValue:
-        return schema.ShareGroupMetadataValue(epoch=epoch, metadata_hash=t.cluster.digest(group.names))
+    def _epoch_record(self, ctx: ShardContext, group: ShareGroup, epoch: int) -> schema.ShareGroupMetadataValue:
+        return schema.ShareGroupMetadataValue(epoch=epoch, metadata_hash=ctx.cluster.metadata_hash(group.names))
 
     def _outside_change(self, draft: Draft, group: ShareGroup) -> str | None:
         """Return "topics changed" if the subscribed topics have changed so that the group needs a new epoch; otherwise
         None. After a change of the cluster metadata, also mark the subscribed partitions without share state as
         initializing."""
         cluster = draft.ctx.cluster
-        if group.checked == cluster.version:
+        if group.checked_version == cluster.version:
             return None
         targets.add_new_partitions(draft, group)
-        group.checked = cluster.version
-        return None if cluster.digest(group.names) == group.digest else "topics changed"
+        group.checked_version = cluster.version
+        return None if cluster.metadata_hash(group.names) == group.metadata_hash else "topics changed"
 
     def _assign_if_due(self, draft: Draft, group: ShareGroup) -> None:
         targets.assign_if_due(draft, group)
@@ -57,7 +57,7 @@ class ShareMembership(Membership[ShareGroup, ShareMember, schema.ShareGroupMembe
         super()._check_bounds(draft, group)
 
     def _drop_caches(self, group: ShareGroup) -> None:
-        group.checked = -1
+        group.checked_version = -1
 
 
 MEMBERSHIP: Final = ShareMembership()

@@ -23,7 +23,7 @@ class ShareRules(EpochRules[ShareGroup]):
     def __init__(self) -> None:
         super().__init__(MEMBERSHIP)
 
-    def blank(self, ctx: ShardContext, group_id: str) -> ShareGroup:
+    def new_group(self, ctx: ShardContext, group_id: str) -> ShareGroup:
         """Return a new group without members."""
         return ShareGroup(group_id, ctx.limits.group_history)
 

@@ -1,6 +1,6 @@
 """This module maintains a share group's list of partitions with state, and its target assignment.
 
-The state itself is created and deleted by `provision.py`.
+The state itself is created and deleted by `share_state_change.py`.
 
 Invariant: a target assignment has only partitions that have state. A partition is listed in the group's record from
 before its state is created until after its state is deleted.
@@ -27,7 +27,7 @@ AWAITED_TOPICS_MAX: Final = 256
 when they are created. Over the limit, the group first forgets topics that no member subscribes to now."""
 
 
-def put_states(
+def put_state_partitions(
     draft: Draft,
     group: ShareGroup,
     initializing: Iterable[TopicPartition],
@@ -73,7 +73,7 @@ def put_states(
         initialized_topics=tuple(ready),
         deleting_topics=tuple([schema.SharedTopic(topic_id=topic_id, topic_name=name) for topic_id, name in existing]),
     )
-    draft.put(schema.STATES, "", value)
+    draft.put(schema.STATE_PARTITIONS, "", value)
 
 
 def add_new_partitions(draft: Draft, group: ShareGroup) -> None:
@@ -100,7 +100,7 @@ def add_new_partitions(draft: Draft, group: ShareGroup) -> None:
             initializing.update(dict.fromkeys(new))
             if new and topic.id in group.topic_names:
                 read_from_start[name] = None
-    put_states(draft, group, initializing, group.initialized, group.deleting, read_from_start)
+    put_state_partitions(draft, group, initializing, group.initialized, group.deleting, read_from_start)
 
 
 def assign_if_due(draft: Draft, group: ShareGroup) -> None:

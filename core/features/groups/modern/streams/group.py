@@ -114,7 +114,7 @@ class StreamsGroup(EpochGroup[StreamsMember]):
         self.holders: dict[Task, dict[str, None]] = {}
         """The ids of the members that have each task, in any role."""
         self.layout = NO_LAYOUT
-        """The topology as it is laid out on the topics of the cluster.  `digest` is the hash of these topics."""
+        """The topology as it is laid out on the topics of the cluster.  `metadata_hash` is the hash of these topics."""
         self.creation = TopicCreation(group_id)
         self.delayed_until = 0
         """The end of the initial rebalance delay. No target is computed before it."""
@@ -138,7 +138,7 @@ class StreamsGroup(EpochGroup[StreamsMember]):
         assert key.kind == schema.TOPOLOGY
         self.topology = value or NO_TOPOLOGY
         self.layout = NO_LAYOUT
-        self.checked = -1
+        self.checked_version = -1
         self.inputs = {part.subtopology_id: inputs_of(part) for part in self.topology.subtopologies}
         self.readers = {name: part for part, names in self.inputs.items() for name in names}
 

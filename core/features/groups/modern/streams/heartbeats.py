@@ -144,7 +144,7 @@ def _join(ctx: ShardContext, incoming: StreamsHeartbeat) -> StreamsGroup:
     group = old if isinstance(old, StreamsGroup) else StreamsGroup(request.group_id, ctx.limits.group_history)
     draft = Draft(ctx, group)
     if old is not None and old is not group:
-        group.history, draft.first = old.history, ctx.stored_groups.membership_tombstones(group.id)
+        group.history, draft.preceding_changes = old.history, ctx.stored_groups.membership_tombstones(group.id)
     epochs.check_join(draft, group, request.member_id, request.instance_id)
     _take_topology(draft, group, request)
     if not group.members:

@@ -49,7 +49,7 @@ class StreamsMembership(ExclusiveMembership[StreamsGroup, StreamsMember, Streams
     def _outside_change(self, draft: Draft, group: StreamsGroup) -> str | None:
         if targets.epoch_record(draft.ctx, group, group.epoch) == group.epoch_record:
             return None
-        return "settings changed" if group.digest == group.epoch_record.metadata_hash else "topics changed"
+        return "settings changed" if group.metadata_hash == group.epoch_record.metadata_hash else "topics changed"
 
     def _assign_if_due(self, draft: Draft, group: StreamsGroup) -> str | None:
         return targets.assign_if_due(draft, group)

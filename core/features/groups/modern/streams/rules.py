@@ -30,7 +30,7 @@ class StreamsRules(EpochRules[StreamsGroup]):
     def __init__(self) -> None:
         super().__init__(MEMBERSHIP)
 
-    def blank(self, ctx: ShardContext, group_id: str) -> StreamsGroup:
+    def new_group(self, ctx: ShardContext, group_id: str) -> StreamsGroup:
         """Return a new group without members."""
         return StreamsGroup(group_id, ctx.limits.group_history)
 

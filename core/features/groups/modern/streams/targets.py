@@ -48,15 +48,15 @@ ASSIGN: Final = "assign"
 
 def refresh_layout(cluster: ClusterView, group: StreamsGroup) -> None:
     """Recompute the group's `TopicLayout` if the topics of its topology have changed in the cluster metadata."""
-    if group.checked == cluster.version:
+    if group.checked_version == cluster.version:
         return
     parts = group.topology.subtopologies
-    digest = cluster.digest(topology.topics_of(parts))
-    if group.layout is not NO_LAYOUT and digest != group.digest and group.endpoints:
+    digest = cluster.metadata_hash(topology.topics_of(parts))
+    if group.layout is not NO_LAYOUT and digest != group.metadata_hash and group.endpoints:
         group.outdate_endpoints()
-    if group.layout is NO_LAYOUT or digest != group.digest:
+    if group.layout is NO_LAYOUT or digest != group.metadata_hash:
         group.layout = topology.lay_out(parts, lambda name: shape.partitions if (shape := cluster.topic(name)) else 0)
-    group.checked, group.digest = cluster.version, digest
+    group.checked_version, group.metadata_hash = cluster.version, digest
 
 
 def _standbys(ctx: ShardContext, group: StreamsGroup) -> int:
@@ -73,7 +73,7 @@ def epoch_record(ctx: ShardContext, group: StreamsGroup, epoch: int) -> schema.S
         settings.append(StreamsGroupHeartbeatRequestKeyValue(key=schema.TAGS, value=",".join(tags)))
     return schema.StreamsGroupMetadataValue(
         epoch=epoch,
-        metadata_hash=group.digest,
+        metadata_hash=group.metadata_hash,
         validated_topology_epoch=-1 if group.layout.problem else group.topology.epoch,
         last_assignment_configs=tuple(settings),
     )

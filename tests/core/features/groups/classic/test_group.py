@@ -41,23 +41,23 @@ def test_a_member_cannot_go_while_a_request_of_it_waits() -> None:
 
 def test_what_is_stored_restores_an_equal_group() -> None:
     made = group(member("a", "x", instance="i"), member("b", "x"))
-    made.move(GroupState.PREPARING, 5)
+    made.transition_to(GroupState.PREPARING, 5)
     made.next_generation(6)
     made.members["b"].assignment = b"b's"
     stored = made.stored()
     other = Group("g", 0, 8, CoordinatorMemory(1 << 20))
     other.restore(stored, 99)
     assert other.stored() == stored
-    assert (other.state, other.static, other.supporters) == (GroupState.STABLE, {"i": "a"}, {"x": 2})
+    assert (other.state, other.static_members, other.supported_protocols) == (GroupState.STABLE, {"i": "a"}, {"x": 2})
 
 
 def test_a_stored_leader_who_is_no_member_is_replaced() -> None:
     other = Group("g", 0, 8, CoordinatorMemory(1 << 20))
     stored = MemberMetadata(member_id="a")
     other.restore(GroupMetadataValue(protocol="x", leader="gone", members=(stored,)), 99)
-    assert (other.leader, other.since) == ("a", 99)
+    assert (other.leader, other.state_timestamp) == ("a", 99)
 
 
 def test_a_move_the_table_does_not_know_is_a_bug() -> None:
     with pytest.raises(AssertionError):
-        group().move(GroupState.STABLE, 0)
+        group().transition_to(GroupState.STABLE, 0)

@@ -175,13 +175,13 @@ class Life(RuleBasedStateMachine):
     def the_counts_agree_with_the_members(self) -> None:
         for group in self.lab.shard.groups.values():
             members = group.members.values()
-            assert group.joining == sum(member.join is not None for member in members)
-            assert group.static == {m.instance_id: m.id for m in members if m.instance_id is not None}
+            assert group.members_awaiting_join == sum(member.join is not None for member in members)
+            assert group.static_members == {m.instance_id: m.id for m in members if m.instance_id is not None}
             assert all(key == member.id for key, member in group.members.items())
-            for name, count in group.supporters.items():
+            for name, count in group.supported_protocols.items():
                 assert count == sum(name in member.protocols for member in members) > 0
-            assert all(member in group.members for member in group.unsynced)
-            assert not any(member in group.members for member in group.pending)
+            assert all(member in group.members for member in group.pending_sync_members)
+            assert not any(member in group.members for member in group.pending_members)
             assert group.leader is None or group.leader in group.members
             if group.state in (GroupState.STABLE, GroupState.COMPLETING):
                 assert group.leader is not None
@@ -195,7 +195,7 @@ class Life(RuleBasedStateMachine):
             assert group.weight == (
                 empty_weight(group.id)
                 + sum(member_weight(m.client, m.instance_id, m.protocols) for m in group.members.values())
-                + MEMBER_OVERHEAD * len(group.pending)
+                + MEMBER_OVERHEAD * len(group.pending_members)
             )
             held += group.weight
         for name, value in shard.stored_groups.metadata.items():
@@ -212,8 +212,8 @@ class Life(RuleBasedStateMachine):
             assert not waiting or group.state in (GroupState.PREPARING, GroupState.COMPLETING)
             assert (group.state is GroupState.PREPARING) == (Timer(REJOIN, group.id) in timers)
             if group.state is GroupState.COMPLETING:
-                assert group.leader in group.unsynced
-            if group.state in (GroupState.STABLE, GroupState.COMPLETING) and group.unsynced:
+                assert group.leader in group.pending_sync_members
+            if group.state in (GroupState.STABLE, GroupState.COMPLETING) and group.pending_sync_members:
                 assert Timer(SYNC, group.id) in timers
 
     @invariant()
@@ -240,7 +240,7 @@ class Life(RuleBasedStateMachine):
         self.lab.wait(1_200_000)
         assert [ticket for ticket in self.lab.asked if ticket not in self.lab.answers] == []
         for group in self.lab.shard.groups.values():
-            assert (group.state, group.members, group.pending) == (GroupState.EMPTY, {}, {})
+            assert (group.state, group.members, group.pending_members) == (GroupState.EMPTY, {}, {})
 
 
 def test_a_group_keeps_its_promises_whatever_happens(make_lab: Any, subscribe: Any) -> None:

@@ -138,4 +138,4 @@ def test_an_administrator_removes_static_members_by_their_names(lab: Any) -> Non
     lab.stable(instances=("a", "b"))
     body = lab.leave(("", "a"), ("", "absent"))
     assert [member.error_code for member in body.members] == [0, ErrorCode.UNKNOWN_MEMBER_ID]
-    assert list(lab.shard.groups["g"].static) == ["b"]
+    assert list(lab.shard.groups["g"].static_members) == ["b"]

@@ -6,7 +6,7 @@ from tests.support.consumers import ClassicConsumer, Scene
 
 
 def indexes(group):
-    return group.static, group.owners, group.names, group.votes, group.protocols, group.classic_members
+    return group.static_members, group.owners, group.names, group.votes, group.protocols, group.classic_members
 
 
 def test_the_rows_make_the_same_group_in_any_order_and_their_tombstones_an_empty_one():

@@ -11,7 +11,7 @@ from odradek.core.features.groups.modern.consumer.group import ConsumerGroup
 from odradek.core.features.groups.modern.drafts import apply_record
 from tests.support.consumers import Consumer, Scene
 
-DURABLE = attrgetter("owners", "static", "epoch", "state", "resolved")
+DURABLE = attrgetter("owners", "static_members", "epoch", "state", "resolved")
 PARTIAL = {"rebalance_timeout_ms": -1, "subscribed_topic_names": None, "topic_partitions": None}
 
 

@@ -5,7 +5,7 @@ import pytest
 from odradek.core.coordinator.host import ShardHost
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.shard.shard import NEVER
+from odradek.core.features.groups.shard.shard import NO_TIME
 from odradek.core.limits import Limits
 from odradek.sim.clients.scripted import requests
 from tests.support.consumers import ClassicConsumer, Consumer, Scene, owned_by
@@ -132,7 +132,7 @@ def test_an_upgrade_that_is_not_committed_shows_the_classic_group_with_its_membe
     scene.joined("a")
     used = scene.shard.memory_budget.used
 
-    group, state = scene.shard.seen_committed(scene.shard.context(NEVER, ShardOut()), "g")
+    group, state = scene.shard.committed_group(scene.shard.context(NO_TIME, ShardOut()), "g")
 
     assert (state.value, sorted(group.members)) == ("Stable", sorted(member.id for member in old))
     assert scene.shard.memory_budget.used == used

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.features.groups.handlers.provision import STATE_LOST
+from odradek.core.features.groups.handlers.share_state_change import STATE_LOST
 from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.partition import DELETED_RECORDS_SKIPPED

@@ -35,15 +35,15 @@ if TYPE_CHECKING:
     from odradek.core.features.groups.ports import GroupServices
 
 _COMMITTED: Final = HeartbeatResponse()
-"""The placeholder response with which the group's shard tells a `Provision` that its records are committed. If they
-fail, the shard sends a response with an error code instead."""
+"""The placeholder response with which the group's shard tells a `ShareStateChange` that its records are committed. If
+they fail, the shard sends a response with an error code instead."""
 
 NOT_DONE: Final = "the state of a share group was not changed"
 
 STATE_LOST: Final = "the state of a share partition is lost: its records are delivered again"
 
 
-class Provision:
+class ShareStateChange:
     """One change of a group's state at the share coordinators. Begin it with `complete`, `reset` or `delete`."""
 
     __slots__ = (
@@ -61,7 +61,7 @@ class Provision:
     )  # fmt: skip
 
     def __init__(
-        self, broker: GroupServices, group_id: str, then: Callable[[Provision, Now, Out], None] | None
+        self, broker: GroupServices, group_id: str, then: Callable[[ShareStateChange, Now, Out], None] | None
     ) -> None:
         self.broker = broker
         self.group_id = group_id
@@ -105,11 +105,11 @@ class Provision:
             draft = decide(ctx)
             assert isinstance(draft.group, ShareGroup)
             MEMBERSHIP.write(draft, draft.group, [(self, _COMMITTED)])
-            ctx.table.enter(ctx, draft.group)
+            ctx.table.add(ctx, draft.group)
         except Refused as refused:
             self._end(refused, now, out)
             return
-        self.group, draft.group.working = draft.group, True
+        self.group, draft.group.is_changing_state = draft.group, True
         host.perform(step, now, out)
 
     def _unused(self, ctx: ShardContext, may_create: bool) -> ShareGroup:
@@ -118,7 +118,7 @@ class Provision:
         group = heartbeats.group_to_change(ctx, self.group_id)
         if group.members:
             raise Refused(ErrorCode.NON_EMPTY_GROUP, "The group is not empty.")
-        if group.working:
+        if group.is_changing_state:
             raise Refused(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "The state of the group is being changed.")
         return group
 
@@ -147,7 +147,9 @@ class Provision:
         new = {partition: None for partition in self.starts if partition not in group.initialized}
         MEMBERSHIP.begin_epoch(draft, group, "offsets reset", count=len(self.starts))
         initializing = group.initializing | new
-        targets.put_states(draft, group, initializing, group.initialized, group.deleting, group.read_from_start)
+        targets.put_state_partitions(
+            draft, group, initializing, group.initialized, group.deleting, group.read_from_start
+        )
         return draft
 
     def _deleting(self, topics: Iterable[TopicId] | None, ctx: ShardContext) -> Draft:
@@ -163,7 +165,7 @@ class Provision:
             gone_names = {group.topic_names.get(topic_id) for topic_id in gone}
             read_from_start = [name for name in group.read_from_start if name not in gone_names]
             MEMBERSHIP.begin_epoch(draft, group, "offsets deleted", count=len(self.to_delete))
-            targets.put_states(draft, group, kept[0], kept[1], group.deleting | gone, read_from_start)
+            targets.put_state_partitions(draft, group, kept[0], kept[1], group.deleting | gone, read_from_start)
         return draft
 
     def _plan_deletion(self, ctx: ShardContext, topics: Iterable[TopicId]) -> None:
@@ -239,7 +241,7 @@ class Provision:
             if name := ctx.cluster.name_of(topic_id):
                 draft.report(STATE_LOST, level="warning", topic=name, partitions=",".join(map(str, indexes)))
                 read_from_start.append(name)
-        targets.put_states(draft, group, [*waiting, *self.lost], initialized, deleting, read_from_start)
+        targets.put_state_partitions(draft, group, [*waiting, *self.lost], initialized, deleting, read_from_start)
         if (ready or self.lost) and group.members:
             MEMBERSHIP.begin_epoch(draft, group, "partitions initialized", count=len(ready))
         return draft
@@ -247,6 +249,6 @@ class Provision:
     def _end(self, refusal: Refused | None, now: Now, out: Out) -> None:
         self.refusal = refusal
         if self.group is not None:
-            self.group.working = False
+            self.group.is_changing_state = False
         if self.then is not None:
             self.then(self, now, out)
