@@ -8,8 +8,8 @@ restates it (see `history`).  It knows neither the rules of a shard nor the cont
 Invariants:
 
 * A response is sent, and a next step taken, only after every record that the shard appended before it is committed.
-* A response that reports the current state (`Reply.current`) is sent only if no other coordinator had acknowledged
-  anything when the request arrived.
+* A response that reports the current state (`Reply.confirm_leadership`) is sent only if no other coordinator had
+  acknowledged anything when the request arrived.
 * A shard serves requests only after its log was replayed (KAFKA-5600).
 * Every response that waits has a deadline.
 """
@@ -69,9 +69,9 @@ class HostedShard(Protocol):
     def loaded(self, budget: Budget, now: Now, out: ShardOut) -> bool:
         """Prepare to serve requests after the log has been replayed. Returns whether the preparation is complete."""
 
-    def committed(self, steps: list[Any], now: Now, out: ShardOut) -> None:
-        """Continue the work that the shard deferred by putting `steps` into `ShardOut.steps`. The records that it had
-        appended by then are now committed, however long that took."""
+    def committed(self, continuations: list[Any], now: Now, out: ShardOut) -> None:
+        """Continue the work that the shard deferred by putting `continuations` into `ShardOut.continuations`. The
+        records that it had appended by then are now committed, however long that took."""
 
     def refused(self, appended: ShardAppend, code: ErrorCode, now: Now, out: ShardOut) -> None:
         """The log rejected a batch: undo it.  Batches come back newest first, in the step that produced them."""
@@ -130,10 +130,11 @@ class HeldResponse(NamedTuple):
     body: Any
     due: Instant
     """When the wait times out."""
-    current: bool = False
-    """Whether leadership must be confirmed before the response is sent (see `out.Reply.current`)."""
-    otherwise: Callable[[], Any] | None = None
-    """Builds the response to a read from the committed state, after a timeout (see `out.Reply.otherwise`)."""
+    confirm_leadership: bool = False
+    """Whether leadership must be confirmed before the response is sent (see `out.Reply.confirm_leadership`)."""
+    from_committed_state: Callable[[], Any] | None = None
+    """Builds the response to a read from the committed state, after a timeout (see
+    `out.Reply.from_committed_state`)."""
 
 
 class UnconfirmedResponse:
@@ -164,6 +165,7 @@ class ShardHost(Generic[S]):
         "_loader",
         "_rng",
         "busy",
+        "continuations",
         "held",
         "history",
         "kind",
@@ -173,7 +175,6 @@ class ShardHost(Generic[S]):
         "overdue_at",
         "reload_at",
         "shard",
-        "steps",
     )
 
     def __init__(self, broker: CoordinatorServices, leader: Leader, kind: ShardKind[S], rng: Random) -> None:
@@ -184,7 +185,7 @@ class ShardHost(Generic[S]):
         self.leader = leader
         self.held: deque[HeldResponse] = deque()
         """The responses that wait for the high watermark, oldest first."""
-        self.steps: deque[tuple[Offset, list[Any]]] = deque()
+        self.continuations: deque[tuple[Offset, list[Any]]] = deque()
         """The follow-up actions of the shard, each with the offset that the high watermark must reach before it
         runs."""
         self.shard = self._fresh_shard()
@@ -224,7 +225,7 @@ class ShardHost(Generic[S]):
         """Stop serving: requests that wait in the shard get NOT_COORDINATOR."""
         self.loading, self.busy = True, False
         self.reload_at = None
-        self.steps.clear()
+        self.continuations.clear()
         self.history = self._history(HistorySpan(self.leader.log.end))
         self._broker.pacer.drop(self)
         if self._loader is not None:
@@ -234,9 +235,9 @@ class ShardHost(Generic[S]):
         if any(tables := self.shard.resign(now, step)):
             self._broker.pacer.run(DiscardedTables(tables), now, out)
         out.effects.extend(step.notes)
-        for act in step.acts:
-            assert not isinstance(act, ShardAppend), "a shard that resigns writes nothing"
-            self._send_response(act.ticket, act.body, out)
+        for action in step.actions:
+            assert not isinstance(action, ShardAppend), "a shard that resigns writes nothing"
+            self._send_response(action.ticket, action.body, out)
         self.arm()
 
     def resume(self, now: Now, out: Out) -> None:
@@ -295,51 +296,53 @@ class ShardHost(Generic[S]):
         refused: ErrorCode | None = None
         lost: list[ShardAppend] = []
         wrote = False
-        for act in step.acts:
-            if isinstance(act, ShardAppend):
+        for action in step.actions:
+            if isinstance(action, ShardAppend):
                 wrote = True
                 if refused is None:
-                    refused = self._append(act, now, out)
+                    refused = self._append(action, now, out)
                 if refused is not None:
-                    lost.append(act)
-            elif refused is not None and act.tentative:
-                self._send_response(act.ticket, self.shard.failed(act.body, refused), out)
+                    lost.append(action)
+            elif refused is not None and action.fails_with_earlier_append:
+                self._send_response(action.ticket, self.shard.failed(action.body, refused), out)
             else:
-                self._reply(act, wrote, now, out)
-        if step.steps:
-            self.steps.append((self.leader.log.end, step.steps))
+                self._reply(action, wrote, now, out)
+        if step.continuations:
+            self.continuations.append((self.leader.log.end, step.continuations))
         if refused is not None:
             undoing = ShardOut()
-            for act in reversed(lost):
-                self.shard.refused(act, refused, now, undoing)
+            for action in reversed(lost):
+                self.shard.refused(action, refused, now, undoing)
             self.perform(undoing, now, out)
         elif wrote and not self.loading:
             self.history.begin_if_due(now, out)
-        if step.steps:
-            self._run_committed_steps(now, out)
+        if step.continuations:
+            self._run_continuations(now, out)
         if self.history.restating:
             self.resume(now, out)
         self.arm()
 
     def _reply(self, reply: Reply, wrote: bool, now: Now, out: Out) -> None:
-        if not reply.after_commit and not reply.current:
+        if not reply.after_commit and not reply.confirm_leadership:
             self._send_response(reply.ticket, reply.body, out)
             return
         upto = self.leader.log.end if reply.after_commit else 0
         due = self._due(now)
-        if reply.otherwise is not None:
+        if reply.from_committed_state is not None:
             due = min(due, now.mono + (0 if self.leader.under_min_isr else READ_WAIT_MS * MS))
-        current = reply.current and not (wrote and reply.after_commit)
-        self._hold_or_release(HeldResponse(upto, reply.ticket, reply.body, due, current, reply.otherwise), now, out)
+        confirm_leadership = reply.confirm_leadership and not (wrote and reply.after_commit)
+        self._hold_or_release(
+            HeldResponse(upto, reply.ticket, reply.body, due, confirm_leadership, reply.from_committed_state), now, out
+        )
 
     def _due(self, now: Now) -> Instant:
         return now.mono + self._broker.config.offsets_commit_timeout_ms * MS
 
-    def _run_committed_steps(self, now: Now, out: Out) -> None:
+    def _run_continuations(self, now: Now, out: Out) -> None:
         """Pass to the shard the follow-up actions whose records are now committed, and perform its output."""
         due: list[Any] = []
-        while self.steps and self.steps[0][0] <= self.leader.high_watermark:
-            due += self.steps.popleft()[1]
+        while self.continuations and self.continuations[0][0] <= self.leader.high_watermark:
+            due += self.continuations.popleft()[1]
         if due:
             step = ShardOut()
             self.shard.committed(due, now, step)
@@ -384,13 +387,13 @@ class ShardHost(Generic[S]):
 
         The records stay in the log and may still be committed; the client retries, or reads them.
         """
-        if held.otherwise is None:
+        if held.from_committed_state is None:
             self._send_response(held.ticket, self.shard.failed(held.body, ErrorCode.REQUEST_TIMED_OUT), out)
         else:
-            self._run_committed_steps(now, out)
-            self._release(held._replace(body=held.otherwise()), now, out)
+            self._run_continuations(now, out)
+            self._release(held._replace(body=held.from_committed_state()), now, out)
 
-    def _append(self, act: ShardAppend, now: Now, out: Out) -> ErrorCode | None:
+    def _append(self, action: ShardAppend, now: Now, out: Out) -> ErrorCode | None:
         """Append one batch; returns the error code if the log rejects it."""
         leader, log = self.leader, self.leader.log
         if (
@@ -401,11 +404,11 @@ class ShardHost(Generic[S]):
             return ErrorCode.NOT_ENOUGH_REPLICAS
         before = log.size
         try:
-            upto = leader.write(act.records, now, out, act.producer)
+            upto = leader.write(action.records, now, out, action.producer)
         except Refused as refused:
             return refused.code
-        self.history.appended(act.records, log.size - before)
-        for ticket, body in act.replies:
+        self.history.appended(action.records, log.size - before)
+        for ticket, body in action.replies:
             self._hold_or_release(HeldResponse(upto, ticket, body, self._due(now)), now, out)
         return None
 
@@ -421,9 +424,11 @@ class ShardHost(Generic[S]):
 
     def _release(self, held: HeldResponse, now: Now, out: Out) -> None:
         """Send a response whose records are committed.  If it reports the current state, confirm leadership first."""
-        if held.current and self.leader.followers is not None:
+        if held.confirm_leadership and self.leader.followers is not None:
             waiter = UnconfirmedResponse(self.shard, held.ticket, held.body)  # type: ignore[arg-type]
-            self._broker.replicas.leadership.confirm(self.leader, waiter, 0, now, out, held.otherwise is not None)
+            self._broker.replicas.leadership.confirm(
+                self.leader, waiter, 0, now, out, held.from_committed_state is not None
+            )
         else:
             self._send_response(held.ticket, held.body, out)
 
@@ -435,8 +440,8 @@ class ShardHost(Generic[S]):
         """The high watermark moved: send the responses that waited for it."""
         while self.held and self.held[0].upto <= high_watermark:
             self._release(self.held.popleft(), now, out)
-        if self.steps:
-            self._run_committed_steps(now, out)
+        if self.continuations:
+            self._run_continuations(now, out)
         self.history.committed(high_watermark, now, out)
         if self.history.restating:
             self.resume(now, out)
@@ -445,7 +450,7 @@ class ShardHost(Generic[S]):
         """Appends from offset `to` on were undone because the disk is full.  Their requests get
         COORDINATOR_NOT_AVAILABLE, and the shard is loaded again from the log."""
         lost = [held for held in self.held if held.upto > to]
-        kept = [held._replace(otherwise=None) for held in self.held if held.upto <= to]
+        kept = [held._replace(from_committed_state=None) for held in self.held if held.upto <= to]
         self.held.clear()
         self.held.extend(kept)
         for held in lost:

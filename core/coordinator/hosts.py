@@ -30,14 +30,14 @@ class ShardHosts(Generic[S]):
         self.hosts: dict[int, ShardHost[S]] = {}
         """The host of each shard, by partition number."""
 
-    def led(self, leader: Leader, now: Now, out: Out) -> None:
+    def on_election(self, leader: Leader, now: Now, out: Out) -> None:
         """This node now leads a partition of the topic, or leads it in a new epoch: load its shard."""
         index = leader.partition.partition
-        self.leaderless(index, now, out)
+        self.on_resignation(index, now, out)
         host = self.hosts[index] = ShardHost(self._broker, leader, self.kind, Random(self._rng.getrandbits(64)))
         host.load(now, out)
 
-    def leaderless(self, index: int, now: Now, out: Out) -> None:
+    def on_resignation(self, index: int, now: Now, out: Out) -> None:
         """Close the shard of a partition that this node no longer leads, or that was deleted."""
         host = self.hosts.pop(index, None)
         if host is not None:

@@ -68,9 +68,9 @@ class ShardLoader:
         the next read completes."""
         try:
             while budget.left > 0 and (self._open is not None or self._batches):
-                self._hand_over(budget)
+                self._pass_on(budget)
         except Refused as refused:
-            self.broke(str(refused), now, out)
+            self.replay_failed(str(refused), now, out)
         if self._replay is None or self._reading:
             return False
         if budget.left > 0:
@@ -80,7 +80,7 @@ class ShardLoader:
             self._replay.read_next(now, out)
         return self._replay is not None and not self._reading
 
-    def _hand_over(self, budget: Budget) -> None:
+    def _pass_on(self, budget: Budget) -> None:
         """Give the shard the next records of one batch."""
         if self._open is None:
             batch, header, first = self._batches.popleft()
@@ -140,7 +140,7 @@ class ShardLoader:
             self.checkpoint = self.checkpoint._replace(start=max(log.start, self.checkpoint.start))
             replay.next, replay.until = self.checkpoint.start, log.end
 
-    def broke(self, why: str, now: Now, out: Out) -> None:
+    def replay_failed(self, why: str, now: Now, out: Out) -> None:
         """Stop loading and quarantine the log, because it cannot be replayed. The shard stays closed, since serving
         would lose committed state."""
         self.stop()

@@ -6,7 +6,7 @@ clients could otherwise make very large.
 An application that takes a new group id at each start could use up the budget for all others. So ids are sorted into
 *families* (see `family_of`), and a large family is denied new groups earlier.
 
-Invariant: `CoordinatorMemory.used` is the sum of the bytes that were taken and not released.
+Invariant: `CoordinatorMemory.used` is the sum of the bytes that were charged and not released.
 """
 
 from collections import Counter
@@ -45,7 +45,7 @@ class CoordinatorMemory:
         self._families: Counter[int] = Counter()
         self._groups = 0
 
-    def has(self, more: int) -> bool:
+    def has_space_for(self, more: int) -> bool:
         """Return whether `more` additional bytes fit into the budget. A change that needs no additional bytes is always
         allowed."""
         return more <= 0 or self.used + more <= self.bytes_max
@@ -71,7 +71,7 @@ class CoordinatorMemory:
         self._warned = 10 * self.used >= (6 if before else 7) * self.bytes_max
         return self._warned and not before
 
-    def take(self, more: int) -> None:
+    def charge(self, more: int) -> None:
         """Charge `more` bytes to the budget. A negative number releases bytes."""
         self.used += more
         assert self.used >= 0, self.used

@@ -2,7 +2,7 @@
 
 A shard touches neither connections nor logs.  It records its decisions in a `ShardOut`, and its host carries them out.
 
-Invariant: the order of `acts` matters.  A reply with `after_commit` waits for every `ShardAppend` before it, of this
+Invariant: the order of `actions` matters.  A reply with `after_commit` waits for every `ShardAppend` before it, of this
 step and of all earlier steps of the same shard.
 """
 
@@ -37,13 +37,13 @@ class Reply(NamedTuple):
     body: Any
     after_commit: bool
     """Whether the response is sent only when everything that this shard has appended so far is committed."""
-    current: bool = False
+    confirm_leadership: bool = False
     """Whether the client relies on the response showing the current state. If so, it is sent only after this node has
     confirmed that it is still the coordinator. The commit of a record that the shard appended together with this
     response is such a confirmation."""
-    tentative: bool = False
+    fails_with_earlier_append: bool = False
     """Whether the response becomes an error if the log rejects an earlier batch of the same step."""
-    otherwise: Callable[[], Any] | None = None
+    from_committed_state: Callable[[], Any] | None = None
     """Set for a request that only reads: builds the response from the committed state if the commit takes too long. Any
     other request fails in that case."""
 
@@ -65,14 +65,14 @@ class ShardAppend(NamedTuple):
 class ShardOut:
     """Collects the output of one step of a shard."""
 
-    __slots__ = ("acts", "client_events", "facts", "notes", "refusal", "steps")
+    __slots__ = ("actions", "client_events", "continuations", "facts", "notes", "refusal")
 
     def __init__(self) -> None:
-        self.acts: list[Reply | ShardAppend] = []
+        self.actions: list[Reply | ShardAppend] = []
         """The responses and appends, in the order in which the shard decided them."""
         self.facts: list[Any] = []
         """Facts for the other machines of the node."""
-        self.steps: list[Any] = []
+        self.continuations: list[Any] = []
         """Continuations: the shard gets these values back when everything that it has appended so far is committed."""
         self.notes: list[Note] = []
         self.client_events: list[ClientEvent] = []
@@ -80,13 +80,15 @@ class ShardOut:
         self.refusal: tuple[Ticket, Refused] | None = None
         """A request that this step has refused, in whole or in part. The host reports it (`report_refusal`)."""
 
-    def reply(self, ticket: Ticket, body: Any, after_commit: bool = False, current: bool = False) -> None:
+    def reply(self, ticket: Ticket, body: Any, after_commit: bool = False, confirm_leadership: bool = False) -> None:
         """Send a response (see `Reply`)."""
-        self.acts.append(Reply(ticket, body, after_commit, current))
+        self.actions.append(Reply(ticket, body, after_commit, confirm_leadership))
 
-    def show(self, ticket: Ticket, body: Any, otherwise: Callable[[], Any], current: bool = True) -> None:
-        """Send the response to a request that only reads (see `Reply.otherwise`)."""
-        self.acts.append(Reply(ticket, body, True, current, False, otherwise))
+    def reply_to_read(
+        self, ticket: Ticket, body: Any, from_committed_state: Callable[[], Any], confirm_leadership: bool = True
+    ) -> None:
+        """Send the response to a request that only reads (see `Reply.from_committed_state`)."""
+        self.actions.append(Reply(ticket, body, True, confirm_leadership, False, from_committed_state))
 
     def append(
         self,
@@ -98,7 +100,7 @@ class ShardOut:
     ) -> None:
         """Append records to the shard's partition."""
         assert records
-        self.acts.append(ShardAppend(records, timestamp, replies, undo, producer))
+        self.actions.append(ShardAppend(records, timestamp, replies, undo, producer))
 
     def note(self, text: str, **fields: Any) -> None:
         """Emit a `Note`, which serves as a log line, as a metric, and as a coverage mark for the simulator."""
@@ -113,7 +115,7 @@ def work_of(records: int, size: int) -> int:
 
 class Budget:
     """The work that one step of the node may still do for its shards (see `pacer`).  Work begins only while `left` is
-    positive, so the last piece may exceed it."""
+    positive, so the last item may exceed it."""
 
     __slots__ = ("left",)
 

@@ -33,7 +33,7 @@ class Sink(Protocol):
     def finished(self, now: Now, out: Out) -> None:
         """Handle the end of the replay: every batch was passed to `replayed`."""
 
-    def broke(self, why: str, now: Now, out: Out) -> None:
+    def replay_failed(self, why: str, now: Now, out: Out) -> None:
         """Handle a failure: the rest of the log cannot be read, for the reason `why`."""
 
 
@@ -75,13 +75,13 @@ class Replay:
         try:
             result = self._log.read(self.next, self.read_bytes, max(self._upto, self.until), True)
         except Refused as refused:
-            self._sink.broke(str(refused), now, out)
+            self._sink.replay_failed(str(refused), now, out)
             return
         if isinstance(result, Probe):
             self._probe = result
             out.do(Read(result.file, result.at, result.size, self._broker.expect_read(self)))
         elif not result.slices:
-            self._sink.broke(f"the log has no readable records from offset {self.next} on", now, out)
+            self._sink.replay_failed(f"the log has no readable records from offset {self.next} on", now, out)
         else:
             self._probe = None
             slice_ = result.slices[0]
@@ -104,9 +104,9 @@ class Replay:
             self._log.learn(self._probe, data, now, out)
         else:
             try:
-                self._hand_over(data, now)
+                self._pass_on(data, now)
             except Refused as refused:
-                self._sink.broke(str(refused), now, out)
+                self._sink.replay_failed(str(refused), now, out)
                 return
         (self._paused or self.read_next)(now, out)
 
@@ -120,9 +120,9 @@ class Replay:
             if self._probe.is_index:
                 (self._paused or self.read_next)(now, out)
                 return
-        self._sink.broke(why, now, out)
+        self._sink.replay_failed(why, now, out)
 
-    def _hand_over(self, data: bytes, now: Now) -> None:
+    def _pass_on(self, data: bytes, now: Now) -> None:
         view = memoryview(data)
         before = self.next
         for position, header in scan(data):

@@ -259,9 +259,9 @@ class BrokerPublisher:
             topic.leaders[index] = leads
             if leads is not before and (hosts := broker.coordinator_of(topic_image.name)) is not None:
                 if leads is None:
-                    hosts.leaderless(index, now, out)
+                    hosts.on_resignation(index, now, out)
                 else:
-                    hosts.led(leads, now, out)
+                    hosts.on_election(leads, now, out)
         if changed is None:
             self._reconfigure(topic, now, out)  # Only now: `Replicas.assign` orders a new ISR and a new minimum.
         if config.leader_replication_throttled_replicas or config.follower_replication_throttled_replicas:
@@ -389,7 +389,7 @@ class BrokerPublisher:
         logs = []
         for index in range(len(topic.leaders)):
             if topic.name in broker.coordinators:
-                broker.coordinators[topic.name].leaderless(index, now, out)
+                broker.coordinators[topic.name].on_resignation(index, now, out)
             partition = TopicPartition(topic.id, index)
             self._drop(partition, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, out)
             if log_name(partition) in broker.store.logs:

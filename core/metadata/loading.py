@@ -152,6 +152,6 @@ class MetadataLoader:
         """Pass what was read to the waiter, now that the log is replayed to its end."""
         self._waiter.loaded(self.found, now, out)
 
-    def broke(self, why: str, now: Now, out: Out) -> None:
+    def replay_failed(self, why: str, now: Now, out: Out) -> None:
         """Report to the waiter that the rest of the metadata log cannot be read."""
         self._waiter.lost(why, now, out)

@@ -23,4 +23,4 @@ def end_roles(broker: WatchdogServices, now: Now, out: Out) -> None:
             replica.fail(ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
     for coordinator in broker.coordinators.values():
         for index in list(coordinator.hosts):
-            coordinator.leaderless(index, now, out)
+            coordinator.on_resignation(index, now, out)

@@ -163,10 +163,10 @@ class ShareShard:
             if isinstance(refused, BoundExceeded):  # The request comes from a broker, so the log names the group.
                 bound = {"error": refused.code.name, "bound": refused.message, "setting": refused.setting}
                 out.note(REFUSED_FOR_BOUND, level="warning", group=key.group[:255], **bound)
-            out.reply(ticket, StateResult(refused.code, refused.message), after_commit=True, current=True)
+            out.reply(ticket, StateResult(refused.code, refused.message), after_commit=True, confirm_leadership=True)
             return
         if after is before:
-            out.reply(ticket, StateResult(stored=after), after_commit=True, current=True)
+            out.reply(ticket, StateResult(stored=after), after_commit=True, confirm_leadership=True)
             return
 
         if after is not None:
@@ -183,14 +183,14 @@ class ShareShard:
 
     def _check_budget(self, key: ShareKey, before: StoredShare | None, after: StoredShare | None) -> None:
         grows = after is not None and (before is None or after.range_count > RANGES_FREE)
-        if grows and not self.memory_budget.has(_weight(key, after) - _weight(key, before)):
+        if grows and not self.memory_budget.has_space_for(_weight(key, after) - _weight(key, before)):
             why = "The share coordinator has no room: raise limits.shares.bytes."
             raise BoundExceeded(ErrorCode.POLICY_VIOLATION, why, "limits.shares.bytes")
 
     def _put(self, key: ShareKey, stored: StoredShare | None) -> None:
         more = _weight(key, stored) - _weight(key, self.stored.get(key))
         self.weight += more
-        self.memory_budget.take(more)
+        self.memory_budget.charge(more)
         if stored is None:
             self.stored.pop(key, None)
         else:
@@ -251,8 +251,8 @@ class ShareShard:
         self._arm(now)
         return True
 
-    def committed(self, steps: list[Any], now: Now, out: ShardOut) -> None:
-        """Do nothing: this shard has no steps that follow a commit."""
+    def committed(self, continuations: list[Any], now: Now, out: ShardOut) -> None:
+        """Do nothing: this shard defers no work until a commit."""
 
     def refused(self, appended: ShardAppend, code: ErrorCode, now: Now, out: ShardOut) -> None:
         """Roll back a batch that could not be appended, and fail its requests (see `HostedShard`)."""
@@ -286,7 +286,7 @@ class ShareShard:
 
     def resign(self, now: Now, out: ShardOut) -> list[dict[Any, Any]]:
         """Stop serving, and return the memory to the budget. No request waits in this shard."""
-        self.memory_budget.take(-self.weight)
+        self.memory_budget.charge(-self.weight)
         self.serving, self.weight, self.deadline = False, 0, None
         return [self.stored]
 

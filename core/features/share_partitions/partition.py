@@ -308,7 +308,11 @@ class SharePartition:
         if not self.reading.is_intact(batches, end, budget.checked_since, out):
             return None
 
-        grows = loose and not budget.exact and self.shares.memory_budget.has(RECORD_BYTES * (batches.next - first))
+        grows = (
+            loose
+            and not budget.exact
+            and self.shares.memory_budget.has_space_for(RECORD_BYTES * (batches.next - first))
+        )
         after = min(batches.next, max(after, first + ACQUIRED_MAX) if grows else after)
         due = now.mono + self.settings.lock_ms * MS
         acquired = flight.acquire(first, after, budget.member, due)
@@ -717,5 +721,5 @@ class SharePartition:
             held = flight.sizes[ACQUIRED] + min(flight.sizes[AVAILABLE] + flight.sizes[ARCHIVING], 2 * ACQUIRED_MAX)
             young = 0 if self.delay is None else len(self.delay.young)
             weight = PARTITION_BYTES + RECORD_BYTES * (held + len(flight.spans) + young)
-        self.shares.memory_budget.take(weight - self.weight)
+        self.shares.memory_budget.charge(weight - self.weight)
         self.weight = weight

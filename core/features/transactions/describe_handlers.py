@@ -56,7 +56,9 @@ def _show(host: ShardHost[TxnShard], txn_id: str, ticket: ShardRequester, now: N
         ticket.on_shard_response(TxnResponse(LOADING), out)
         return
     step = ShardOut()
-    step.show(ticket, _state_of(shard, txn_id, committed=False), partial(_state_of, shard, txn_id, committed=True))
+    step.reply_to_read(
+        ticket, _state_of(shard, txn_id, committed=False), partial(_state_of, shard, txn_id, committed=True)
+    )
     host.perform(step, now, out)
 
 

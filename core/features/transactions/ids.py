@@ -87,7 +87,7 @@ class TxnIds(Mapping[str, TxnEntry]):
         """Set the state of a transactional id, or remove the id if `entry` is None."""
         before = self.active.pop(txn_id, None)
         if before is not None:
-            self._open_budget.take(-open_weight(txn_id, before))
+            self._open_budget.charge(-open_weight(txn_id, before))
         else:
             self._remove_idle(txn_id)
         if entry is None:
@@ -96,7 +96,7 @@ class TxnIds(Mapping[str, TxnEntry]):
             self._add_idle(txn_id, entry)
         else:
             self.active[txn_id] = entry
-            self._open_budget.take(open_weight(txn_id, entry))
+            self._open_budget.charge(open_weight(txn_id, entry))
 
     def _add_idle(self, txn_id: str, entry: TxnEntry) -> None:
         number, weight = family_of(txn_id), idle_weight(txn_id)
@@ -105,7 +105,7 @@ class TxnIds(Mapping[str, TxnEntry]):
             family = self.families[number] = IdFamily()
         family.packed[txn_id] = _packed(entry)
         family.bytes += weight
-        self._idle_budget.take(weight)
+        self._idle_budget.charge(weight)
 
     def _remove_idle(self, txn_id: str) -> None:
         number = family_of(txn_id)
@@ -114,14 +114,14 @@ class TxnIds(Mapping[str, TxnEntry]):
             return
         weight = idle_weight(txn_id)
         family.bytes -= weight
-        self._idle_budget.take(-weight)
+        self._idle_budget.charge(-weight)
         if not family.packed:
             del self.families[number]
 
     def clear(self) -> None:
         """Remove all ids."""
-        self._open_budget.take(-sum([open_weight(txn_id, entry) for txn_id, entry in self.active.items()]))
-        self._idle_budget.take(-sum([family.bytes for family in self.families.values()]))
+        self._open_budget.charge(-sum([open_weight(txn_id, entry) for txn_id, entry in self.active.items()]))
+        self._idle_budget.charge(-sum([family.bytes for family in self.families.values()]))
         self.active, self.families = {}, {}
 
 

@@ -214,7 +214,9 @@ class TxnShard:
         else:
             # A coordinator that was replaced must neither fence a producer nor let it write.
             after_commit = txn_id in self.uncommitted
-            out.acts.append(Reply(ticket, response, after_commit, current=not response.needs_id, tentative=True))
+            out.actions.append(
+                Reply(ticket, response, after_commit, current=not response.needs_id, fails_with_earlier_append=True)
+            )
 
     def _fits_budget(self, txn_id: str, before: TxnEntry | None, entry: TxnEntry) -> bool:
         """Return whether the memory budget of open transactions allows this change.
@@ -262,12 +264,12 @@ class TxnShard:
 
     # The end of a transaction ------------------------------------------------------------------------------------
 
-    def committed(self, steps: list[TxnWritten | None], now: Now, out: ShardOut) -> None:
+    def committed(self, continuations: list[TxnWritten | None], now: Now, out: ShardOut) -> None:
         """Handle records of `__transaction_state` that are now committed: send the markers of the transactions that
         they prepare. An entry None means that all records replayed at the load are committed, so that requests can be
         served."""
         prepared: list[str] = []
-        for step in steps:
+        for step in continuations:
             if step is None:
                 self._open(now, out)
             elif self._settle(step) and step.entry is not None and step.entry.state in PREPARED:
@@ -408,10 +410,10 @@ class TxnShard:
         before = self.entries.get(txn_id)
         written: tuple[Record, ...] = (entry_record(txn_id, entry),)
         undo: tuple[tuple[Any, Any], ...] = ((txn_id, None),)
-        last = out.acts[-1] if out.acts else None
+        last = out.actions[-1] if out.actions else None
         if isinstance(last, ShardAppend) and len(last.records) < BATCH_RECORDS_MAX:
             written, undo = last.records + written, last.undo + undo
-            out.acts.pop()
+            out.actions.pop()
 
         self._change(txn_id, before, entry, out)
         self.inherited.discard(txn_id)
@@ -424,7 +426,7 @@ class TxnShard:
         step = TxnWritten(txn_id, entry)
         self.entries.put(txn_id, entry)
         self.uncommitted.setdefault(txn_id, [TxnWritten(txn_id, before)]).append(step)
-        out.steps.append(step)
+        out.continuations.append(step)
 
     def refused(self, appended: ShardAppend, code: ErrorCode, now: Now, out: ShardOut) -> None:
         """Roll the ids of a batch that the log has rejected back to their earlier states (KAFKA-5351)."""
@@ -452,7 +454,7 @@ class TxnShard:
     def loaded(self, budget: Budget, now: Now, out: ShardOut) -> bool:
         """Finish the load. The shard begins to serve only when the whole replayed log is committed."""
         budget.spend(len(self.entries.active))
-        out.steps.append(None)
+        out.continuations.append(None)
         return True
 
     def _open(self, now: Now, out: ShardOut) -> None:

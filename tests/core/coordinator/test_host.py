@@ -299,7 +299,7 @@ def test_a_replaced_shard_does_not_wait_for_the_garbage_collector() -> None:
     try:
         before = hosts()
         for _ in range(3):
-            coordinator.led(leader, Now(10**12, 10**12), Out())
+            coordinator.on_election(leader, Now(10**12, 10**12), Out())
         assert hosts() == before
     finally:
         gc.enable()

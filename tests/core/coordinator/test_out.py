@@ -8,7 +8,7 @@ def test_replies_and_batches_keep_the_order_in_which_they_were_decided() -> None
     out.reply(1, "a")
     out.append(((b"k", None),), 5, ((2, "b"),), ())
     out.reply(3, "c", after_commit=True)
-    assert out.acts == [
+    assert out.actions == [
         Reply(1, "a", False),
         ShardAppend(((b"k", None),), 5, ((2, "b"),), ()),
         Reply(3, "c", True),

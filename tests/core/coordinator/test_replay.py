@@ -28,7 +28,7 @@ class Sink:
     def finished(self, now: Now, out: Out) -> None:
         self.ends.append("finished")
 
-    def broke(self, why: str, now: Now, out: Out) -> None:
+    def replay_failed(self, why: str, now: Now, out: Out) -> None:
         self.ends.append("broke")
 
 

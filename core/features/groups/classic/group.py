@@ -164,7 +164,7 @@ class Group:
 
     def _weigh(self, extra_bytes: int) -> None:
         self.weight += extra_bytes
-        self.memory_budget.take(extra_bytes)
+        self.memory_budget.charge(extra_bytes)
 
     def _count(self, protocols: Protocols, change: int) -> None:
         for name in protocols:

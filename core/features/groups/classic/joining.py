@@ -168,7 +168,7 @@ def _check_bytes(ctx: ShardContext, group: Group, attempt: Join) -> None:
     if not group.weight:
         extra_bytes += empty_weight(group.id)
     if extra_bytes > 0 and (
-        group.weight + extra_bytes > ctx.limits.group_bytes_max or not group.memory_budget.has(extra_bytes)
+        group.weight + extra_bytes > ctx.limits.group_bytes_max or not group.memory_budget.has_space_for(extra_bytes)
     ):
         ctx.report(
             group,

@@ -62,7 +62,9 @@ class ClassicRules(GroupRules[Group]):
             # A group that has become empty is written to the log. The response waits for that record, as in Kafka, or
             # a crash would bring back a member that has left.
             is_written = had_members and not group.members
-            ctx.out.acts.append(Reply(ticket, response, after_commit=is_written, tentative=is_written))
+            ctx.out.actions.append(
+                Reply(ticket, response, after_commit=is_written, fails_with_earlier_append=is_written)
+            )
 
     def wake(self, ctx: ShardContext, group: Group, due: Timer, budget: Budget) -> None:
         """Pass an expired timer of the group to the rule for its kind."""

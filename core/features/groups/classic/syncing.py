@@ -74,7 +74,7 @@ def sync(ctx: ShardContext, group: Group, request: SyncGroupRequest, waiting: Pa
 def _check_assignments(ctx: ShardContext, group: Group, request: SyncGroupRequest) -> None:
     stored = ctx.stored_groups.weights.get(group.id, 0)
     extra_bytes = sum([len(assigned.assignment) for assigned in request.assignments]) - stored
-    if extra_bytes > 0 and not group.memory_budget.has(extra_bytes):
+    if extra_bytes > 0 and not group.memory_budget.has_space_for(extra_bytes):
         raise ctx.memory_exceeded(ErrorCode.MESSAGE_TOO_LARGE, extra_bytes)
     for assigned in request.assignments:
         if len(assigned.assignment) > ctx.member_bytes_max:

@@ -130,7 +130,7 @@ class ShardContext:
 
     def memory_exceeded(self, code: ErrorCode, extra_bytes: int) -> BoundExceeded:
         """Return the refusal of a change that needs more memory than its group, or all groups together, may have."""
-        if self.stored_groups.memory_budget.has(extra_bytes):
+        if self.stored_groups.memory_budget.has_space_for(extra_bytes):
             return BoundExceeded(code, f"A group may take {self.limits.group_bytes_max} bytes.", "limits.group.bytes")
         bound = f"The groups of a broker may take {self.limits.group_bytes_total} bytes."
         return BoundExceeded(code, bound, "limits.groups.bytes")
@@ -184,7 +184,7 @@ class ShardContext:
 
     def _replaced(self, undo: Undo) -> Undo:
         self.uncommitted.add(undo)
-        self.out.steps.append(undo)
+        self.out.continuations.append(undo)
         return undo
 
     def write_in_batches(self, changes: list[StoredChange], replies: list[tuple[Ticket, Any]] | None = None) -> None:
@@ -205,7 +205,7 @@ class ShardContext:
             self.write(batch, replies)
         else:
             for ticket, body in replies or ():
-                self.out.reply(ticket, body, after_commit=True, current=True)
+                self.out.reply(ticket, body, after_commit=True, confirm_leadership=True)
 
     def _label_change(self, change: StoredChange) -> None:
         key = change.key

@@ -49,7 +49,7 @@ class GroupTable:
             ctx.report(group, events.CONVERTED, old=old.kind, new=group.kind)
         self.groups[group.id] = group
         group.weight += empty_weight(group.id)
-        self.memory_budget.take(empty_weight(group.id))
+        self.memory_budget.charge(empty_weight(group.id))
         self.memory_budget.count(group.id, 1)
 
     def remove(self, ctx: ShardContext, group: AnyGroup) -> None:
@@ -74,6 +74,6 @@ class GroupTable:
         return groups
 
     def _release_memory(self, group: AnyGroup) -> None:
-        self.memory_budget.take(-group.weight)
+        self.memory_budget.charge(-group.weight)
         self.memory_budget.count(group.id, -1)
         group.weight = 0

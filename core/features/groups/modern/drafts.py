@@ -87,7 +87,7 @@ class Draft:
         stored_groups = self.ctx.stored_groups
         more = self.extra_bytes()
         within = stored_groups.record_weights.get(self.group.id, 0) + more <= self.ctx.limits.group_bytes_max
-        return more <= 0 or (within and stored_groups.memory_budget.has(more))
+        return more <= 0 or (within and stored_groups.memory_budget.has_space_for(more))
 
     def write(self, replies: list[tuple[Ticket, Any]] | None = None) -> None:
         """Append the changes in the order in which they were made, in several batches if necessary. The replies wait

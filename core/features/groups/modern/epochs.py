@@ -191,7 +191,7 @@ def target_fits_budget(draft: Draft, group: AnyGroup, more_bytes: int, partition
     """Return whether the node's memory budget for groups has `more_bytes` left for the next target assignment. If not,
     report a warning event, unless the group's history of events already has one."""
     budget = draft.ctx.stored_groups.memory_budget
-    if more_bytes <= 0 or budget.has(more_bytes):
+    if more_bytes <= 0 or budget.has_space_for(more_bytes):
         return True
     if all(event.text != OVER_BUDGET for event in group.history):
         draft.report(OVER_BUDGET, partitions=partitions, total=budget.used, level="warning")

@@ -153,7 +153,7 @@ def _commit_partition(
         used = stored.weights.get(request.group_id, 0) - stored.record_weights.get(request.group_id, 0)
         if used + growth.bytes + extra_bytes > ctx.limits.group_bytes_max:
             return growth.refuse(ctx.memory_exceeded(ErrorCode.OFFSET_METADATA_TOO_LARGE, 0))
-        if not stored.memory_budget.has(growth.bytes + extra_bytes):
+        if not stored.memory_budget.has_space_for(growth.bytes + extra_bytes):
             return growth.refuse(ctx.memory_exceeded(ErrorCode.INVALID_COMMIT_OFFSET_SIZE, growth.bytes + extra_bytes))
         growth.bytes += extra_bytes
     if is_new:

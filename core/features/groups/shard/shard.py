@@ -323,7 +323,9 @@ class Shard:
         offsets = self.stored_groups.group_offsets(request.group_id)
         if request.group_id in self.misplaced_offsets.groups or request.topics is None:
             offsets = self.misplaced_offsets.visible_in(request.group_id, offsets)
-        out.show(ticket, commits.fetch(offsets, request, stable), partial(self._fetched_committed, request, stable))
+        out.reply_to_read(
+            ticket, commits.fetch(offsets, request, stable), partial(self._fetched_committed, request, stable)
+        )
 
     def committed_offsets(self, group_id: str) -> Mapping[TopicAndPartition, OffsetCommitValue]:
         """Return a group's committed offsets, with none under a name that now belongs to another topic."""
@@ -402,9 +404,9 @@ class Shard:
             ctx.label(group_id, "TopicDeleted")
         tombstones = [change for change in changes if change.value is None]
         expiry.log_dropped_offsets(ctx, tombstones, "the topic was deleted")
-        first = len(ctx.out.acts)
+        first = len(ctx.out.actions)
         self._erase(ctx, changes)
-        return [act.undo for act in ctx.out.acts[first:] if isinstance(act, ShardAppend)]
+        return [act.undo for act in ctx.out.actions[first:] if isinstance(act, ShardAppend)]
 
     # Administration ----------------------------------------------------------------------------------------------
     def describe(self, group_id: str, version: int, ticket: Ticket, out: ShardOut) -> None:
@@ -415,7 +417,9 @@ class Shard:
             return
         group = self.groups.get(group_id)
         body = viewing.description(group_id, version, None if group is None else (group, group.state))
-        out.show(ticket, body, partial(self._described_committed, self.context(NO_TIME, out), group_id, version))
+        out.reply_to_read(
+            ticket, body, partial(self._described_committed, self.context(NO_TIME, out), group_id, version)
+        )
 
     def explain(self, group_id: str, viewer: HistoryViewer, ticket: Ticket, now: Now, out: ShardOut) -> None:
         """Handle DescribeGroupHistory, Odradek's own API that returns the recent events of a group of any type."""
@@ -448,7 +452,7 @@ class Shard:
             ctx.out.reply(ticket, entry(group_id=group_id, error_code=code))
             return
         body = described(ctx.cluster, group_id, self.groups.get(group_id))
-        ctx.out.show(ticket, body, partial(self._committed_as, entry, described, group_id, ctx))
+        ctx.out.reply_to_read(ticket, body, partial(self._committed_as, entry, described, group_id, ctx))
 
     def _committed_as(self, entry: Any, described: Callable[..., Any], group_id: str, ctx: ShardContext) -> Any:
         try:
@@ -478,8 +482,11 @@ class Shard:
             if not (group.is_idle and has_only_trash(self.stored_groups, group.id))
         ]
         body = viewing.listed([(group, group.state) for group in groups], request)
-        out.show(
-            ticket, body, partial(viewing.listed_committed, self.context(NO_TIME, out), body, request), current=False
+        out.reply_to_read(
+            ticket,
+            body,
+            partial(viewing.listed_committed, self.context(NO_TIME, out), body, request),
+            confirm_leadership=False,
         )
 
     def delete_group(self, group_id: str, ticket: Ticket, now: Now, out: ShardOut) -> None:
@@ -596,7 +603,7 @@ class Shard:
         if self._groups_to_build:
             return False
         self.serving = True
-        out.steps.append(None)
+        out.continuations.append(None)
         ctx.arm(Timer(EXPIRY, ""), self.config.offsets_retention_check_interval_ms)
         # For an offset without a topic id, only a missing name shows that the last coordinator has left it behind.
         missing = [
@@ -637,10 +644,10 @@ class Shard:
             self._restating = GroupRestatement(self.stored_groups)
         return self._restating.take(budget), self._restating.complete
 
-    def committed(self, steps: list[Undo | None], now: Now, out: ShardOut) -> None:
+    def committed(self, continuations: list[Undo | None], now: Now, out: ShardOut) -> None:
         """Drop the undo values (the replaced entries, kept for a rollback) of batches that are now committed. None in
-        `steps` means that all records loaded from the log are committed."""
-        for undo in steps:
+        `continuations` means that all records loaded from the log are committed."""
+        for undo in continuations:
             if undo is None:
                 self.unconfirmed = {}
             else:

@@ -199,11 +199,11 @@ class StoredGroups:
             self.weights[group] = weight
         else:
             self.weights.pop(group, None)
-        self.memory_budget.take(extra_bytes)
+        self.memory_budget.charge(extra_bytes)
 
     def release_memory(self) -> None:
         """Release the bytes of all groups from the memory budget, because this object is no longer used."""
-        self.memory_budget.take(-sum(self.weights.values()))
+        self.memory_budget.charge(-sum(self.weights.values()))
         self.weights.clear()
 
     def _put_offset(self, key: OffsetKey, value: OffsetCommitValue | None) -> None:

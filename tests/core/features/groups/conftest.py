@@ -83,9 +83,9 @@ class Lab:
 
     def take(self, out: ShardOut) -> None:
         self.notes.extend(note.text for note in out.notes)
-        batches = [act for act in out.acts if isinstance(act, ShardAppend)]
+        batches = [act for act in out.actions if isinstance(act, ShardAppend)]
         if batches and self.refusing is not None:
-            out.acts = [act for act in out.acts if not isinstance(act, ShardAppend)]
+            out.actions = [act for act in out.actions if not isinstance(act, ShardAppend)]
             again = ShardOut()
             for batch in reversed(batches):
                 self.shard.refused(batch, self.refusing, self.now, again)
@@ -93,7 +93,7 @@ class Lab:
             self.take(out)
             self.take(again)
             return
-        for act in out.acts:
+        for act in out.actions:
             if isinstance(act, ShardAppend):
                 self.log.extend(act.records)
                 for ticket, body in act.replies:

@@ -11,4 +11,4 @@ def test_a_description_is_not_shown_before_it_is_committed(lab: Any) -> None:
     out = ShardOut()
     lab.shard.describe("g", 5, "ticket", out)
     lab.shard.list_groups(ListGroupsRequest(), "other", out)
-    assert [(act.ticket, act.after_commit) for act in out.acts] == [("ticket", True), ("other", True)]
+    assert [(act.ticket, act.after_commit) for act in out.actions] == [("ticket", True), ("other", True)]

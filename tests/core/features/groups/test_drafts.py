@@ -37,7 +37,7 @@ def test_only_the_last_value_of_a_row_is_written_and_only_if_it_differs(draft):
     put(draft, "a", "2")
     draft.write()
 
-    assert [len(act.records) for act in draft.ctx.out.acts] == [1]
+    assert [len(act.records) for act in draft.ctx.out.actions] == [1]
 
 
 def test_a_row_that_no_batch_can_hold_is_refused_and_the_draft_can_be_taken_back(draft):

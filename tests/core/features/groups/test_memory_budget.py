@@ -7,25 +7,25 @@ from tests.support.exchanges import booted, commit, create, find, join_alone
 
 
 def test_there_is_room_up_to_the_bound_and_again_when_bytes_are_given_back() -> None:
-    room = CoordinatorMemory(10)
-    room.take(8)
-    assert room.has(2)
-    assert not room.has(3)
-    room.take(-1)
-    assert room.has(3)
+    budget = CoordinatorMemory(10)
+    budget.charge(8)
+    assert budget.has_space_for(2)
+    assert not budget.has_space_for(3)
+    budget.charge(-1)
+    assert budget.has_space_for(3)
 
 
 def test_a_group_that_needs_no_more_than_it_holds_is_never_refused() -> None:
-    room = CoordinatorMemory(10)
-    room.take(20)  # a log brought them back under a smaller bound
-    assert room.has(0)
-    assert room.has(-1)
-    assert not room.has(1)
+    budget = CoordinatorMemory(10)
+    budget.charge(20)  # a log brought them back under a smaller bound
+    assert budget.has_space_for(0)
+    assert budget.has_space_for(-1)
+    assert not budget.has_space_for(1)
 
 
 def test_nothing_is_given_back_that_was_not_taken() -> None:
     with pytest.raises(AssertionError):
-        CoordinatorMemory(10).take(-1)
+        CoordinatorMemory(10).charge(-1)
 
 
 def test_a_program_with_random_groups_fills_the_room_for_itself_only() -> None:

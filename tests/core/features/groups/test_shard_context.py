@@ -50,7 +50,7 @@ def test_what_is_written_is_true_at_once_and_appended_with_its_replies() -> None
     t = turn()
     t.write([change(0), change(1)], [("ticket", "body")])
     assert sorted(t.stored_groups.offsets_of("g")) == [("t", 0), ("t", 1)]
-    (act,) = t.out.acts
+    (act,) = t.out.actions
     assert isinstance(act, ShardAppend)
     assert (act.records, act.timestamp) == ((change(0).record, change(1).record), 1_000)
     assert act.replies == (("ticket", "body"),)
@@ -61,7 +61,7 @@ def test_undoing_newest_first_gives_back_what_was() -> None:
     t.write([change(0, 1)])
     before = restated(t.stored_groups)
     t.write([change(0, 2), change(0, 3), change(1, 4)])
-    act = t.out.acts[-1]
+    act = t.out.actions[-1]
     assert isinstance(act, ShardAppend)
     for name, value in reversed(act.undo):
         t.stored_groups.put(name, value)
@@ -72,7 +72,7 @@ def test_what_does_not_fit_one_batch_is_split_and_the_last_one_carries_the_repli
     size = record_bytes(change(0).record)
     t = turn(batch_bytes_max=BATCH_OVERHEAD + 2 * size)
     t.write_in_batches([change(partition) for partition in range(5)], [("ticket", "body")])
-    acts = [act for act in t.out.acts if isinstance(act, ShardAppend)]
+    acts = [act for act in t.out.actions if isinstance(act, ShardAppend)]
     assert [len(act.records) for act in acts] == [2, 2, 1]
     assert [len(act.replies) for act in acts] == [0, 0, 1]
 
@@ -80,7 +80,7 @@ def test_what_does_not_fit_one_batch_is_split_and_the_last_one_carries_the_repli
 def test_replies_to_no_change_at_all_wait_for_earlier_ones() -> None:
     t = turn()
     t.write_in_batches([], [("ticket", "body")])
-    assert t.out.acts == [Reply("ticket", "body", True, True)]
+    assert t.out.actions == [Reply("ticket", "body", True, True)]
 
 
 def test_a_batch_that_does_not_fit_is_a_bug() -> None:
@@ -93,7 +93,7 @@ def test_a_batch_that_does_not_fit_is_a_bug() -> None:
 def test_a_tombstone_that_fits_into_no_batch_is_written_alone() -> None:
     t = turn(batch_bytes_max=BATCH_OVERHEAD)
     t.write_in_batches([change(0, None), change(1, None)])
-    assert [len(act.records) for act in t.out.acts if isinstance(act, ShardAppend)] == [1, 1]
+    assert [len(act.records) for act in t.out.actions if isinstance(act, ShardAppend)] == [1, 1]
 
 
 def test_no_timer_is_set_for_the_present_instant() -> None:

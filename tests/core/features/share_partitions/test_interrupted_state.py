@@ -144,7 +144,7 @@ def test_a_coordinator_changes_no_state_until_all_states_have_their_pages():
 
     shard.handle_request(coordinator_shard.delete, FIRST, None, 1, NOW, out)
 
-    assert [reply.body.error_code for reply in out.acts] == [ErrorCode.COORDINATOR_LOAD_IN_PROGRESS]
+    assert [reply.body.error_code for reply in out.actions] == [ErrorCode.COORDINATOR_LOAD_IN_PROGRESS]
     assert shard.loaded(Budget(1), NOW, out)
     assert shard.stored == {FIRST: PAGED, SECOND: PAGED}
 

@@ -236,7 +236,7 @@ def downgrade_if_due(ctx: ShardContext, group: ConsumerGroup, successor_protocol
         stored.leader = None
     changes = [*ctx.stored_groups.membership_tombstones(group.id), group_change(GroupKey(group.id), stored)]
     if new.protocol is None or len(new.members) > ctx.config.group_max_size or not ctx.fits_in_batch(changes):
-        ctx.stored_groups.memory_budget.take(-new.weight)
+        ctx.stored_groups.memory_budget.charge(-new.weight)
         ctx.report(group, "group cannot be downgraded", members=len(group.members))
         return
     ctx.write_in_batches(changes)

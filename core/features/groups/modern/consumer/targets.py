@@ -40,7 +40,7 @@ def _fits_budget(draft: Draft, group: ConsumerGroup) -> bool:
     While it does not, no new target is computed, and members keep their partitions."""
     ctx = draft.ctx
     budget = ctx.stored_groups.memory_budget
-    if budget.has(PARTITION_BYTES * ctx.cluster.image.partition_count):
+    if budget.has_space_for(PARTITION_BYTES * ctx.cluster.image.partition_count):
         return True
     partitions = sum([shape.partitions for shape in filter(None, map(ctx.cluster.topic, group.known_topics()))])
     added = partitions - sum([len(member.target) for member in group.members.values()])

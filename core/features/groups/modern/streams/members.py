@@ -100,14 +100,14 @@ def take_offsets(
     """
     old, budget = group.offsets.pop(member_id, ((), ())), ctx.stored_groups.memory_budget
     freed = OFFSET_BYTES * sum(map(len, old))
-    budget.take(-freed)
+    budget.charge(-freed)
     group.weight -= freed
     new = (
         old[0] if offsets is None else tuple([offset for offset in offsets if offset.subtopology_id in group.inputs]),
         old[1] if ends is None else tuple([offset for offset in ends if offset.subtopology_id in group.inputs]),
     )
     size = OFFSET_BYTES * sum(map(len, new))
-    if size and group.weight + size <= OFFSET_BYTES * OFFSETS_MAX and budget.has(size):
+    if size and group.weight + size <= OFFSET_BYTES * OFFSETS_MAX and budget.has_space_for(size):
         group.offsets[member_id] = new
-        budget.take(size)
+        budget.charge(size)
         group.weight += size

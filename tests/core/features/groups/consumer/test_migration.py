@@ -128,7 +128,7 @@ def test_no_partition_has_two_owners_whatever_members_and_the_log_do(seed, monke
 def test_an_upgrade_that_is_not_committed_shows_the_classic_group_with_its_members(monkeypatch):
     scene = Scene()
     old = classic_pair(scene)
-    monkeypatch.setattr(ShardHost, "_run_committed_steps", lambda *_: None)
+    monkeypatch.setattr(ShardHost, "_run_continuations", lambda *_: None)
     scene.joined("a")
     used = scene.shard.memory_budget.used
 

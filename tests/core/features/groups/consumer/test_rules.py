@@ -36,7 +36,7 @@ def test_a_transaction_is_fenced_by_the_member_epoch_unless_it_names_no_member()
     for member, epoch, version in (("a", 2, 5), ("", -1, 5), ("a", 1, 5), ("a", 1, 9), ("b", 2, 5)):
         request, out = committing("g", "t", 1, generation=epoch, member=member), ShardOut()
         scene.shard.commit(request, version, 0, Now(scene.lab.mono, scene.lab.wall), out, ProducerIdAndEpoch(7, 0))
-        (act,) = out.acts
+        (act,) = out.actions
         body = act.replies[0][1] if isinstance(act, ShardAppend) else act.body
         codes.append(body.topics[0].partitions[0].error_code)
 

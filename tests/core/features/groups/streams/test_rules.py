@@ -56,7 +56,7 @@ def test_a_transaction_cannot_commit_for_a_task_that_has_moved():
     for partition, member in ((0, "a"), (1, "a"), (0, "gone")):
         request, out = committing("g", "t", 1, partition, generation=old, member=member), ShardOut()
         scene.shard.commit(request, 5, 0, Now(scene.lab.mono, scene.lab.wall), out, ProducerIdAndEpoch(7, 0))
-        (act,) = out.acts
+        (act,) = out.actions
         body = act.replies[0][1] if isinstance(act, ShardAppend) else act.body
         codes.append(body.topics[0].partitions[0].error_code)
 
