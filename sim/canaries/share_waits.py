@@ -26,7 +26,7 @@ SHARE_WAIT_CANARIES: Final = (
         "wait-restart",
         "a new leader retries at once",
         EARLY_RETRY,
-        Edit(PARTITION, "flight.pause_retries(retries, self.settings, now.mono)", "pass"),
+        Edit(PARTITION, "in_flight.pause_retries(retries, self.settings, now.mono)", "pass"),
     ),
     _canary(
         "wait-timer",

@@ -12,7 +12,7 @@ from odradek.sim.history import shares as rules
 from odradek.sim.plans.plan import Plan
 from odradek.sim.workloads.shares import KIND, OPENER
 
-FLIGHT: Final = "odradek.core.features.share_partitions.in_flight"
+IN_FLIGHT: Final = "odradek.core.features.share_partitions.in_flight"
 SPANS: Final = "odradek.core.features.share_partitions.spans"
 PARTITION: Final = "odradek.core.features.share_partitions.partition"
 
@@ -61,14 +61,18 @@ SHARE_CANARIES: Final = (
         "a record is released beyond its limit",
         (rules.BEYOND_LIMIT,),
         _calm,
-        Edit(FLIGHT, "span.count < settings.delivery_limit else", "span.count <= settings.delivery_limit else"),
+        Edit(
+            IN_FLIGHT,
+            "span.delivery_count < settings.delivery_limit else",
+            "span.delivery_count <= settings.delivery_limit else",
+        ),
     ),
     _canary(
         "K3",
         "a released record is archived",
         (rules.LOST,),
         _calm,
-        Edit(FLIGHT, "span.count < settings.delivery_limit else", "span.count < 1 else"),
+        Edit(IN_FLIGHT, "span.delivery_count < settings.delivery_limit else", "span.delivery_count < 1 else"),
     ),
     _canary(
         "K4",

@@ -65,9 +65,9 @@ def _of_share_partitions(node: Node) -> Iterator[str]:
         name = f"{partition.leader.name}-{key.partition} for the share group {key.group}"
         if partition.dirty or partition.request_in_flight:
             yield f"stores the state of {name}"
-        if partition.flight is not None and partition.flight.sizes[ACQUIRED]:
+        if partition.in_flight_records is not None and partition.in_flight_records.records_by_state[ACQUIRED]:
             yield f"holds locks on {name}"
-        if partition.flight is not None and partition.flight.sizes[ARCHIVING]:
+        if partition.in_flight_records is not None and partition.in_flight_records.records_by_state[ARCHIVING]:
             yield f"writes dead letters of {name}"
 
 

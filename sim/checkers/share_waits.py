@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.config.shares import DELIVERY_DELAY, RETRY_BACKOFF, RETRY_BACKOFF_MAX
-from odradek.core.features.share_partitions.in_flight import Flight
+from odradek.core.features.share_partitions.in_flight import InFlightRecords
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.states import ACQUIRED, AVAILABLE
 from odradek.core.log.files.tokens import Appended
@@ -55,7 +55,7 @@ class ShareWaits:
         """By partition, offset and delivery count: the true time at which a leader first ended that delivery."""
         self.appended: dict[tuple[int, Offset], tuple[Instant, WallMs]] = {}
         """By partition and offset: the true time of the first append, and the oldest timestamp of a batch there."""
-        self.states: dict[str, dict[Flight, dict[RecordState, Instant]]] = {}
+        self.states: dict[str, dict[InFlightRecords, dict[RecordState, Instant]]] = {}
         """For each node and each of its share partitions: since when, by its clock, each record has had its state."""
         self.spans: dict[str, object] = {}
         """For each node, a copy of its records in flight, by which a step that changes none of them is recognised."""
@@ -77,15 +77,21 @@ class ShareWaits:
         shares = SHARE_PARTITIONS.if_loaded(host.node.broker)
         if shares is None:
             return
-        flights = {
-            partition.flight: key.partition
+        loaded_partitions = {
+            partition.in_flight_records: key.partition
             for key, partition in shares.partitions.items()
-            if key.group == self.group and partition.flight is not None
+            if key.group == self.group and partition.in_flight_records is not None
         }
-        spans = [(flight, span.first, span.after, span.state, span.due) for flight in flights for span in flight.spans]
+        spans = [
+            (in_flight, span.first, span.after, span.state, span.due)
+            for in_flight in loaded_partitions
+            for span in in_flight.spans
+        ]
         if spans != self.spans.get(host.name):
             self.spans[host.name] = spans
-            self.states[host.name] = {flight: self._follow(host, index, flight) for flight, index in flights.items()}
+            self.states[host.name] = {
+                in_flight: self._follow(host, index, in_flight) for in_flight, index in loaded_partitions.items()
+            }
         if type(event) is ev.Woke:  # Such a step runs all timers that are due.
             self._check_pauses_end(host)
 
@@ -103,13 +109,13 @@ class ShareWaits:
                     first_append, timestamp = self.appended.get(key, (host.world.now, header.max_timestamp))
                     self.appended[key] = (first_append, min(timestamp, header.max_timestamp))
 
-    def _follow(self, host: Host, index: int, flight: Flight) -> dict[RecordState, Instant]:
+    def _follow(self, host: Host, index: int, in_flight: InFlightRecords) -> dict[RecordState, Instant]:
         """Check the records of partition `index` whose states have changed, and return its new entry for `states`."""
-        before = self.states[host.name].get(flight, {})
+        before = self.states[host.name].get(in_flight, {})
         records = [
-            RecordState(offset, span.count, span.state == ACQUIRED, span.state == AVAILABLE and span.due > 0)
-            for span in flight.spans
-            if span.count and span.state in (AVAILABLE, ACQUIRED)
+            RecordState(offset, span.delivery_count, span.state == ACQUIRED, span.state == AVAILABLE and span.due > 0)
+            for span in in_flight.spans
+            if span.delivery_count and span.state in (AVAILABLE, ACQUIRED)
             for offset in range(span.first, span.after)
         ]
         if any(record.paused and record not in records for record in before):

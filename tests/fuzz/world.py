@@ -296,7 +296,9 @@ class World:
         for leader in broker.replicas.by_partition.values():
             for listener in leader.listeners:
                 if isinstance(listener, SharePartition):  # It ends when its share coordinator has answered.
-                    assert not (listener.users or listener.waiting or listener.expecting), "a share session is left"
+                    assert not (listener.users or listener.awaiting_records or listener.awaiting_completion), (
+                        "a share session is left"
+                    )
                 else:
                     assert listener in sessions or listener in positions, "a closed connection has left a listener"
         assert self.ask_as_bystander(API_VERSIONS, 3, KNOWN).error_code == 0

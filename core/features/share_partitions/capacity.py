@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from odradek.core.config.shares import PAUSED_MAX
 from odradek.core.coordinator.memory import CoordinatorMemory
-from odradek.core.features.share_partitions.in_flight import Flight
+from odradek.core.features.share_partitions.in_flight import InFlightRecords
 from odradek.core.features.share_partitions.settings import ShareSettings
 from odradek.core.features.share_partitions.states import ACQUIRED, ARCHIVING, AVAILABLE
 
@@ -32,15 +32,15 @@ class Capacity(NamedTuple):
     """The name of the setting that bounds `new_records`."""
 
 
-def capacity_of(flight: Flight, settings: ShareSettings, memory: CoordinatorMemory) -> Capacity:
+def capacity_of(in_flight: InFlightRecords, settings: ShareSettings, memory: CoordinatorMemory) -> Capacity:
     """Return the capacity of a share partition with these records in flight."""
-    waiting = flight.sizes[AVAILABLE]
-    free_locks = settings.locks_max - flight.sizes[ACQUIRED] - flight.sizes[ARCHIVING]
+    waiting = in_flight.records_by_state[AVAILABLE]
+    free_locks = settings.locks_max - in_flight.records_by_state[ACQUIRED] - in_flight.records_by_state[ARCHIVING]
     # Without `paused_max`, a retry has its lock already, even if its batch has exceeded the limit.
     records = min(ACQUIRED_MAX, free_locks if settings.paused_max else free_locks + ACQUIRED_MAX)
     by_settings = free_locks - max(0, waiting - settings.paused_max)
-    by_memory = max((memory.bytes_max - memory.used) // RECORD_BYTES, LOCKS_GUARANTEED - flight.unfinished)
+    by_memory = max((memory.bytes_max - memory.used) // RECORD_BYTES, LOCKS_GUARANTEED - in_flight.unfinished)
     if by_memory < by_settings:
         return Capacity(records, by_memory, "limits.shares.bytes")
-    is_for_pauses = free_locks > 0 and flight.paused > 0 and waiting > settings.paused_max
+    is_for_pauses = free_locks > 0 and in_flight.paused > 0 and waiting > settings.paused_max
     return Capacity(records, by_settings, PAUSED_MAX if is_for_pauses else "share.partition.max.record.locks")

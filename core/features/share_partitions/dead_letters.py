@@ -70,14 +70,14 @@ class DeadRecord(NamedTuple):
 class DeadLetters:
     """The writer of the dead letters of one share partition. It has one batch in flight at a time."""
 
-    __slots__ = ("is_reading", "logged_reason", "omissions", "partition", "reading", "round", "stored")
+    __slots__ = ("batch", "is_reading", "logged_reason", "omissions", "partition", "reading", "stored")
 
     def __init__(self, partition: SharePartition) -> None:
         self.partition = partition
         self.reading = ShareReading(partition.shares.broker, partition.leader.log, self)
         self.stored: list[StateRange] = []
         """The ranges that the share coordinator has stored as ARCHIVING. Only these may get letters."""
-        self.round: list[DeadRecord] = []
+        self.batch: list[DeadRecord] = []
         """The records whose letters are in the current batch."""
         self.omissions: dict[Offset, str] = {}
         """For each letter of the current batch that lacks the copy of its record, the reason."""
@@ -90,7 +90,7 @@ class DeadLetters:
     def write_for(self, stored: list[StateRange], now: Now, out: Out) -> None:
         """Write letters for these ranges, which are now stored as ARCHIVING."""
         self.stored = stored
-        if not self.round:
+        if not self.batch:
             self.expire(now, out)
 
     def expire(self, now: Now, out: Out) -> None:
@@ -98,13 +98,13 @@ class DeadLetters:
         partition, log = self.partition, self.partition.leader.log
         partition.shares.broker.timers.cancel(self)
         self.is_reading = False
-        self.round = self._next_round()
-        if not self.round:
+        self.batch = self._next_batch()
+        if not self.batch:
             return
-        first, after = self.round[0].offset, min(self.round[-1].offset + 1, partition.leader.high_watermark)
-        if not partition.settings.copies or first < log.earliest:
-            if partition.settings.copies:
-                self.round = [dead for dead in self.round if dead.offset < log.earliest]
+        first, after = self.batch[0].offset, min(self.batch[-1].offset + 1, partition.leader.high_watermark)
+        if not partition.settings.dead_letters_have_copies or first < log.earliest:
+            if partition.settings.dead_letters_have_copies:
+                self.batch = [dead for dead in self.batch if dead.offset < log.earliest]
             self._send({}, now, out)
             return
         try:
@@ -122,15 +122,15 @@ class DeadLetters:
         else:
             self._send({}, now, out)
 
-    def _next_round(self) -> list[DeadRecord]:
-        flight, limit = self.partition.flight, self.partition.settings.delivery_limit
+    def _next_batch(self) -> list[DeadRecord]:
+        in_flight, limit = self.partition.in_flight_records, self.partition.settings.delivery_limit
         records: list[DeadRecord] = []
         for first, after, _, _ in self.stored:
-            for span in () if flight is None else flight.within(first, after):
+            for span in () if in_flight is None else in_flight.within(first, after):
                 if span.state == ARCHIVING:
-                    why = BY_CLIENT if span.member == REJECTED or span.count < limit else BY_LIMIT
+                    why = BY_CLIENT if span.member == REJECTED or span.delivery_count < limit else BY_LIMIT
                     offsets = range(max(first, span.first), min(after, span.after))[: LETTERS_MAX - len(records)]
-                    records += [DeadRecord(offset, span.count, why) for offset in offsets]
+                    records += [DeadRecord(offset, span.delivery_count, why) for offset in offsets]
             if len(records) >= LETTERS_MAX:
                 break
         return records
@@ -144,13 +144,13 @@ class DeadLetters:
             self.expire(now, out)
             return
         self.is_reading = False
-        self.round = [dead for dead in self.round if dead.offset < read.next]
+        self.batch = [dead for dead in self.batch if dead.offset < read.next]
         broker = self.partition.shares.broker
-        topic = broker.topics.get(self.partition.settings.dead_letters)
+        topic = broker.topics.get(self.partition.settings.dead_letter_topic)
         if topic is None:
             self._send({}, now, out)  # It creates the topic or gives up, and writes no letter.
             return
-        offsets = [dead.offset for dead in self.round]
+        offsets = [dead.offset for dead in self.batch]
         search = partial(_originals, data, offsets, topic.config.max_message_bytes, topic.rules.decompressed_bytes_max)
         broker.scheduler.run(self, Computation(broker.scheduler, search, self._searched), now, out)
 
@@ -158,12 +158,12 @@ class DeadLetters:
         """Send the dead letters after the search for their original records. `result` has the originals that were
         found, and how many of the offsets were searched. The remaining offsets get their letters in the next batch."""
         originals, searched = result
-        del self.round[searched:]
+        del self.batch[searched:]
         self._send(originals, now, out)
 
     def _send(self, originals: Originals, now: Now, out: Out) -> None:
         partition, shares = self.partition, self.partition.shares
-        name, broker = partition.settings.dead_letters, shares.broker
+        name, broker = partition.settings.dead_letter_topic, shares.broker
         if partition.failure is not None:
             return
         if (why := self._why_unusable(name)) is not None:
@@ -177,7 +177,7 @@ class DeadLetters:
 
         bytes_left = min(topic.config.max_message_bytes, topic.config.segment_bytes) - HEADER_BYTES
         letters = self._letters(originals, bytes_left, now)
-        del self.round[len(letters) :]
+        del self.batch[len(letters) :]
         index = partition.key.partition % len(topic_image.partitions)
         data = PartitionProduceData(index=index, records=memoryview(build(letters)))
         topics = (TopicProduceData(name=name, topic_id=topic.id, partition_data=(data,)),)
@@ -203,7 +203,7 @@ class DeadLetters:
         key, letters = self.partition.key, list[Record]()
         self.omissions = {}
         bytes_left = bytes_max
-        for dead in self.round:
+        for dead in self.batch:
             fields = {
                 "topic": self.partition.leader.name,
                 "partition": key.partition,
@@ -213,10 +213,12 @@ class DeadLetters:
                 "message": dead.cause,
             }
             headers = tuple([(f"__dlq.errors.{name}".encode(), str(value).encode()) for name, value in fields.items()])
-            original = originals.get(dead.offset) if self.partition.settings.copies else None
+            original = originals.get(dead.offset) if self.partition.settings.dead_letters_have_copies else None
             content = (None, None) if original is None else (original.key, original.value)
             omission = ""
-            if self.partition.settings.copies and (original is None or _size(content, *headers) > bytes_max):
+            if self.partition.settings.dead_letters_have_copies and (
+                original is None or _size(content, *headers) > bytes_max
+            ):
                 omission = DELETED if dead.offset < self.partition.leader.log.earliest else TOO_LARGE
                 content = (None, None)
                 headers = (*headers, (COPY_OMITTED, omission.encode()))
@@ -247,15 +249,15 @@ class DeadLetters:
 
     def _finish(self, failure: str, now: Now, out: Out) -> None:
         partition = self.partition
-        if partition.flight is None:
+        if partition.in_flight_records is None:
             return
         self._log_failure("records are archived without dead letters", "error", failure, out)
-        partition.shares.letters["lost" if failure else "written"] += len(self.round)
+        partition.shares.letters["lost" if failure else "written"] += len(self.batch)
         if self.omissions and not failure:
             self._report_omissions(out)
-        for dead in self.round:
-            partition.flight.archive(dead.offset, dead.offset + 1)
-        self.round = []
+        for dead in self.batch:
+            partition.in_flight_records.archive(dead.offset, dead.offset + 1)
+        self.batch = []
         partition.changed(now, out)
 
     def _report_omissions(self, out: Out) -> None:

@@ -100,24 +100,24 @@ class ShareCall:
     """One ShareFetch or ShareAcknowledge request in progress. It runs as a task (see `work.Task`)."""
 
     __slots__ = (
+        "at_first_use",
         "broker",
         "busy",
         "call",
-        "due",
         "ending",
         "failed",
-        "hold_until",
-        "holder",
         "limit",
-        "named",
         "pages",
+        "pages_to_check",
         "partial",
         "queued",
         "registered",
+        "reserved_page",
+        "reserved_until",
         "results",
-        "seen",
         "session",
         "stage",
+        "to_acknowledge",
         "unconfirmed",
         "unsaved",
         "until",
@@ -133,20 +133,20 @@ class ShareCall:
         self.call = call
         self.session = session
         self.stage = ShareCallStage.ACKNOWLEDGING
-        self.named = deque(named.items())
+        self.to_acknowledge = deque(named.items())
         """The request's partitions whose acknowledgements are not applied yet."""
         self.pages = list(batched(session.wanted, PAGE_MAX)) if fetches else []
         """The partitions of the session, in pages. Empty if the request does not fetch."""
-        self.due = dict.fromkeys(range(len(self.pages)))
+        self.pages_to_check = dict.fromkeys(range(len(self.pages)))
         """The indexes, in `pages`, of the portions of the session's partitions that must still be checked for
         records."""
         self.busy: dict[int, dict[SharePartition, None]] = {}
         """The share partitions that wait for the share coordinator or for a read of the log, by the index of their page
         (portion of the session's partitions)."""
-        self.holder: int | None = None
+        self.reserved_page: int | None = None
         """The index of a page (portion of the session's partitions) in which a partition has records, but waits for the
-        share coordinator or for a read of the log. Until `hold_until`, only this page may deliver, so that it is not
-        starved."""
+        share coordinator or for a read of the log. Until `reserved_until`, only this page may deliver, so that it is
+        not starved."""
         self.queued = False
         """Whether the call waits in the node's queue of tasks."""
         self.failed = False
@@ -159,14 +159,14 @@ class ShareCall:
         """When MaxWaitMs is over."""
         self.limit: Instant = max(self.until, now.mono + STORE_MS * MS)
         """When the call also stops waiting for the share coordinator and for reads."""
-        self.hold_until: Instant | None = None
+        self.reserved_until: Instant | None = None
         """Until when partitions that wait for the share coordinator or for a read of the log keep the other partitions
         from delivering (see `HOLD_MS`)."""
         self.results: dict[TopicPartition, wire.ShareFetchResponsePartitionData] = {}
         """The partitions of the response. They have the form of ShareFetch, also for ShareAcknowledge."""
         self.unsaved: dict[SharePartition, int] = {}
         """The share partitions with acknowledgements to store, each with the number of the write to wait for."""
-        self.seen: dict[SharePartition, tuple[int, Offset]] = {}
+        self.at_first_use: dict[SharePartition, tuple[int, Offset]] = {}
         """Two values for each share partition, noted when this request first used it: the number that its next request
         to the share coordinator will have, and the offset up to which its log was written."""
         self.used: dict[TopicPartition, SharePartition] = {}
@@ -205,10 +205,10 @@ class ShareCall:
         self.used[topic_partition] = partition
         if partition.leader.failure is not None:
             raise Refused(partition.leader.failure)
-        if partition not in self.seen:
-            self.seen[partition] = (partition.last_request_sent + 1, partition.leader.log.written)
+        if partition not in self.at_first_use:
+            self.at_first_use[partition] = (partition.last_request_sent + 1, partition.leader.log.written)
             partition.refresh(now, out)
-            broker.scheduler.left -= CHANGE_WORK * (partition.flight is None)
+            broker.scheduler.left -= CHANGE_WORK * (partition.in_flight_records is None)
         return partition, number
 
     def _acknowledge(self, topic_partition: TopicPartition, batches: Sequence[Any], now: Now, out: Out) -> None:
@@ -255,13 +255,13 @@ class ShareCall:
         return True
 
     def _step(self, now: Now, out: Out) -> Instant | None:
-        """Do the next piece of work. Returns the time to wait until (now, if there is more to do), or None to
+        """Do the next slice of work. Returns the time to wait until (now, if there is more to do), or None to
         respond."""
         if self.stage is ShareCallStage.ACKNOWLEDGING:
-            while self.named:
+            while self.to_acknowledge:
                 if self.broker.scheduler.left <= 0:
                     return now.mono
-                self._acknowledge(*self.named.popleft(), now, out)
+                self._acknowledge(*self.to_acknowledge.popleft(), now, out)
             if self.call.body.share_session_epoch == CLOSING:
                 self.ending = SHARE_PARTITIONS.of(self.broker).sessions.close(self.session, now, out)
             self.stage = ShareCallStage.STORING if self.ending is None else ShareCallStage.CLOSING
@@ -280,10 +280,10 @@ class ShareCall:
 
     def expire(self, now: Now, out: Out) -> None:
         """Continue the call, because one of its deadlines has passed."""
-        self.due |= dict.fromkeys([0, *self.busy] if self.pages else ())
+        self.pages_to_check |= dict.fromkeys([0, *self.busy] if self.pages else ())
         self.proceed(now, out)
 
-    def offered(self, partition: SharePartition, now: Now, out: Out) -> None:
+    def records_available(self, partition: SharePartition, now: Now, out: Out) -> None:
         """Continue the call, because a partition has records (see `ShareWaiter`)."""
         self._mark(partition, now)
         self.proceed(now, out)
@@ -291,14 +291,14 @@ class ShareCall:
     def resume(self, partition: SharePartition, now: Now, out: Out) -> None:
         """Continue the call, because what it waited for in a partition has ended (see `ShareWaiter`)."""
         self._mark(partition, now)
-        if len(self.seen) <= NARROW_MAX:
+        if len(self.at_first_use) <= NARROW_MAX:
             self.proceed(now, out)
         elif not self.queued and self.call.response is None:
             self._queue()
 
     def _mark(self, partition: SharePartition, now: Now) -> None:
         if self.pages and now.mono < self.limit:
-            self.due[self.registered.get(partition, 0)] = None
+            self.pages_to_check[self.registered.get(partition, 0)] = None
 
     def _waits_for_store(self, now: Now) -> bool:
         """Return whether acknowledgements are still being stored. The call waits for one partition at a time."""
@@ -306,7 +306,7 @@ class ShareCall:
             if partition.last_request_confirmed < number and partition.failure is None:
                 if now.mono >= self.limit:
                     continue
-                partition.expecting[self] = None
+                partition.awaiting_completion[self] = None
                 self.registered[partition] = 0
                 return True
             del self.unsaved[partition]
@@ -334,11 +334,13 @@ class ShareCall:
             return now.mono
         overdue = now.mono >= self.until
         ends_early = self.failed or self._has_only_errors()
-        if (ends_early and not self._holds(now)) or now.mono >= self.limit or (overdue and not self.busy):
+        if (ends_early and not self._is_reserved(now)) or now.mono >= self.limit or (overdue and not self.busy):
             self._report_withheld(now)
             return None
         until = self.limit if overdue else self.until
-        return until if self.hold_until is None or self.hold_until <= now.mono else min(until, self.hold_until)
+        return (
+            until if self.reserved_until is None or self.reserved_until <= now.mono else min(until, self.reserved_until)
+        )
 
     def _has_only_errors(self) -> bool:
         wanted = self.session.wanted
@@ -346,33 +348,35 @@ class ShareCall:
             partition in self.results and self.results[partition].error_code for partition in wanted
         )
 
-    def _holds(self, now: Now) -> bool:
-        """Return whether the fetch is still reserved for the page (portion of its partitions) `holder`, whose records
-        wait for the share coordinator or for a read of the log.
+    def _is_reserved(self, now: Now) -> bool:
+        """Return whether the fetch is still reserved for the page (portion of its partitions) `reserved_page`, whose
+        records wait for the share coordinator or for a read of the log.
 
         Meanwhile the fetch does not even end for an error of another partition. Each new fetch must wait for the share
         coordinator again, so a lasting error would otherwise keep these records from ever being delivered.
         """
-        return self.holder is not None and now.mono < min(self.hold_until or 0, self.limit)
+        return self.reserved_page is not None and now.mono < min(self.reserved_until or 0, self.limit)
 
     def _next_page(self, now: Now) -> int | None:
-        if self._holds(now):
-            return self.holder if self.holder in self.due else None
-        return next(iter(self.due), None)
+        if self._is_reserved(now):
+            return self.reserved_page if self.reserved_page in self.pages_to_check else None
+        return next(iter(self.pages_to_check), None)
 
     def _serve(self, page: int, now: Now, out: Out) -> bool:
         """Acquire records from the partitions in `pages[page]`, and return whether there is something to send. If not,
         register with these partitions, to be notified when they can deliver."""
-        del self.due[page]
+        del self.pages_to_check[page]
         topic_partitions = [
             topic_partition for topic_partition in self.pages[page] if topic_partition in self.session.wanted
         ]
         self.broker.scheduler.left -= LOOK_WORK * (1 + len(topic_partitions))
-        offers, busy = self._offers(topic_partitions, now, out)
-        takes = offers and (now.mono >= self.until or self.failed or len(self.pages) > 1 or self._has_enough(offers))
-        if takes and self.call.body.max_bytes > 0 and self._acquire(offers, busy, now, out):
+        first_offsets, busy = self._find_records(topic_partitions, now, out)
+        takes = first_offsets and (
+            now.mono >= self.until or self.failed or len(self.pages) > 1 or self._has_enough(first_offsets)
+        )
+        if takes and self.call.body.max_bytes > 0 and self._acquire(first_offsets, busy, now, out):
             return True
-        self.holder = page if any(partition in busy for partition in offers) else None
+        self.reserved_page = page if any(partition in busy for partition in first_offsets) else None
         self.busy.pop(page, None)
         if busy:
             self.busy[page] = busy
@@ -382,16 +386,16 @@ class ShareCall:
             if topic_partition not in self.results or not self.results[topic_partition].error_code
         ]
         for partition, _ in filter(None, map(self.session.used.get, usable)):
-            partition.waiting[self], self.registered[partition] = None, page
+            partition.awaiting_records[self], self.registered[partition] = None, page
         for partition in busy:
-            partition.expecting[self] = None
+            partition.awaiting_completion[self] = None
         return False
 
-    def _offers(
+    def _find_records(
         self, topic_partitions: list[TopicPartition], now: Now, out: Out
     ) -> tuple[dict[SharePartition, Offset], dict[SharePartition, None]]:
         """Return the partitions that have records, with their first offsets, and those that await a state request."""
-        offers, busy = {}, dict[SharePartition, None]()
+        first_offsets, busy = {}, dict[SharePartition, None]()
         for topic_partition in topic_partitions:
             if topic_partition in self.results and self.results[topic_partition].error_code:
                 continue  # A client ignores records that come with an error.
@@ -403,11 +407,11 @@ class ShareCall:
                 self.failed |= refused.code not in LASTING_ERRORS
                 result.error_code, result.error_message = refused.code, refused.message
                 continue
-            pick = partition.pick(1, now, out)
-            next_request, written = self.seen[partition]
-            if pick is not None:
-                offers[partition] = pick.first
-                if pick.first < written and partition.leader.followers is not None:
+            acquirable = partition.next_acquirable(1, now, out)
+            next_request, written = self.at_first_use[partition]
+            if acquirable is not None:
+                first_offsets[partition] = acquirable.first
+                if acquirable.first < written and partition.leader.followers is not None:
                     required_request = max(required_request, next_request)
             if partition.last_request_confirmed < required_request:
                 partition.require_request(required_request, now, out)
@@ -415,10 +419,10 @@ class ShareCall:
                 if partition.last_error is None:
                     busy[partition] = None
                 else:
-                    offers.pop(partition, None)
+                    first_offsets.pop(partition, None)
             elif self.unconfirmed:
                 self.unconfirmed.pop(partition, None)
-        return offers, busy
+        return first_offsets, busy
 
     def _report_withheld(self, now: Now) -> None:
         """Set an error for each partition that could not deliver because of the share coordinator or a slow read, so
@@ -437,15 +441,15 @@ class ShareCall:
             elif not result.error_code:
                 result.error_code, result.error_message = ErrorCode.KAFKA_STORAGE_ERROR, WITHHELD
 
-    def _has_enough(self, offers: dict[SharePartition, Offset]) -> bool:
-        """Return whether the partitions have `min_bytes` from the offsets in `offers` on, or as much as one response
-        can take. As in a Fetch, a backlog never waits."""
+    def _has_enough(self, first_offsets: dict[SharePartition, Offset]) -> bool:
+        """Return whether the partitions have `min_bytes` from the offsets in `first_offsets` on, or as much as one
+        response can take. As in a Fetch, a backlog never waits."""
         body = self.call.body
         missing_bytes = min(body.min_bytes, body.max_bytes, self.broker.limits.fetch_bytes_max)
         missing_records = body.max_records
         if missing_bytes <= 1:
             return True
-        for partition, first in offers.items():
+        for partition, first in first_offsets.items():
             log = partition.leader.log
             if log.quarantined or first < log.start:
                 return True
@@ -459,10 +463,10 @@ class ShareCall:
         return False
 
     def _acquire(
-        self, offers: dict[SharePartition, Offset], busy: dict[SharePartition, None], now: Now, out: Out
+        self, first_offsets: dict[SharePartition, Offset], busy: dict[SharePartition, None], now: Now, out: Out
     ) -> bool:
-        """Acquire records from the partitions in `offers`, within the limits of the request. Returns whether there is
-        something to send.
+        """Acquire records from the partitions in `first_offsets`, within the limits of the request. Returns whether
+        there is something to send.
 
         Two rules keep partitions from being starved. A partition that has delivered, or cannot be read, moves to the
         end of the session. A partition that waits for the share coordinator or for a read keeps the later ones from
@@ -471,7 +475,7 @@ class ShareCall:
         broker, body, wanted = self.broker, self.call.body, self.session.wanted
         records, size, served = body.max_records, min(body.max_bytes, broker.limits.fetch_bytes_max), False
         since = self.call.received - broker.limits.fetch_trust_ms * MS
-        for partition in offers:
+        for partition in first_offsets:
             topic_partition, exact = partition.key.topic_partition, body.share_acquire_mode == RECORD_LIMIT
             budget = ShareFetchBudget(self.session.member, records, max(0, size), exact, not served, since)
             broker.scheduler.left -= CHANGE_WORK
@@ -486,10 +490,10 @@ class ShareCall:
                 wanted[topic_partition] = wanted.pop(topic_partition)
                 records -= sum([after - first for first, after, _ in delivery.acquired])
                 size, served = size - delivery.size, True
-            elif partition in busy or partition.reading.in_flight is not None:
+            elif partition in busy or partition.reading.pending_read is not None:
                 busy[partition] = None
-                self.hold_until = self.hold_until or now.mono + HOLD_MS * MS
-                if now.mono < self.hold_until:
+                self.reserved_until = self.reserved_until or now.mono + HOLD_MS * MS
+                if now.mono < self.reserved_until:
                     break
             if served and (records <= 0 or size <= 0):
                 break
@@ -512,8 +516,8 @@ class ShareCall:
     def abandon(self, out: Out) -> None:
         """Stop waiting."""
         for partition in self.registered:
-            partition.waiting.pop(self, None)
-            partition.expecting.pop(self, None)
+            partition.awaiting_records.pop(self, None)
+            partition.awaiting_completion.pop(self, None)
 
     def _respond(self, out: Out) -> None:
         broker, call = self.broker, self.call

@@ -5,8 +5,8 @@ operation splits the spans at the ends of its range, changes those in between, a
 offsets are handled here; the log and the share coordinator are the business of `SharePartition`.
 
 The base class, `SpanTable`, has the spans, their lists by state (such as `ready_spans`: available and not paused), and
-the numbers of records by state (`sizes`). A span's `count` is its delivery count, its `due` is the end of its lock or
-pause, and its `batch` is the range of records that were first acquired together, which need not be a batch of the log.
+the numbers of records (`records_by_state`). A span's `due` is the end of its lock or pause, and its `batch` is the
+range of records that were first acquired together, which need not be a batch of the log.
 
 With `share.retry.backoff.ms`, a released record is *paused*: it is available, but is not acquired until its pause has
 ended. Pauses are not stored, just like locks.
@@ -21,7 +21,7 @@ from typing import Any, Final, NamedTuple
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.share_partitions.settings import ShareSettings
-from odradek.core.features.share_partitions.spans import NO_BATCH, FlightSpan, SpanTable, overlapping
+from odradek.core.features.share_partitions.spans import NO_BATCH, InFlightSpan, SpanTable, overlapping
 from odradek.core.features.share_partitions.states import (
     ACKNOWLEDGED,
     ACQUIRED,
@@ -36,7 +36,7 @@ GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
 """The types of acknowledgement."""
 
 REJECTED: Final = "rejected"
-"""The value of `FlightSpan.member` that marks ARCHIVING records as rejected by a client, as opposed to having reached
+"""The value of `InFlightSpan.member` that marks ARCHIVING records as rejected by a client, as opposed to having reached
 the delivery limit."""
 
 SKIPPED_MAX: Final = 256
@@ -50,7 +50,7 @@ AckRun = tuple[Offset, Offset, int]
 """A run of equal acknowledgements: the first offset, the offset after the last, and the type of acknowledgement."""
 
 
-class FlightPick(NamedTuple):
+class AcquirableRange(NamedTuple):
     """The range, from `first` to before `after`, whose available records are to be acquired next."""
 
     first: Offset
@@ -59,15 +59,15 @@ class FlightPick(NamedTuple):
     """Whether the range may grow to the end of the log's record batch in which it ends."""
 
 
-class Flight(SpanTable):
+class InFlightRecords(SpanTable):
     """The window of records in flight of one share partition."""
 
-    __slots__ = ("exhausted", "labels", "last_exhausted", "review_from")
+    __slots__ = ("apply_settings_from", "exhausted", "labels", "last_exhausted")
 
     def __init__(self, start: Offset) -> None:
         super().__init__(start)
-        self.review_from: Offset | None = None
-        """The offset from which `review` has yet to apply the group's settings; None if it has no work."""
+        self.apply_settings_from: Offset | None = None
+        """The offset from which the group's new settings have yet to be applied; None if they all are."""
         self.exhausted = 0
         """How many records have used up their deliveries since the share partition last noted that."""
         self.last_exhausted: Offset = 0
@@ -78,9 +78,9 @@ class Flight(SpanTable):
     @property
     def unfinished(self) -> int:
         """The number of records that are locked, wait for a delivery, or wait for their dead letter."""
-        return self.sizes[AVAILABLE] + self.sizes[ACQUIRED] + self.sizes[ARCHIVING]
+        return self.records_by_state[AVAILABLE] + self.records_by_state[ACQUIRED] + self.records_by_state[ARCHIVING]
 
-    def load(self, ranges: Iterable[StateRange]) -> list[FlightSpan]:
+    def load(self, ranges: Iterable[StateRange]) -> list[InFlightSpan]:
         """Add the next stored ranges. Returns the new spans that wait for a retry. Each of those has a `batch` of
         its own, so none of them is merged away."""
         known = len(self.spans)
@@ -96,9 +96,12 @@ class Flight(SpanTable):
 
     # Acquiring ---------------------------------------------------------------------------------------------------
 
-    def pick(self, max_records: int, fresh_max: int, end: Offset, limit: int) -> FlightPick | None:
+    def next_acquirable(
+        self, max_records: int, new_records_max: int, end: Offset, limit: int
+    ) -> AcquirableRange | None:
         """Select the range with the lowest `max_records` available records below `end`, the offset up to which the log
-        may be read. At most `fresh_max` of them may lie beyond the window (`self.end`). Returns None if there are none.
+        may be read. At most `new_records_max` of them may lie beyond the window (`self.end`). Returns None if there are
+        none.
 
         Records that have used half of their `limit` of deliveries are selected in ever smaller portions, and alone for
         their last delivery. So one record that crashes its consumers does not use up the deliveries of its neighbours.
@@ -108,29 +111,31 @@ class Flight(SpanTable):
         for span in self.ready_spans:
             portion = _portion(span, limit)
             if span.first >= end or (first >= 0 and (portion or span.first - after > SKIPPED_MAX)):
-                return None if first < 0 else FlightPick(first, after, False)
+                return None if first < 0 else AcquirableRange(first, after, False)
             if portion:
-                return self._pick_portion(span, min(max_records, portion), end, limit)
+                return self._acquirable_portion(span, min(max_records, portion), end, limit)
             first = span.first if first < 0 else first
             after = min(span.after, span.first + max_records, end)
             max_records -= after - span.first
             if not max_records:
-                return FlightPick(first, after, not span.count)
-        fresh = min(max_records, fresh_max, end - self.end)
-        if fresh > 0 and (first < 0 or self.end - after <= SKIPPED_MAX):
-            return FlightPick(self.end if first < 0 else first, self.end + fresh, True)
-        return None if first < 0 else FlightPick(first, after, False)
+                return AcquirableRange(first, after, not span.delivery_count)
+        new_records = min(max_records, new_records_max, end - self.end)
+        if new_records > 0 and (first < 0 or self.end - after <= SKIPPED_MAX):
+            return AcquirableRange(self.end if first < 0 else first, self.end + new_records, True)
+        return None if first < 0 else AcquirableRange(first, after, False)
 
-    def _pick_portion(self, lowest: FlightSpan, size: int, end: Offset, limit: int) -> FlightPick:
+    def _acquirable_portion(self, lowest: InFlightSpan, size: int, end: Offset, limit: int) -> AcquirableRange:
         """Select up to `size` available records of one batch, from the span `lowest` on. The range ends before a record
         whose next delivery is its last."""
         after = lowest.first
         for span in overlapping(self.ready_spans, lowest.first, min(end, max(lowest.after, lowest.batch.stop))):
-            if span is not lowest and (not size or span.count >= limit - 1 or span.first - after > SKIPPED_MAX):
+            if span is not lowest and (
+                not size or span.delivery_count >= limit - 1 or span.first - after > SKIPPED_MAX
+            ):
                 break
             after = min(span.after, span.first + size, end)
             size -= after - span.first
-        return FlightPick(lowest.first, after, False)
+        return AcquirableRange(lowest.first, after, False)
 
     def acquire(self, first: Offset, after: Offset, member: str, due: Instant) -> list[tuple[Offset, Offset, int]]:
         """Lock the available records from `first` up to `after` (exclusive) for `member`, until `due`. Returns the
@@ -141,19 +146,19 @@ class Flight(SpanTable):
         batch = NO_BATCH
         spans = overlapping(self.ready_spans, first, after)
         for span in spans:
-            if not span.count:
+            if not span.delivery_count:
                 span.batch = batch = batch or range(span.first, after)
-            span.count += 1
+            span.delivery_count += 1
             self._set(span, ACQUIRED, "Acquire", member, due)
-            joins = acquired and acquired[-1][1:] == (span.first, span.count)
-            acquired.append((acquired.pop()[0] if joins else span.first, span.after, span.count))
+            joins = acquired and acquired[-1][1:] == (span.first, span.delivery_count)
+            acquired.append((acquired.pop()[0] if joins else span.first, span.after, span.delivery_count))
         self._coalesce(spans + self.within(after, after + 1))
         return acquired
 
     def skip(self, first: Offset, after: Offset) -> int:
         """Archive the available offsets from `first` to before `after`, for which the log has no record to deliver.
         Returns their number."""
-        first, before = max(first, self.start), self.sizes[AVAILABLE] + max(0, after - self.end)
+        first, before = max(first, self.start), self.records_by_state[AVAILABLE] + max(0, after - self.end)
         if first >= after:
             return 0
         self._extend(after, AVAILABLE, 0)
@@ -163,7 +168,7 @@ class Flight(SpanTable):
             if span.state == AVAILABLE:
                 self._set(span, ARCHIVED, "Skip")
         self._coalesce(spans)
-        return before - self.sizes[AVAILABLE]
+        return before - self.records_by_state[AVAILABLE]
 
     def slice_end(self, after: Offset) -> Offset:
         """Return `after`, lowered so that at most `SLICE_SPANS` ready spans, and as many paused, lie before it."""
@@ -216,7 +221,7 @@ class Flight(SpanTable):
                     self._release(span, settings, now)
                 elif kind == RENEW:
                     span.due = due
-                elif kind == REJECT and settings.dead_letters:
+                elif kind == REJECT and settings.dead_letter_topic:
                     self._set(span, ARCHIVING, "Reject", REJECTED)
                 else:
                     self._set(span, ARCHIVED, "Reject")
@@ -225,43 +230,44 @@ class Flight(SpanTable):
     def release(self, member: str | None, until: Instant, settings: ShareSettings, now: Instant) -> int:
         """Release the locks of `member`, and all locks that expire by `until`. Returns the number of released
         records."""
-        before = self.sizes[ACQUIRED]
+        before = self.records_by_state[ACQUIRED]
         spans = [span for span in self.locked_spans if span.member == member or span.due <= until]
         for span in spans:
             self._release(span, settings, now)
         self._coalesce(spans)
-        return before - self.sizes[ACQUIRED]
+        return before - self.records_by_state[ACQUIRED]
 
-    def _release(self, span: FlightSpan, settings: ShareSettings, now: Instant) -> None:
-        spent = ARCHIVING if settings.dead_letters else ARCHIVED
-        self._set(span, AVAILABLE if span.count < settings.delivery_limit else spent, "Release")
+    def _release(self, span: InFlightSpan, settings: ShareSettings, now: Instant) -> None:
+        spent = ARCHIVING if settings.dead_letter_topic else ARCHIVED
+        self._set(span, AVAILABLE if span.delivery_count < settings.delivery_limit else spent, "Release")
         if span.state != AVAILABLE:
             self._count_exhausted(span)
         if settings.backoff_ms and span.state == AVAILABLE:
             self._pause(span, settings, now)
 
-    def _count_exhausted(self, span: FlightSpan) -> None:
+    def _count_exhausted(self, span: InFlightSpan) -> None:
         self.exhausted += span.after - span.first
         self.last_exhausted = span.after - 1
 
-    def review(self, settings: ShareSettings, now: Instant) -> bool:
-        """Apply new settings to the next spans from `review_from` on. Returns whether there is something to store.
+    def apply_settings(self, settings: ShareSettings, now: Instant) -> bool:
+        """Apply new settings to the next spans from `apply_settings_from` on. Returns whether there is something to
+        store.
 
         Available records whose delivery count has reached the limit are archived, after a dead letter if the group has
         a topic for those. A running pause is shortened to the new backoff, counted from now.
         """
-        if self.review_from is None:
+        if self.apply_settings_from is None:
             return False
-        index = max(0, self._index_of(self.review_from))
+        index = max(0, self._index_of(self.apply_settings_from))
         spans = self.spans[index : index + SLICE_SPANS]
-        self.review_from = spans[-1].after if index + SLICE_SPANS < len(self.spans) else None
+        self.apply_settings_from = spans[-1].after if index + SLICE_SPANS < len(self.spans) else None
         exhausted = []
         for span in spans:
-            if span.state == AVAILABLE and span.count >= settings.delivery_limit:
-                self._set(span, ARCHIVING if settings.dead_letters else ARCHIVED, "Retire")
+            if span.state == AVAILABLE and span.delivery_count >= settings.delivery_limit:
+                self._set(span, ARCHIVING if settings.dead_letter_topic else ARCHIVED, "Retire")
                 self._count_exhausted(span)
                 exhausted.append(span)
-            elif span.state == AVAILABLE and span.due and span.due > now + settings.pause_ms(span.count) * MS:
+            elif span.state == AVAILABLE and span.due and span.due > now + settings.pause_ms(span.delivery_count) * MS:
                 self._pause(span, settings, now)
         self._coalesce(exhausted)
         return bool(exhausted)
@@ -276,7 +282,7 @@ class Flight(SpanTable):
 
     def next_archiving(self) -> list[StateRange]:
         """Return the first ranges that wait for their dead letters."""
-        return [(span.first, span.after, ARCHIVING, span.count) for span in self.archiving_spans[:SLICE_SPANS]]
+        return [(span.first, span.after, ARCHIVING, span.delivery_count) for span in self.archiving_spans[:SLICE_SPANS]]
 
     @property
     def next_lock_expiry(self) -> Instant | None:
@@ -285,7 +291,7 @@ class Flight(SpanTable):
 
     # Pauses before a retry ---------------------------------------------------------------------------------------
 
-    def pause_retries(self, retries: list[FlightSpan], settings: ShareSettings, now: Instant) -> None:
+    def pause_retries(self, retries: list[InFlightSpan], settings: ShareSettings, now: Instant) -> None:
         """Begin a whole pause for the spans that `load` has returned. A new leader does this, because it does not know
         when these records were released."""
         for span in retries:
@@ -301,22 +307,22 @@ class Flight(SpanTable):
         self._coalesce(over)
         return bool(over)
 
-    def _pause(self, span: FlightSpan, settings: ShareSettings, now: Instant) -> None:
-        self._change(span, AVAILABLE, due=now + settings.pause_ms(span.count) * MS)
+    def _pause(self, span: InFlightSpan, settings: ShareSettings, now: Instant) -> None:
+        self._change(span, AVAILABLE, due=now + settings.pause_ms(span.delivery_count) * MS)
 
-    def _set(self, span: FlightSpan, state: int, action: str, member: str = "", due: Instant = 0) -> None:
+    def _set(self, span: InFlightSpan, state: int, action: str, member: str = "", due: Instant = 0) -> None:
         if self.labels is not None:
             self.labels.append((action, span.first, span.after, member if state == ACQUIRED else span.member))
         self._change(span, state, member, due)
 
 
-def _portion(span: FlightSpan, limit: int) -> int:
+def _portion(span: InFlightSpan, limit: int) -> int:
     """Return how many records of an available span may be delivered together, or 0 if there is no limit.
 
     The limit applies once the records have used half of their deliveries. As in Kafka it is half of their batch, and is
     halved again with each further delivery.
     """
     half = max(2, (limit + 1) // 2)
-    if span.count < half:
+    if span.delivery_count < half:
         return 0
-    return 1 if span.count >= limit - 1 else max(1, len(span.batch) >> (span.count - half + 1))
+    return 1 if span.delivery_count >= limit - 1 else max(1, len(span.batch) >> (span.delivery_count - half + 1))

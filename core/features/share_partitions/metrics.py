@@ -82,12 +82,12 @@ PARTITIONS = Table(
         Metric(
             f"{_PREFIX}_records_in_flight",
             "Records that are locked, wait for another delivery, or wait for their dead letter.",
-            lambda partition: 0 if partition.flight is None else partition.flight.unfinished,
+            lambda partition: 0 if partition.in_flight_records is None else partition.in_flight_records.unfinished,
         ),
         Metric(
             f"{_PREFIX}_records_paused",
             "Records that wait for a retry because of share.retry.backoff.ms.",
-            lambda partition: 0 if partition.flight is None else partition.flight.paused,
+            lambda partition: 0 if partition.in_flight_records is None else partition.in_flight_records.paused,
         ),
         Metric(
             f"{_PREFIX}_partitions_at_limit",

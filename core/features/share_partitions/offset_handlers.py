@@ -38,7 +38,7 @@ PARTITIONS_MAX: Final = 20_000
 
 NO_OFFSETS: Final = "There is no offset information to delete."
 
-Shown = wire.DescribeShareGroupOffsetsResponsePartition
+PartitionEntry = wire.DescribeShareGroupOffsetsResponsePartition
 
 
 def _check(broker: Broker, group_id: str) -> None:
@@ -74,9 +74,9 @@ class ShareOffsetsView:
         self.ticket = ticket
         """The part of the response that gets `entry` when it is complete."""
         self.entry = wire.DescribeShareGroupOffsetsResponseGroup(group_id=group_id)
-        self.shown: dict[TopicPartition, Shown] = {}
+        self.shown: dict[TopicPartition, PartitionEntry] = {}
         """The response's entry for each partition that exists and that the client may describe."""
-        self.ends: dict[tuple[str, int], tuple[Shown, int]] = {}
+        self.ends: dict[tuple[str, int], tuple[PartitionEntry, int]] = {}
         """For each partition, its entry in the response, and its start offset plus the number of finished records
         beyond that. The lag is the log's end offset minus this sum."""
         self.awaited = 0
@@ -120,7 +120,9 @@ class ShareOffsetsView:
     def _topic(self, name: str, indexes: tuple[int, ...], out: Out) -> wire.DescribeShareGroupOffsetsResponseTopic:
         allowed = self.broker.authorizer.admits(self.call, Operation.DESCRIBE, ResourceType.TOPIC, name, out)
         code = ErrorCode.NONE if allowed else ErrorCode.TOPIC_AUTHORIZATION_FAILED
-        partitions = [Shown(partition_index=index, start_offset=NO_OFFSET, error_code=code) for index in indexes]
+        partitions = [
+            PartitionEntry(partition_index=index, start_offset=NO_OFFSET, error_code=code) for index in indexes
+        ]
         for partition in partitions if allowed else ():
             if (topic_partition := _topic_partition(self.broker, name, partition.partition_index)) is not None:
                 self.shown[topic_partition] = partition

@@ -28,7 +28,7 @@ from odradek.core.errors import ErrorCode, Refused, received_code
 from odradek.core.features.share_partitions import reading, states
 from odradek.core.features.share_partitions.capacity import ACQUIRED_MAX, PARTITION_BYTES, RECORD_BYTES, capacity_of
 from odradek.core.features.share_partitions.delivery_delay import DeliveryDelay
-from odradek.core.features.share_partitions.in_flight import RENEW, Flight, FlightPick
+from odradek.core.features.share_partitions.in_flight import RENEW, AcquirableRange, InFlightRecords
 from odradek.core.features.share_partitions.start_offsets import StartLookup
 from odradek.core.features.share_partitions.state_pages import PAGES_PER_REQUEST
 from odradek.core.features.share_partitions.states import ACQUIRED, ARCHIVING, AVAILABLE, ShareKey, StateRange
@@ -53,7 +53,7 @@ RANGE_WORK: Final = 10
 class ShareWaiter(Protocol):
     """A request that waits for a share partition."""
 
-    def offered(self, partition: SharePartition, now: Now, out: Out) -> None:
+    def records_available(self, partition: SharePartition, now: Now, out: Out) -> None:
         """Notify the request that this partition has records to acquire."""
 
     def resume(self, partition: SharePartition, now: Now, out: Out) -> None:
@@ -89,9 +89,10 @@ class SharePartitionState(Enum):
     """The stages of a `SharePartition`, in their order.  It may end in any of them."""
 
     LOADING = auto()
-    """The stored state is being read, or the first offset is being looked up.  `flight` is None."""
+    """The stored state is being read, or the first offset is being looked up.  `in_flight_records` is None."""
     STORING_START = auto()
-    """`flight` begins at an offset that was just chosen.  Nothing is delivered until that offset is stored."""
+    """`in_flight_records` begins at an offset that was just chosen.  Nothing is delivered until that offset is
+    stored."""
     ACTIVE = auto()
     """Records may be delivered."""
     ENDED = auto()
@@ -102,11 +103,12 @@ class SharePartition:
     """One partition as one share group consumes it: its records in flight, and the requests that wait for it."""
 
     __slots__ = (
+        "awaiting_completion",
+        "awaiting_records",
         "delay",
         "dirty",
-        "expecting",
         "failure",
-        "flight",
+        "in_flight_records",
         "key",
         "last_error",
         "last_request_confirmed",
@@ -129,7 +131,6 @@ class SharePartition:
         "stored_archiving",
         "stored_start",
         "users",
-        "waiting",
         "wake_at",
         "wake_pending",
         "weight",
@@ -143,7 +144,7 @@ class SharePartition:
         self.leader = leader
         self.settings = shares.settings_of(key.group)
         self.reading = reading.ShareReading(shares.broker, leader.log, self)
-        self.flight: Flight | None = None
+        self.in_flight_records: InFlightRecords | None = None
         """The records in flight. None until the state is loaded, and after this object has ended."""
         self.letters: DeadLetters | None = None
         """The writer of dead letters, created when the first one is needed."""
@@ -164,7 +165,7 @@ class SharePartition:
         self.weight = 0
         """The bytes that are charged to the node's memory budget for this partition."""
         self.dirty = False
-        """Whether `flight` has changes that the next write must store."""
+        """Whether `in_flight_records` has changes that the next write must store."""
         self.request_in_flight = False
         """Whether a state request, or the lookup of the start offset, is in flight."""
         self.wake_pending = False
@@ -174,7 +175,7 @@ class SharePartition:
         self.scanned_to = NO_OFFSET
         """The log was scanned up to this offset for offsets that have no record to deliver, and for batches that
         are too young."""
-        self.loading: Flight | None = None
+        self.loading: InFlightRecords | None = None
         """The parts of a large state that were read so far."""
         self.write_start = NO_OFFSET
         """The start offset of the last write."""
@@ -192,9 +193,9 @@ class SharePartition:
         """The error of the last state request, until a read or a write succeeds."""
         self.failure: ErrorCode | None = None
         """The error that requests get in the state ENDED; None in all other states."""
-        self.waiting: dict[ShareWaiter, None] = {}
+        self.awaiting_records: dict[ShareWaiter, None] = {}
         """The fetches that wait for records, in the order in which they are served."""
-        self.expecting: dict[ShareWaiter, None] = {}
+        self.awaiting_completion: dict[ShareWaiter, None] = {}
         """The requests that wait for a state request or a log read to complete."""
         image = shares.broker.metadata.image
         self.needs_epoch_check = leader.epoch > 0 and level.reached(image, level.SHARE_STATE_EPOCHS)
@@ -217,54 +218,60 @@ class SharePartition:
             else self.leader.high_watermark
         )
 
-    def _due_end(self, flight: Flight, now: Now) -> Offset:
+    def _due_end(self, in_flight: InFlightRecords, now: Now) -> Offset:
         """Return `end`, or the offset of the first batch that is known to be too young. In that case, set the timer for
         the moment at which the batch is due."""
-        young = None if self.delay is None else self.delay.limit(flight.start, now)
+        young = None if self.delay is None else self.delay.limit(in_flight.start, now)
         if young is None:
             return self.end
         self._wake_by(young.due)
         return min(self.end, young.first)
 
-    def pick(self, max_records: int, now: Now, out: Out) -> FlightPick | None:
+    def next_acquirable(self, max_records: int, now: Now, out: Out) -> AcquirableRange | None:
         """Return the range that a fetch of `max_records` would acquire now, or None if there is none."""
-        flight = self.flight
-        if flight is None or self.state is not SharePartitionState.ACTIVE or flight.review_from is not None:
+        in_flight = self.in_flight_records
+        if (
+            in_flight is None
+            or self.state is not SharePartitionState.ACTIVE
+            or in_flight.apply_settings_from is not None
+        ):
             return None
-        if self.leader.log.earliest > flight.start and not self._skip_deleted(flight, now, out):
+        if self.leader.log.earliest > in_flight.start and not self._skip_deleted(in_flight, now, out):
             return None
-        if not flight.sizes[AVAILABLE] and flight.end >= self.leader.high_watermark:
+        if not in_flight.records_by_state[AVAILABLE] and in_flight.end >= self.leader.high_watermark:
             return None
-        records, new_records, _ = capacity_of(flight, self.settings, self.shares.memory_budget)
-        end = self._due_end(flight, now)
-        pick = None
+        records, new_records, _ = capacity_of(in_flight, self.settings, self.shares.memory_budget)
+        end = self._due_end(in_flight, now)
+        acquirable = None
         if records > 0:
-            pick = flight.pick(min(max_records, records), new_records, end, self.settings.delivery_limit)
-        if pick is None and (limit := self.limit_reached):
-            out.note(SHARE_LIMIT_REACHED, level="warning", **self._log_fields(), limit=limit, paused=flight.paused)
+            acquirable = in_flight.next_acquirable(
+                min(max_records, records), new_records, end, self.settings.delivery_limit
+            )
+        if acquirable is None and (limit := self.limit_reached):
+            out.note(SHARE_LIMIT_REACHED, level="warning", **self._log_fields(), limit=limit, paused=in_flight.paused)
             self._note(NoteKind.SHARE_LIMIT_REACHED, now, reason=limit)
-        return pick
+        return acquirable
 
     @property
     def limit_reached(self) -> str:
         """The name of the setting that keeps the next new record from being delivered; empty if none does."""
-        if self.flight is None or self.flight.end >= self.end:
+        if self.in_flight_records is None or self.in_flight_records.end >= self.end:
             return ""
-        capacity = capacity_of(self.flight, self.settings, self.shares.memory_budget)
+        capacity = capacity_of(self.in_flight_records, self.settings, self.shares.memory_budget)
         return capacity.limit if capacity.new_records <= 0 else ""
 
-    def _skip_deleted(self, flight: Flight, now: Now, out: Out) -> bool:
+    def _skip_deleted(self, in_flight: InFlightRecords, now: Now, out: Out) -> bool:
         """Give up the available records below the log start: retention or DeleteRecords was faster than the group.
         Returns False if some are left for a later slice."""
         if now.mono < self.next_slice_at:
             return False
-        first = flight.start
-        after = flight.slice_end(self.leader.log.earliest)
+        first = in_flight.start
+        after = in_flight.slice_end(self.leader.log.earliest)
         if after < self.leader.log.earliest:
             self._continue_soon(now)
-        if count := flight.skip(first, after):
+        if count := in_flight.skip(first, after):
             skipped = {"first": first, "last": after - 1, "offsets": count}
-            out.note(DELETED_RECORDS_SKIPPED, level="warning", start=flight.start, **self._log_fields(), **skipped)
+            out.note(DELETED_RECORDS_SKIPPED, level="warning", start=in_flight.start, **self._log_fields(), **skipped)
             self._note(NoteKind.SHARE_RECORDS_LOST, now, amount=count, first=first, last=after - 1)
             self.changed(now, out)
         return now.mono >= self.next_slice_at
@@ -282,14 +289,14 @@ class SharePartition:
 
         Returns None if there are no records, or if a read of the log (`reading`) must complete first.
         """
-        flight, log = self.flight, self.leader.log
-        pick = self.pick(budget.records, now, out)
-        if flight is None or pick is None or self.reading.in_flight is not None:
+        in_flight, log = self.in_flight_records, self.leader.log
+        acquirable = self.next_acquirable(budget.records, now, out)
+        if in_flight is None or acquirable is None or self.reading.pending_read is not None:
             return None
-        first, after, loose = pick
-        end = self._due_end(flight, now)
+        first, after, may_extend = acquirable
+        end = self._due_end(in_flight, now)
         max_bytes = budget.bytes
-        needs_scan = self.settings.delay_ms > 0 or not reading.is_plain(log, first, after)
+        needs_scan = self.settings.delay_ms > 0 or not reading.has_record_at_every_offset(log, first, after)
         if needs_scan and first < self.scanned_to:
             after, end = min(after, self.scanned_to), min(end, self.scanned_to)
         elif needs_scan:
@@ -299,7 +306,7 @@ class SharePartition:
             return None
         if not batches.size:
             segment = log.segment_of(first)
-            if first >= log.start and (segment is None or segment.base >= end) and flight.skip(first, end):
+            if first >= log.start and (segment is None or segment.base >= end) and in_flight.skip(first, end):
                 self.changed(now, out)
             return None
         if needs_scan and first >= self.scanned_to:
@@ -309,13 +316,13 @@ class SharePartition:
             return None
 
         grows = (
-            loose
+            may_extend
             and not budget.exact
             and self.shares.memory_budget.has_space_for(RECORD_BYTES * (batches.next - first))
         )
         after = min(batches.next, max(after, first + ACQUIRED_MAX) if grows else after)
         due = now.mono + self.settings.lock_ms * MS
-        acquired = flight.acquire(first, after, budget.member, due)
+        acquired = in_flight.acquire(first, after, budget.member, due)
         self._wake_by(due)
         self._update_weight()
         return ShareDelivery(batches.slices, batches.size, acquired)
@@ -324,7 +331,7 @@ class SharePartition:
         """Archive the offsets that a completed read shows to have no records, and resume the waiting requests."""
         if (
             read is not None
-            and self.flight is not None
+            and self.in_flight_records is not None
             and self.state is not SharePartitionState.ENDED
             and read.next <= self.end
         ):
@@ -334,7 +341,7 @@ class SharePartition:
                 self.delay = self.delay or DeliveryDelay()
                 self.delay.learn(data, self.end, self.settings.delay_ms, now)
                 self._update_weight()
-            if sum([self.flight.skip(first, after) for first, after in empty_ranges]):
+            if sum([self.in_flight_records.skip(first, after) for first, after in empty_ranges]):
                 self.changed(now, out)
         self._resume(now, out)
 
@@ -345,17 +352,17 @@ class SharePartition:
             self.settings, self.scanned_to = settings, NO_OFFSET
             if self.delay is not None:
                 self.delay.young.clear()
-            if self.flight is not None:
-                self.flight.review_from = self.flight.start
-                self._run_slice(self.flight, now, out)
+            if self.in_flight_records is not None:
+                self.in_flight_records.apply_settings_from = self.in_flight_records.start
+                self._run_slice(self.in_flight_records, now, out)
 
-    def _run_slice(self, flight: Flight, now: Now, out: Out) -> None:
+    def _run_slice(self, in_flight: InFlightRecords, now: Now, out: Out) -> None:
         """Apply new settings to some records, and end some pauses. If more is left of either, the timer goes on."""
-        must_store = flight.review(self.settings, now.mono)
-        if flight.end_pauses(now.mono) or self.next_slice_at:
+        must_store = in_flight.apply_settings(self.settings, now.mono)
+        if in_flight.end_pauses(now.mono) or self.next_slice_at:
             self.poke(self.leader.partition, out)
         self.next_slice_at = 0
-        if flight.review_from is not None or (flight.paused and flight.pause_queue[0].due <= now.mono):
+        if in_flight.apply_settings_from is not None or (in_flight.paused and in_flight.pause_queue[0].due <= now.mono):
             self._continue_soon(now)
         self._wake_after_pause()
         if must_store:
@@ -372,15 +379,15 @@ class SharePartition:
 
         Returns the number of the state request that will store them, or 0 if they only renew locks.
         """
-        if self.flight is None:
+        if self.in_flight_records is None:
             raise Refused(ErrorCode.INVALID_RECORD_STATE, "The member holds no records: the leader may have changed.")
-        runs = self.flight.check(member, batches)
+        runs = self.in_flight_records.check(member, batches)
         renewals = sum([kind == RENEW for _, _, kind in runs])
-        if renewals and not self.settings.renews:
+        if renewals and not self.settings.may_renew:
             raise Refused(ErrorCode.INVALID_RECORD_STATE, "Renewing acquisition locks is not enabled for the group.")
 
         due = now.mono + self.settings.lock_ms * MS
-        self.flight.acknowledge(runs, self.settings, due, now.mono)
+        self.in_flight_records.acknowledge(runs, self.settings, due, now.mono)
         for first, after, kind in runs:
             self.shares.acknowledged[kind] += after - first
         if renewals:
@@ -395,8 +402,8 @@ class SharePartition:
         """Release the locks of a member whose session has ended. Those deliveries are counted (KAFKA-19972)."""
         if (
             self.state is not SharePartitionState.ENDED
-            and self.flight is not None
-            and self.flight.release(member, -1, self.settings, now.mono)
+            and self.in_flight_records is not None
+            and self.in_flight_records.release(member, -1, self.settings, now.mono)
         ):
             self.changed(now, out)
 
@@ -404,26 +411,26 @@ class SharePartition:
         """Handle the timer: release expired locks, offer the records that have become due, and retry a failed state
         request if it is time."""
         self.wake_at = None
-        if self.flight is not None:
+        if self.in_flight_records is not None:
             self.refresh(now, out)
-            if expired := self.flight.release(None, now.mono, self.settings, now.mono):
+            if expired := self.in_flight_records.release(None, now.mono, self.settings, now.mono):
                 self.shares.expired += expired
                 out.note("locks of a share partition expired", level="debug", records=expired)
                 self.changed(now, out)
-            self._wake_by(self.flight.next_lock_expiry)
+            self._wake_by(self.in_flight_records.next_lock_expiry)
             if self.delay is not None:
                 self.poke(self.leader.partition, out)
-            self._run_slice(self.flight, now, out)
-        self.settle(now, out)
+            self._run_slice(self.in_flight_records, now, out)
+        self.send_or_stop(now, out)
 
     @property
     def has_paused_records(self) -> bool:
         """Whether some records wait for a retry. Only this object knows until when, so it must stay in memory."""
-        return self.flight is not None and self.flight.paused > 0
+        return self.in_flight_records is not None and self.in_flight_records.paused > 0
 
     def _wake_after_pause(self) -> None:
-        if self.flight is not None and self.flight.paused:
-            self._wake_by(max(self.flight.pause_queue[0].due, self.next_slice_at))
+        if self.in_flight_records is not None and self.in_flight_records.paused:
+            self._wake_by(max(self.in_flight_records.pause_queue[0].due, self.next_slice_at))
 
     def _wake_by(self, due: Instant | None) -> None:
         if (
@@ -437,16 +444,16 @@ class SharePartition:
     # The share coordinator ---------------------------------------------------------------------------------------
 
     def changed(self, now: Now, out: Out) -> None:
-        """Schedule a write because `flight` has changed, and wake the waiting fetches."""
-        flight = self.flight
-        if flight is not None and flight.exhausted:
-            numbers = {"last": flight.last_exhausted, "delivery_limit": self.settings.delivery_limit}
-            self._note(NoteKind.SHARE_DELIVERY_FAILED, now, reason="", amount=flight.exhausted, **numbers)
-            flight.exhausted = 0
+        """Schedule a write because `in_flight_records` has changed, and wake the waiting fetches."""
+        in_flight = self.in_flight_records
+        if in_flight is not None and in_flight.exhausted:
+            numbers = {"last": in_flight.last_exhausted, "delivery_limit": self.settings.delivery_limit}
+            self._note(NoteKind.SHARE_DELIVERY_FAILED, now, reason="", amount=in_flight.exhausted, **numbers)
+            in_flight.exhausted = 0
         self.dirty = True
         self._wake_after_pause()
         self._update_weight()
-        self.settle(now, out)
+        self.send_or_stop(now, out)
         self.poke(self.leader.partition, out)
 
     def require_request(self, number: int, now: Now, out: Out) -> None:
@@ -454,28 +461,28 @@ class SharePartition:
         success proves that no newer leader had begun by then."""
         if number > self.request_required:
             self.request_required = number
-            self.settle(now, out)
+            self.send_or_stop(now, out)
 
-    def settle(self, now: Now, out: Out) -> None:
+    def send_or_stop(self, now: Now, out: Out) -> None:
         """Send the next read or write to the share coordinator if one is due. Stop this share partition instead if no
         session uses it, its state is stored, and no record is locked, is paused or waits for a dead letter."""
-        flight, key, epoch = self.flight, self.key, self.leader.epoch
+        in_flight, key, epoch = self.in_flight_records, self.key, self.leader.epoch
         if self.request_in_flight or self.state is SharePartitionState.ENDED:
             return
         if not self.users and not self.dirty and not self.has_paused_records:
-            if flight is None or not (flight.sizes[ACQUIRED] or flight.sizes[ARCHIVING]):
-                if flight is not None and flight.sizes[AVAILABLE] and self.settings.backoff_ms:
+            if in_flight is None or not (in_flight.records_by_state[ACQUIRED] or in_flight.records_by_state[ARCHIVING]):
+                if in_flight is not None and in_flight.records_by_state[AVAILABLE] and self.settings.backoff_ms:
                     self.shares.note_pauses_over(self)
                 self.stop(ErrorCode.FENCED_STATE_EPOCH, now, out)
         elif now.mono < self.retry_at:
             self._wake_by(self.retry_at)
-        elif flight is not None and self.dirty:
+        elif in_flight is not None and self.dirty:
             self.dirty = False
-            self.write_start = flight.start
-            self.write_parts = flight.take_unsaved(self.shares.broker.limits.share_page_ranges, PAGES_PER_REQUEST)
-            self.stored_archiving = flight.next_archiving()
-            if flight.labels is not None:
-                flight.labels += [("Send", part) for part in self.write_parts]
+            self.write_start = in_flight.start
+            self.write_parts = in_flight.take_unsaved(self.shares.broker.limits.share_page_ranges, PAGES_PER_REQUEST)
+            self.stored_archiving = in_flight.next_archiving()
+            if in_flight.labels is not None:
+                in_flight.labels += [("Send", part) for part in self.write_parts]
             self._send_request(self._next_write(), self._written, now, out)
         elif self.request_required > self.last_request_confirmed or self._needs_loading():
             if self.needs_epoch_check:  # This comes first, because a read replaces the stored leader epoch.
@@ -483,7 +490,7 @@ class SharePartition:
                 self._send_request(summary, self._compare_with_log, now, out)
                 return
             read = wire.ReadShareGroupStateRequestPartitionData(partition=key.partition, leader_epoch=epoch)
-            if (known := flight or self.loading) is not None:
+            if (known := in_flight or self.loading) is not None:
                 read.from_offset = known.end
             self._send_request(read, self._read, now, out)
 
@@ -499,7 +506,7 @@ class SharePartition:
     def _needs_loading(self) -> bool:
         """Return whether this share partition is not active yet, and should read its state from the share coordinator.
         After a failed request it tries again only while a fetch is waiting."""
-        return self.state is not SharePartitionState.ACTIVE and (self.last_error is None or bool(self.waiting))
+        return self.state is not SharePartitionState.ACTIVE and (self.last_error is None or bool(self.awaiting_records))
 
     def _send_request(self, entry: Any, then: Any, now: Now, out: Out) -> None:
         self.request_in_flight = True
@@ -507,10 +514,10 @@ class SharePartition:
         self.shares.persister.submit(self.key, entry, then, now, out)
 
     def _written(self, result: Any, now: Now, out: Out) -> None:
-        if result.error_code and self.flight is not None:
+        if result.error_code and self.in_flight_records is not None:
             self.dirty = True
             for part in self.write_parts:
-                self.flight.mark_unsaved(part)
+                self.in_flight_records.mark_unsaved(part)
         if not self._succeeded(result, now, out):
             return
         self.stored_start = self.write_start
@@ -538,14 +545,14 @@ class SharePartition:
             if summary.start_offset + summary.delivery_complete_count > epoch_end:
                 self.state_epoch = summary.state_epoch
                 self.lost_from = epoch_end
-        self.settle(now, out)
+        self.send_or_stop(now, out)
 
     def _read(self, result: Any, now: Now, out: Out) -> None:
         if not self._succeeded(result, now, out):
             return
-        start, log, flight = result.start_offset, self.leader.log, self.flight
-        if flight is not None:
-            if result.state_epoch == self.state_epoch and self.stored_start <= start <= flight.start:
+        start, log, in_flight = result.start_offset, self.leader.log, self.in_flight_records
+        if in_flight is not None:
+            if result.state_epoch == self.state_epoch and self.stored_start <= start <= in_flight.start:
                 self._confirm_request(now, out)
             else:
                 self.stop(ErrorCode.FENCED_STATE_EPOCH, now, out)
@@ -553,9 +560,10 @@ class SharePartition:
         was_reset = result.state_epoch != self.state_epoch
         loading, self.loading = self.loading, None
         if loading is not None and (was_reset or start != self.stored_start):
-            self.settle(now, out)  # The parts do not belong together, so the state is read again from its beginning.
+            # The parts do not belong together, so the state is read again from its beginning.
+            self.send_or_stop(now, out)
             return
-        loading = loading or Flight(start)
+        loading = loading or InFlightRecords(start)
         ranges = states.merged(states.ranges_in(result.state_batches), loading.end)
         if was_reset:
             self.lost_from = None
@@ -568,37 +576,39 @@ class SharePartition:
         else:
             self._load(loading, ranges, result.next_offset < 0, now, out)
 
-    def _load(self, flight: Flight, ranges: Sequence[StateRange], is_last: bool, now: Now, out: Out) -> None:
-        """Add one part of the stored state to `flight`. Then read the next part, or begin to deliver."""
+    def _load(
+        self, in_flight: InFlightRecords, ranges: Sequence[StateRange], is_last: bool, now: Now, out: Out
+    ) -> None:
+        """Add one part of the stored state to `in_flight`. Then read the next part, or begin to deliver."""
         self.shares.broker.scheduler.left -= RANGE_WORK * len(ranges)
-        retries = flight.load(ranges)
+        retries = in_flight.load(ranges)
         if self.settings.backoff_ms and self.shares.pauses_over.get(self.key) != self.leader.epoch:
-            flight.pause_retries(retries, self.settings, now.mono)
+            in_flight.pause_retries(retries, self.settings, now.mono)
         if is_last:
-            self._set_flight(flight, now, out)
+            self._set_in_flight_records(in_flight, now, out)
             self._confirm_request(now, out)
         else:
-            self.loading = flight
+            self.loading = in_flight
             self._update_weight()
-            self.settle(now, out)
+            self.send_or_stop(now, out)
 
-    def _set_flight(self, flight: Flight, now: Now, out: Out) -> None:
-        self.flight = flight
+    def _set_in_flight_records(self, in_flight: InFlightRecords, now: Now, out: Out) -> None:
+        self.in_flight_records = in_flight
         self.state = SharePartitionState.STORING_START
         if self.shares.labels is not None:
-            flight.labels = [("Load",)]
-            self.shares.labels.append((self, flight))
+            in_flight.labels = [("Load",)]
+            self.shares.labels.append((self, in_flight))
         self.shares.pauses_over.pop(self.key, None)
-        self.stored_archiving = flight.next_archiving()
-        flight.review_from = flight.start
-        self.dirty = flight.review(self.settings, now.mono) or self.stored_start < 0
-        if flight.review_from is not None:
+        self.stored_archiving = in_flight.next_archiving()
+        in_flight.apply_settings_from = in_flight.start
+        self.dirty = in_flight.apply_settings(self.settings, now.mono) or self.stored_start < 0
+        if in_flight.apply_settings_from is not None:
             self._continue_soon(now)
         self._wake_after_pause()
         self._update_weight()
 
     def _choose_start(self, now: Now, out: Out) -> None:
-        reset = self.settings.reset
+        reset = self.settings.auto_offset_reset
         if reset.lower() == "earliest":
             self.started(self.leader.log.earliest, now, out)
         else:
@@ -611,12 +621,22 @@ class SharePartition:
         if start is None:
             self.retry_at = now.mono + RETRY_MS * MS
         elif self.state is not SharePartitionState.ENDED:
-            chosen = {"reset": self.settings.reset, "start": start, "skipped": max(0, start - self.leader.log.earliest)}
+            chosen = {
+                "reset": self.settings.auto_offset_reset,
+                "start": start,
+                "skipped": max(0, start - self.leader.log.earliest),
+            }
             out.note("first offset of a share partition chosen", **self._log_fields(), **chosen)
             if (skipped := start - self.leader.log.earliest) > 0:
-                self._note(NoteKind.SHARE_RECORDS_SKIPPED, now, reason=self.settings.reset, amount=skipped, start=start)
-            self._set_flight(Flight(start), now, out)
-        self.settle(now, out)
+                self._note(
+                    NoteKind.SHARE_RECORDS_SKIPPED,
+                    now,
+                    reason=self.settings.auto_offset_reset,
+                    amount=skipped,
+                    start=start,
+                )
+            self._set_in_flight_records(InFlightRecords(start), now, out)
+        self.send_or_stop(now, out)
 
     def _rewind(self, start: Offset, now: Now, out: Out) -> None:
         """Move the stored start offset back, so that new records at those offsets are delivered.
@@ -631,7 +651,7 @@ class SharePartition:
 
     def _rewound(self, result: Any, now: Now, out: Out) -> None:
         if self._succeeded(result, now, out):
-            self.settle(now, out)
+            self.send_or_stop(now, out)
 
     def _succeeded(self, result: Any, now: Now, out: Out) -> bool:
         """Return whether a request to the share coordinator succeeded and this share partition is still in use.
@@ -647,7 +667,9 @@ class SharePartition:
         if code is ErrorCode.FENCED_LEADER_EPOCH:
             out.note("share partition fenced by a newer leader", level="debug")
             self.stop(ErrorCode.NOT_LEADER_OR_FOLLOWER, now, out)
-        elif code is ErrorCode.FENCED_STATE_EPOCH or (code is ErrorCode.INVALID_REQUEST and self.flight is not None):
+        elif code is ErrorCode.FENCED_STATE_EPOCH or (
+            code is ErrorCode.INVALID_REQUEST and self.in_flight_records is not None
+        ):
             self.stop(ErrorCode.FENCED_STATE_EPOCH, now, out)
         else:
             if code is not self.last_error and code is not ErrorCode.INVALID_REQUEST:
@@ -655,9 +677,9 @@ class SharePartition:
                 out.note("share coordinator not usable", level="warning", group=self.key.group[:255], why=why)
             self.last_error, self.retry_at = code, now.mono + RETRY_MS * MS
             self.request_required = (
-                self.request_required if self.waiting else self.last_request_confirmed
+                self.request_required if self.awaiting_records else self.last_request_confirmed
             )  # An idle session must not cause work.
-            self.settle(now, out)
+            self.send_or_stop(now, out)
             self._resume(now, out)
         return False
 
@@ -666,17 +688,17 @@ class SharePartition:
         self.last_request_confirmed = self.last_request_sent
         self.last_error = None
         self.state = SharePartitionState.ACTIVE
-        if self.flight is not None and self.flight.sizes[ARCHIVING]:
+        if self.in_flight_records is not None and self.in_flight_records.records_by_state[ARCHIVING]:
             self.letters = self.letters or self.shares.letters_of(self)
             self.letters.write_for(self.stored_archiving, now, out)
         self._resume(now, out)
-        self.settle(now, out)
+        self.send_or_stop(now, out)
 
     # Waking ------------------------------------------------------------------------------------------------------
 
     def poke(self, partition: TopicPartition, out: Out) -> None:
         """Schedule a wake-up: there may be more to deliver, or the leader has failed (see `ReadListener`)."""
-        if not self.wake_pending and (self.waiting or self.leader.failure is not None):
+        if not self.wake_pending and (self.awaiting_records or self.leader.failure is not None):
             self.wake_pending = True
             self.shares.broker.soon(self._wake_up, out)  # One log has a share partition for each group.
 
@@ -685,17 +707,17 @@ class SharePartition:
         self.wake_pending = False
         if self.leader.failure is not None:
             self.stop(self.leader.failure, now, out)
-        for waiter in list(self.waiting):
-            if self.pick(1, now, out) is None:
+        for waiter in list(self.awaiting_records):
+            if self.next_acquirable(1, now, out) is None:
                 break
-            if waiter in self.waiting and waiter not in self.expecting:
-                waiter.offered(self, now, out)
-                if self.reading.in_flight is not None:
+            if waiter in self.awaiting_records and waiter not in self.awaiting_completion:
+                waiter.records_available(self, now, out)
+                if self.reading.pending_read is not None:
                     break
 
     def _resume(self, now: Now, out: Out) -> None:
-        expecting, self.expecting = self.expecting, {}
-        for waiter in expecting:
+        awaiting_completion, self.awaiting_completion = self.awaiting_completion, {}
+        for waiter in awaiting_completion:
             waiter.resume(self, now, out)
         self.poke(self.leader.partition, out)
 
@@ -709,17 +731,19 @@ class SharePartition:
         self.shares.broker.timers.cancel(self)
         self.shares.forget(self)
         self._update_weight()
-        self.flight = self.loading = self.letters = None
-        self.expecting, self.waiting = self.expecting | self.waiting, {}
+        self.in_flight_records = self.loading = self.letters = None
+        self.awaiting_completion, self.awaiting_records = self.awaiting_completion | self.awaiting_records, {}
         self._resume(now, out)
 
     def _update_weight(self) -> None:
         """Update the charge of this partition against the node's memory budget."""
-        flight = self.flight or self.loading
+        in_flight = self.in_flight_records or self.loading
         weight = 0
-        if flight is not None and self.state is not SharePartitionState.ENDED:
-            held = flight.sizes[ACQUIRED] + min(flight.sizes[AVAILABLE] + flight.sizes[ARCHIVING], 2 * ACQUIRED_MAX)
+        if in_flight is not None and self.state is not SharePartitionState.ENDED:
+            held = in_flight.records_by_state[ACQUIRED] + min(
+                in_flight.records_by_state[AVAILABLE] + in_flight.records_by_state[ARCHIVING], 2 * ACQUIRED_MAX
+            )
             young = 0 if self.delay is None else len(self.delay.young)
-            weight = PARTITION_BYTES + RECORD_BYTES * (held + len(flight.spans) + young)
+            weight = PARTITION_BYTES + RECORD_BYTES * (held + len(in_flight.spans) + young)
         self.shares.memory_budget.charge(weight - self.weight)
         self.weight = weight

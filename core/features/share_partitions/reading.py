@@ -37,7 +37,7 @@ class ReadOwner(Protocol):
 class ShareReading:
     """A reader of one log that has at most one read in flight."""
 
-    __slots__ = ("_broker", "_log", "_owner", "_wants_bytes", "in_flight")
+    __slots__ = ("_broker", "_log", "_owner", "_wants_bytes", "pending_read")
 
     def __init__(self, broker: SharePartitionServices, log: Log, owner: ReadOwner) -> None:
         self._broker = broker
@@ -45,7 +45,7 @@ class ShareReading:
         self._owner = owner
         self._wants_bytes = False
         """Whether the owner needs the bytes of the read in flight, and not only its completion."""
-        self.in_flight: Probe | Unchecked | None = None
+        self.pending_read: Probe | Unchecked | None = None
         """The read in flight, if there is one."""
 
     def find(
@@ -82,7 +82,7 @@ class ShareReading:
 
     def arrived(self, now: Now, out: Out) -> None:
         """Notify the owner that a download from tiered storage has ended (see `ObjectWaiter`)."""
-        if self.in_flight is None:
+        if self.pending_read is None:
             self._owner.has_read(None, b"", now, out)
 
     def is_intact(self, batches: Slice, end: Offset, since: Instant, out: Out) -> bool:
@@ -103,13 +103,13 @@ class ShareReading:
         self._read(read, True, out)
 
     def _read(self, read: Probe | Unchecked, wants_bytes: bool, out: Out) -> None:
-        assert self.in_flight is None
-        self.in_flight, self._wants_bytes = read, wants_bytes
+        assert self.pending_read is None
+        self.pending_read, self._wants_bytes = read, wants_bytes
         out.do(Read(read.file, read.at, read.size, self._broker.expect_read(self)))
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
         """Pass the bytes of a completed read to the log, and notify the owner (see `FileReader`)."""
-        log, read, self.in_flight = self._log, self.in_flight, None
+        log, read, self.pending_read = self._log, self.pending_read, None
         assert read is not None
         log.learn(read, data, now, out)
         if self._wants_bytes and isinstance(read, Unchecked) and not (log.quarantined or checked.is_stale(log, read)):
@@ -119,24 +119,26 @@ class ShareReading:
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
         """Report a failed read to the log, and notify the owner (see `FileReader`)."""
-        read, self.in_flight = self.in_flight, None
+        read, self.pending_read = self.pending_read, None
         assert read is not None
         self._log.unreadable(read, why, now, out)
         self._owner.has_read(None, b"", now, out)
 
 
-def is_plain(log: Log, first: Offset, after: Offset) -> bool:
-    """Return whether a range can be delivered without scanning it for markers, aborted records and gaps from
-    compaction.
+def has_record_at_every_offset(log: Log, first: Offset, after: Offset) -> bool:
+    """Return whether a range can be delivered without scanning it for markers, aborted records and offsets that
+    compaction has removed.
 
-    Every offset of such a range is taken to hold a record. A client that finds none there reports a gap.
+    Every offset of such a range is taken to hold a record. A client that finds none there acknowledges it with Kafka's
+    type GAP.
     """
     txns = log.producers.txns
     return first >= log.start and log.cleaned is UNCLEANED and not txns.ended and not txns.aborted(first, after)
 
 
 def empty_ranges_in(log: Log, read: Unchecked, data: bytes, read_committed: bool) -> list[tuple[Offset, Offset]]:
-    """Return the ranges of `data` without records for consumers: gaps, markers, empty and aborted batches."""
+    """Return the ranges of `data` without records for consumers: offsets between batches, markers, empty and aborted
+    batches."""
     aborted: dict[int, list[tuple[Offset, Offset]]] = {}
     for txn in log.aborted(read.file, read.offset, read.next) if read_committed else ():
         aborted.setdefault(txn.producer_id, []).append((txn.first, txn.marker))

@@ -169,7 +169,7 @@ class ShareSessions:
         if successor is None or partition.key.topic_partition not in successor.used:
             self._members.get(partition, {}).pop(member, None)
             partition.release(member, now, out)
-        partition.settle(now, out)
+        partition.send_or_stop(now, out)
         return RELEASE_WORK
 
     def _remove(self, session: ShareSession) -> None:

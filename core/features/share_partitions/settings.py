@@ -23,14 +23,14 @@ class ShareSettings(NamedTuple):
     """The maximum number of delivery attempts for a record (`share.delivery.count.limit`)."""
     locks_max: int = 2_000
     """The maximum number of locked records in one share partition (`share.partition.max.record.locks`)."""
-    reset: str = "latest"
+    auto_offset_reset: str = "latest"
     """Where a share partition without a start offset begins (`share.auto.offset.reset`)."""
     read_committed: bool = False
-    renews: bool = True
+    may_renew: bool = True
     """Whether members may renew their locks."""
-    dead_letters: str = ""
+    dead_letter_topic: str = ""
     """The name of the dead-letter topic; empty if there is none."""
-    copies: bool = False
+    dead_letters_have_copies: bool = False
     """Whether dead letters carry the keys and values of the original records."""
     backoff_ms: int = 0
     """The pause between the first delivery of a record and the second (`share.retry.backoff.ms`)."""
@@ -54,11 +54,11 @@ def settings_of(cluster: ClusterView, group: str) -> ShareSettings:
         lock_ms=cluster.setting(group, SHARE_RECORD_LOCK_DURATION_MS),
         delivery_limit=cluster.setting(group, SHARE_DELIVERY_COUNT_LIMIT),
         locks_max=cluster.setting(group, SHARE_PARTITION_MAX_RECORD_LOCKS),
-        reset=texts[names.RESET],
+        auto_offset_reset=texts[names.RESET],
         read_committed=texts[names.ISOLATION].lower() == "read_committed",
-        renews=texts[names.RENEW].lower() == "true",
-        dead_letters=texts[names.DEAD_LETTERS] if cluster.image.features.get(SHARE_VERSION, 0) >= 2 else "",
-        copies=texts[names.COPY].lower() == "true",
+        may_renew=texts[names.RENEW].lower() == "true",
+        dead_letter_topic=texts[names.DEAD_LETTERS] if cluster.image.features.get(SHARE_VERSION, 0) >= 2 else "",
+        dead_letters_have_copies=texts[names.COPY].lower() == "true",
         backoff_ms=int(stored.get(names.RETRY_BACKOFF, 0)),
         backoff_max_ms=int(stored.get(names.RETRY_BACKOFF_MAX, 0)),
         delay_ms=int(stored.get(names.DELIVERY_DELAY, 0)),

@@ -2,9 +2,9 @@
 
 A partition may have 100,000 paused records with finished ones between them, so no operation may visit all spans. Each
 unfinished span is therefore also in a sorted list for its state, and the spans that have changed are noted for the next
-write. `in_flight.Flight` adds the rules by which the records change their states.
+write. `in_flight.InFlightRecords` adds the rules by which the records change their states.
 
-Invariant: the spans cover `start` to `end` without a gap. The first is not finished, and no two finished spans are
+Invariant: the spans cover every offset from `start` to `end`. The first is not finished, and no two finished spans are
 adjacent, so there are at most twice as many spans as unfinished records.
 """
 
@@ -20,24 +20,23 @@ NO_BATCH: Final = range(0)
 
 _first_of = attrgetter("first")
 _after_of = attrgetter("after")
-_likeness = attrgetter("state", "count", "member", "due", "batch")
+_likeness = attrgetter("state", "delivery_count", "member", "due", "batch")
 _pause_order = attrgetter("due", "first")
 
 
-class FlightSpan:
+class InFlightSpan:
     """A range of adjacent records that have the same state, delivery count and lock."""
 
-    __slots__ = ("after", "batch", "count", "due", "first", "member", "state")
+    __slots__ = ("after", "batch", "delivery_count", "due", "first", "member", "state")
 
     def __init__(
-        self, first: Offset, after: Offset, state: int, count: int, member: str = "", due: Instant = 0
+        self, first: Offset, after: Offset, state: int, delivery_count: int, member: str = "", due: Instant = 0
     ) -> None:
         self.first = first
         self.after = after
         """The offset after the last record."""
         self.state = state
-        self.count = count
-        """The delivery count."""
+        self.delivery_count = delivery_count
         self.member = member
         """The member that holds the lock, if the records are acquired. See also `in_flight.REJECTED`."""
         self.due = due
@@ -47,7 +46,7 @@ class FlightSpan:
         new leader knows only the stored ranges, and treats each as one batch."""
 
 
-def overlapping(spans: list[FlightSpan], first: Offset, after: Offset) -> list[FlightSpan]:
+def overlapping(spans: list[InFlightSpan], first: Offset, after: Offset) -> list[InFlightSpan]:
     """Return those of the sorted `spans` that overlap the range from `first` to before `after`."""
     return spans[bisect_right(spans, first, key=_after_of) : bisect_left(spans, after, key=_first_of)]
 
@@ -57,7 +56,7 @@ class SpanTable:
 
     __slots__ = (
         "_unsaved", "archiving_spans", "end", "locked_spans", "pause_queue", "paused", "paused_spans", "ready_spans",
-        "sizes", "spans", "start",
+        "records_by_state", "spans", "start",
     )  # fmt: skip
 
     def __init__(self, start: Offset) -> None:
@@ -65,22 +64,22 @@ class SpanTable:
         """The share-partition start offset. All records before it are finished."""
         self.end = start
         """The offset after the last span. Records from here on were never delivered."""
-        self.spans: list[FlightSpan] = []
-        self.ready_spans: list[FlightSpan] = []
+        self.spans: list[InFlightSpan] = []
+        self.ready_spans: list[InFlightSpan] = []
         """The spans that are available and not paused."""
-        self.paused_spans: list[FlightSpan] = []
-        self.locked_spans: list[FlightSpan] = []
-        self.archiving_spans: list[FlightSpan] = []
-        self.pause_queue: list[FlightSpan] = []
+        self.paused_spans: list[InFlightSpan] = []
+        self.locked_spans: list[InFlightSpan] = []
+        self.archiving_spans: list[InFlightSpan] = []
+        self.pause_queue: list[InFlightSpan] = []
         """The paused spans, in the order in which their pauses end."""
-        self.sizes = dict.fromkeys((AVAILABLE, ACQUIRED, ARCHIVING), 0)
+        self.records_by_state = dict.fromkeys((AVAILABLE, ACQUIRED, ARCHIVING), 0)
         """The number of unfinished records, by state."""
         self.paused = 0
         """How many of the available records are paused."""
-        self._unsaved: dict[FlightSpan, None] = {}
+        self._unsaved: dict[InFlightSpan, None] = {}
         """The spans that the next write must store."""
 
-    def within(self, first: Offset, after: Offset) -> list[FlightSpan]:
+    def within(self, first: Offset, after: Offset) -> list[InFlightSpan]:
         """Return the spans that overlap the range from `first` to before `after`."""
         return overlapping(self.spans, first, after)
 
@@ -96,7 +95,9 @@ class SpanTable:
         writes: list[list[StateRange]] = [[]]
         pages: set[int] = set()
         for span in sorted(self._unsaved, key=_first_of):
-            state, count = (AVAILABLE, span.count - 1) if span.state == ACQUIRED else (span.state, span.count)
+            state, count = (
+                (AVAILABLE, span.delivery_count - 1) if span.state == ACQUIRED else (span.state, span.delivery_count)
+            )
             if count or state != AVAILABLE:
                 page = self._index_of(span.first) // page_ranges
                 if page not in pages and len(pages) >= pages_max:
@@ -118,7 +119,7 @@ class SpanTable:
 
     def _extend(self, after: Offset, state: int, count: int) -> None:
         if after > self.end:
-            self.spans.append(FlightSpan(self.end, after, state, count))
+            self.spans.append(InFlightSpan(self.end, after, state, count))
             self._list(self.spans[-1])
             self.end = after
 
@@ -131,7 +132,7 @@ class SpanTable:
             span = self.spans[index]
             if span.first == offset or span.state in FINISHED:
                 continue
-            rest = FlightSpan(offset, span.after, span.state, span.count, span.member, span.due)
+            rest = InFlightSpan(offset, span.after, span.state, span.delivery_count, span.member, span.due)
             rest.batch = span.batch
             self._resize(span, offset)
             self.spans.insert(index + 1, rest)
@@ -139,7 +140,7 @@ class SpanTable:
             if span in self._unsaved:
                 self._unsaved[rest] = None
 
-    def _change(self, span: FlightSpan, state: int, member: str = "", due: Instant = 0) -> None:
+    def _change(self, span: InFlightSpan, state: int, member: str = "", due: Instant = 0) -> None:
         """Change a span. The caller must then call `_coalesce`."""
         if state not in (span.state, ACQUIRED):
             self._unsaved[span] = None
@@ -149,7 +150,7 @@ class SpanTable:
             span.batch = NO_BATCH
         self._list(span)
 
-    def _coalesce(self, changed: Iterable[FlightSpan]) -> None:
+    def _coalesce(self, changed: Iterable[InFlightSpan]) -> None:
         """Merge these spans with neighbours that are alike, and advance the start offset past finished records."""
         spans = self.spans
         for span in changed:
@@ -167,7 +168,9 @@ class SpanTable:
             return
         left, right = self.spans[index - 1 : index + 1]
         if left.state in FINISHED and right.state in FINISHED:
-            left.count, left.state = max((left.count, left.state), (right.count, right.state))
+            left.delivery_count, left.state = max(
+                (left.delivery_count, left.state), (right.delivery_count, right.state)
+            )
         elif _likeness(left) != _likeness(right):
             return
         self._unlist(right)
@@ -176,22 +179,22 @@ class SpanTable:
         if right in self._unsaved:
             self._unsaved[left] = self._unsaved.pop(right)
 
-    def _resize(self, span: FlightSpan, after: Offset) -> None:
+    def _resize(self, span: InFlightSpan, after: Offset) -> None:
         if span.state not in FINISHED:
             self._count(span, after - span.after)
         span.after = after
 
-    def _count(self, span: FlightSpan, records: int) -> None:
-        self.sizes[span.state] += records
+    def _count(self, span: InFlightSpan, records: int) -> None:
+        self.records_by_state[span.state] += records
         if span.state == AVAILABLE and span.due:
             self.paused += records
 
-    def _list_for(self, span: FlightSpan) -> list[FlightSpan]:
+    def _list_for(self, span: InFlightSpan) -> list[InFlightSpan]:
         if span.state == AVAILABLE:
             return self.paused_spans if span.due else self.ready_spans
         return self.locked_spans if span.state == ACQUIRED else self.archiving_spans
 
-    def _list(self, span: FlightSpan) -> None:
+    def _list(self, span: InFlightSpan) -> None:
         """Add a span to the list and the count for its state."""
         if span.state not in FINISHED:
             self._count(span, span.after - span.first)
@@ -200,7 +203,7 @@ class SpanTable:
             if spans is self.paused_spans:
                 insort(self.pause_queue, span, key=_pause_order)
 
-    def _unlist(self, span: FlightSpan) -> None:
+    def _unlist(self, span: InFlightSpan) -> None:
         """Remove a span from the list and the count for its state."""
         if span.state not in FINISHED:
             self._count(span, span.first - span.after)

@@ -30,7 +30,7 @@ from odradek.core.types import Now
 from odradek.core.wire import share_state as wire
 from odradek.core.wire.registry import APIS
 
-INITIALIZE, READ, WRITE, SUMMARY = 83, 84, 85, 87
+INITIALIZE, READ, WRITE, DELETE, SUMMARY = 83, 84, 85, 86, 87
 
 
 class StateApi(NamedTuple):
@@ -48,7 +48,9 @@ _APIS: Final = {
     ),
     READ: StateApi(coordinator_shard.read, wire.ReadStateResult, wire.ReadShareGroupStateResponsePartitionResult),
     WRITE: StateApi(coordinator_shard.write, wire.WriteStateResult, wire.WriteShareGroupStateResponsePartitionResult),
-    86: StateApi(coordinator_shard.delete, wire.DeleteStateResult, wire.DeleteShareGroupStateResponsePartitionResult),
+    DELETE: StateApi(
+        coordinator_shard.delete, wire.DeleteStateResult, wire.DeleteShareGroupStateResponsePartitionResult
+    ),
     SUMMARY: StateApi(
         coordinator_shard.summarize, wire.ReadStateSummaryResult, wire.ReadShareGroupStateSummaryResponsePartitionResult
     ),

@@ -9,7 +9,7 @@ from odradek.core.base.machine import Out
 from odradek.core.config.setting import INT_MAX
 from odradek.core.connections.session import Call
 from odradek.core.errors import Refused
-from odradek.core.features.share_partitions.in_flight import Flight
+from odradek.core.features.share_partitions.in_flight import InFlightRecords
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.partition import SharePartition
 from odradek.core.features.share_partitions.states import ShareKey
@@ -51,10 +51,10 @@ class WaitsCall:
             self.expire(now, out)
             return
         for partition in list(self.unconfirmed):
-            partition.expecting[self] = None
+            partition.awaiting_completion[self] = None
             partition.require_request(partition.last_request_sent + 1, now, out)
 
-    def offered(self, partition: SharePartition, now: Now, out: Out) -> None:
+    def records_available(self, partition: SharePartition, now: Now, out: Out) -> None:
         """Never called: this request does not wait for records (see `ShareWaiter`)."""
         raise AssertionError("DescribeShareWaits acquires no records")
 
@@ -67,7 +67,7 @@ class WaitsCall:
     def abandon(self, out: Out) -> None:
         """Stop waiting."""
         for partition in self.unconfirmed:
-            partition.expecting.pop(self, None)
+            partition.awaiting_completion.pop(self, None)
 
     def expire(self, now: Now, out: Out) -> None:
         """Send the response."""
@@ -94,38 +94,38 @@ class WaitsCall:
             return result
         result.delay_ms = SHARE_PARTITIONS.of(self.broker).settings_of(self.call.body.group_id).delay_ms
         partition = self._loaded(topic, index)
-        if partition is None or (flight := partition.flight) is None:
+        if partition is None or (in_flight := partition.in_flight_records) is None:
             return result
 
         partition.refresh(now, out)
-        result.paused = _paused_records(flight, now)
+        result.paused = _paused_records(in_flight, now)
         result.limit_reached = partition.limit_reached
-        result.next_offset = flight.end
-        if partition.delay is not None and (young := partition.delay.limit(flight.start, now)) is not None:
-            result.next_offset = max(young.first, flight.start)
+        result.next_offset = in_flight.end
+        if partition.delay is not None and (young := partition.delay.limit(in_flight.start, now)) is not None:
+            result.next_offset = max(young.first, in_flight.start)
             result.next_until = _timestamp(young.due, now)
         return result
 
 
-def _paused_records(flight: Flight, now: Now) -> tuple[wire.PausedRecords, ...]:
+def _paused_records(in_flight: InFlightRecords, now: Now) -> tuple[wire.PausedRecords, ...]:
     """Return an entry for each paused span. If there are too many, the last entry stands for all that are left."""
-    spans = flight.paused_spans
+    spans = in_flight.paused_spans
     entries = [
         wire.PausedRecords(
             first_offset=span.first,
             last_offset=span.after - 1,
             records=min(span.after - span.first, INT_MAX),
-            delivery_count=span.count,
+            delivery_count=span.delivery_count,
             until=_timestamp(max(span.due, now.mono), now),
         )
         for span in spans[:RANGES_MAX]
     ]
     if len(spans) > RANGES_MAX:
         rest = entries[-1]
-        latest = next(span for span in reversed(flight.pause_queue) if span.first >= rest.first_offset)
+        latest = next(span for span in reversed(in_flight.pause_queue) if span.first >= rest.first_offset)
         rest.last_offset = spans[-1].after - 1
-        rest.records = min(flight.paused - sum([entry.records for entry in entries[:-1]]), INT_MAX)
-        rest.delivery_count = latest.count
+        rest.records = min(in_flight.paused - sum([entry.records for entry in entries[:-1]]), INT_MAX)
+        rest.delivery_count = latest.delivery_count
         rest.until = _timestamp(max(latest.due, now.mono), now)
     return tuple(entries)
 

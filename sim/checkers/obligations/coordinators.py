@@ -113,12 +113,12 @@ def held_locks(subject: Subject) -> Iterator[Pending]:
     if shares is None:
         return
     for partition in shares.partitions.values():
-        if partition.flight is None:
+        if partition.in_flight_records is None:
             continue
-        for span in partition.flight.spans:
+        for span in partition.in_flight_records.spans:
             if span.state == ACQUIRED:
                 what = f"keeps offset {span.first} of {partition.leader.log.name} locked for {span.member}"
-                yield Pending((partition.flight, span.due), what, partition.settings.lock_ms)
+                yield Pending((partition.in_flight_records, span.due), what, partition.settings.lock_ms)
 
 
 # Requests ------------------------------------------------------------------------------------------------------------

@@ -4,7 +4,7 @@ The leader of a partition hands records to the members of a share group (KIP-932
 the share coordinator, which stores them. Both report what they do as *labels*, which this module repeats as actions of
 the specification. Its variables get their values as follows:
 
-    views                       the `Flight` (in-flight records) of each `SharePartition`, by the epoch of its leader
+    views                       the `InFlightRecords` of each `SharePartition`, by the epoch of its leader
     stored                      the state of the share coordinator after the last committed record
     accepted                    the acknowledgements that responses have confirmed to members
     answers, over, sent, holds  not observable: only the actions change them
@@ -27,7 +27,7 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.controller.state.names import SHARE_STATE_TOPIC
 from odradek.core.errors import ErrorCode
-from odradek.core.features.share_partitions.in_flight import Flight
+from odradek.core.features.share_partitions.in_flight import InFlightRecords
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.partition import SharePartition
 from odradek.core.features.share_partitions.service import Shares, StateWritten
@@ -76,15 +76,15 @@ def _stored(epoch: int, start: int, ranges: Iterable[StateRange]) -> Value:
     return Fn(epoch=epoch, start=max(0, start), records=function(records))
 
 
-def _view(flight: Flight) -> Value:
+def _view(in_flight: InFlightRecords) -> Value:
     """Return a leader's in-flight records as its entry of `views`, without those that were never delivered."""
     records = {
-        at: _record(span.state, span.count, span.member)
-        for span in flight.spans
-        if span.count or span.state != AVAILABLE
+        at: _record(span.state, span.delivery_count, span.member)
+        for span in in_flight.spans
+        if span.delivery_count or span.state != AVAILABLE
         for at in range(span.first, span.after)
     }
-    return Fn(start=flight.start, records=function(records))
+    return Fn(start=in_flight.start, records=function(records))
 
 
 def _action(epoch: int, name: str, first: int = 0, after: int = 0, member: str = "") -> Label:
@@ -121,7 +121,7 @@ class SharePartitions(Tie):
         """The state of the specification for each partition of the topic, by its index."""
         self.epochs: dict[int, int] = {}
         """For each partition, the leader epoch in the coordinator's committed state."""
-        self.flights: dict[str, dict[SharePartition, Flight]] = {}
+        self.loaded_partitions: dict[str, dict[SharePartition, InFlightRecords]] = {}
         """For each node, the share partitions that it has loaded."""
         self.uncommitted: dict[LogPosition, StateWritten] = {}
         """The uncommitted records of share coordinators, by their partition, leader epoch and offset."""
@@ -139,7 +139,7 @@ class SharePartitions(Tie):
     def ends(self) -> None: ...
 
     def dies(self, host: Host, power: bool) -> None:
-        for partition in self.flights.pop(host.name, {}):
+        for partition in self.loaded_partitions.pop(host.name, {}):
             self._walk(partition.key.partition).take([("Resign", (partition.leader.epoch,))], {})
 
     def accepted(self, index: int, offsets: list[int]) -> None:
@@ -165,20 +165,20 @@ class SharePartitions(Tie):
             return
         began, shares = perf_counter_ns(), SHARE_PARTITIONS.of(host.node.broker)
         labels, shares.labels = shares.labels or [], []
-        flights = self.flights.setdefault(host.name, {})
+        loaded_partitions = self.loaded_partitions.setdefault(host.name, {})
         self._follow_commits(
             shares, [label for label in labels if isinstance(label, StateWritten) and label.key.group == self.group]
         )
-        flights |= {
+        loaded_partitions |= {
             label[0]: label[1]
             for label in labels
             if not isinstance(label, StateWritten) and label[0].key.group == self.group
         }
-        for partition, flight in list(flights.items()):
-            if flight.labels or partition.failure is not None:
-                self._check_leader(partition, flight)
+        for partition, in_flight in list(loaded_partitions.items()):
+            if in_flight.labels or partition.failure is not None:
+                self._check_leader(partition, in_flight)
             if partition.failure is not None:
-                del flights[partition]
+                del loaded_partitions[partition]
         self.spent_ns += perf_counter_ns() - began
 
     def _walk(self, index: int) -> LabelledWalk:
@@ -187,30 +187,30 @@ class SharePartitions(Tie):
             self.walks[index] = LabelledWalk(self.spec, f"share partition {index}", self.world.count, shared)
         return self.walks[index]
 
-    def _check_leader(self, partition: SharePartition, flight: Flight) -> None:
+    def _check_leader(self, partition: SharePartition, in_flight: InFlightRecords) -> None:
         """Take the actions that a leader has reported, and compare the result with its in-flight records."""
         walk, epoch = self._walk(partition.key.partition), partition.leader.epoch
-        labels, flight.labels = flight.labels or [], []
+        labels, in_flight.labels = in_flight.labels or [], []
         if epoch in walk["over"]:
             labels.insert(0, ("Return",))
         walk.take(
             [_send_action(epoch, label[1]) if label[0] == "Send" else _action(epoch, *label) for label in labels], {}
         )
-        walk.compare(epoch, {"views": _view(flight)})
-        self._follow_outcomes(partition.key.partition, labels, flight)
+        walk.compare(epoch, {"views": _view(in_flight)})
+        self._follow_outcomes(partition.key.partition, labels, in_flight)
         if partition.failure is not None:
             walk.take([("Evict" if partition.failure is ErrorCode.FENCED_STATE_EPOCH else "Resign", (epoch,))], {})
 
-    def _follow_outcomes(self, index: int, labels: list[tuple[Any, ...]], flight: Flight) -> None:
+    def _follow_outcomes(self, index: int, labels: list[tuple[Any, ...]], in_flight: InFlightRecords) -> None:
         """Record how the labelled actions have finished records, and check the finished spans that they touch."""
         outcomes = self.outcomes.setdefault(index, set())
         ending = [label for label in labels if label[0] == "Accept" or label[0] in ARCHIVING_ACTIONS]
         for action, first, after, _ in ending:
-            unfinished = [span for span in flight.within(first, after) if span.state not in FINISHED]
+            unfinished = [span for span in in_flight.within(first, after) if span.state not in FINISHED]
             finished = set(range(first, after)).difference(*[range(span.first, span.after) for span in unfinished])
             outcomes.update([(offset, ACKNOWLEDGED if action == "Accept" else ARCHIVED) for offset in finished])
         for _, first, after, _ in ending:
-            for span in flight.within(first, after):
+            for span in in_flight.within(first, after):
                 if span.state in FINISHED:
                     self._check_outcome(index, range(span.first, span.after), span.state, "the leader")
 

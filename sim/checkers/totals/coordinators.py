@@ -172,7 +172,7 @@ def transaction_requests(instances: Instances) -> Iterator[Total]:
 
 @recounts(
     "features/share_partitions/coordinator_shard.weight",
-    "features/share_partitions/spans.sizes",
+    "features/share_partitions/spans.records_by_state",
     "features/share_partitions/spans.paused",
 )
 def share_state(instances: Instances) -> Iterator[Total]:
@@ -187,10 +187,11 @@ def share_state(instances: Instances) -> Iterator[Total]:
         yield Total("the memory of share coordinators", shares.coordinator_memory.used, shard_bytes)
     for table in instances.of(SpanTable):
         sizes = {
-            state: sum(span.after - span.first for span in table.spans if span.state == state) for state in table.sizes
+            state: sum(span.after - span.first for span in table.spans if span.state == state)
+            for state in table.records_by_state
         }
         paused = sum(span.after - span.first for span in table.spans if span.state == AVAILABLE and span.due)
-        yield Total("the records of a share partition by state", table.sizes, sizes)
+        yield Total("the records of a share partition by state", table.records_by_state, sizes)
         yield Total("the paused records of a share partition", table.paused, paused)
 
 

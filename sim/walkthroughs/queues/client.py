@@ -107,7 +107,9 @@ class QueueClient(SandboxClient):
         for partition in SHARE_PARTITIONS.of(
             self.cluster.running[self.cluster.leader(JOBS)].broker
         ).partitions.values():
-            self.sandbox.expect("the waiting requests", len(partition.waiting) + len(partition.expecting), 0)
+            self.sandbox.expect(
+                "the waiting requests", len(partition.awaiting_records) + len(partition.awaiting_completion), 0
+            )
 
     def _check_memory_is_freed(self) -> None:
         def leftovers() -> list[str]:

@@ -127,7 +127,7 @@ OMISSIONS = {
     "SharePartition.MustArchive": (
         with_dead_letters,
         f"{SHARES}.dead_letters",
-        "partition.flight.archive(dead.offset, dead.offset + 1)",
+        "partition.in_flight_records.archive(dead.offset, dead.offset + 1)",
         "return",
     ),
     "ElectedReplicaLeads": (

@@ -319,8 +319,8 @@ def test_a_member_is_held_to_its_consumer_byte_rate():
 def test_a_fetch_of_many_partitions_does_not_look_at_all_for_each_that_is_loaded(monkeypatch):
     lab, client, _ = queue()
     a = Sharer(lab, create(client, "wide", 200), "b", indexes=tuple(range(200))).join("wide")
-    looks, offers = [], ShareCall._offers
-    monkeypatch.setattr(ShareCall, "_offers", lambda *arguments: looks.append(1) or offers(*arguments))
+    looks, find_records = [], ShareCall._find_records
+    monkeypatch.setattr(ShareCall, "_find_records", lambda *arguments: looks.append(1) or find_records(*arguments))
 
     a.client.send(a.fetching(), 2)
     lab.sleep(100)
@@ -353,7 +353,7 @@ def served(member: Sharer, request=None) -> list[int]:
     return [partition_response.partition_index for partition_response in rows if partition_response.acquired_records]
 
 
-@pytest.mark.parametrize("method", ["pick", "acknowledge", "release"])
+@pytest.mark.parametrize("method", ["next_acquirable", "acknowledge", "release"])
 def test_a_session_of_many_partitions_is_served_in_many_steps(method, monkeypatch):
     monkeypatch.setattr(fetch_handlers, "PAGE_MAX", 10)
     lab, client, a = wide(120, work_per_turn=200)

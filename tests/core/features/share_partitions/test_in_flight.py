@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.core.features.share_partitions.in_flight import ACCEPT, RELEASE, RENEW, Flight
+from odradek.core.features.share_partitions.in_flight import ACCEPT, RELEASE, RENEW, InFlightRecords
 from odradek.core.features.share_partitions.settings import ShareSettings
 from odradek.core.features.share_partitions.state_pages import with_ranges
 from odradek.core.features.share_partitions.states import (
@@ -37,12 +37,14 @@ def by_record(ranges):
 
 @pytest.mark.parametrize("seed", range(10))
 def test_every_record_has_the_state_of_the_model_and_is_finished_in_the_end(seed):
-    rng, flight, model = Random(seed), Flight(0), [(AVAILABLE, 0, "")] * END
+    rng, flight, model = Random(seed), InFlightRecords(0), [(AVAILABLE, 0, "")] * END
     stored = StoredShare(1, 0, 0)
     for _ in range(5000):
         member, draw = rng.choice("abc"), rng.random()
         held = [at for at, it in enumerate(model) if it[2] == member]
-        if draw < 0.4 and (pick := flight.pick(most := rng.randint(1, 20), 15, END, SETTINGS.delivery_limit)):
+        if draw < 0.4 and (
+            pick := flight.next_acquirable(most := rng.randint(1, 20), 15, END, SETTINGS.delivery_limit)
+        ):
             taken = [(at, n) for first, after, n in flight.acquire(*pick[:2], member, 9) for at in range(first, after)]
             assert 0 < len(taken) <= most
             for at, count in taken:
@@ -60,7 +62,7 @@ def test_every_record_has_the_state_of_the_model_and_is_finished_in_the_end(seed
                 model[at] = ended(model[at][1], RELEASE)
 
         assert flight.start == next((at for at, it in enumerate(model) if it[0] not in FINISHED), END)
-        each = [(it.state, it.count, it.member) for it in flight.spans for _ in range(it.first, it.after)]
+        each = [(it.state, it.delivery_count, it.member) for it in flight.spans for _ in range(it.first, it.after)]
         each = [DONE if record[0] in FINISHED else record for record in each]
         assert each == model[flight.start : flight.end]
         assert flight.unfinished == sum(it[0] not in FINISHED for it in each)
@@ -83,7 +85,7 @@ def test_every_record_has_the_state_of_the_model_and_is_finished_in_the_end(seed
 
 
 def test_a_million_records_take_a_few_spans():
-    flight = Flight(0)
+    flight = InFlightRecords(0)
     flight.acquire(0, 1, "slow", 9)
     for first in range(1, 1_000_001, 500):
         flight.acquire(first, first + 500, "a", first)
@@ -94,7 +96,7 @@ def test_a_million_records_take_a_few_spans():
 def portions_of_redelivery(flight, end, settings, accepted_count):
     """Release every record until it has this delivery count.  Returns the sizes of the portions with that count."""
     sizes = []
-    while pick := flight.pick(500, 500, end, settings.delivery_limit):
+    while pick := flight.next_acquirable(500, 500, end, settings.delivery_limit):
         for first, after, count in flight.acquire(pick.first, pick.after, "a", 9):
             flight.acknowledge([(first, after, ACCEPT if count == accepted_count else RELEASE)], settings, 0, now=0)
             if count == accepted_count:
@@ -104,11 +106,11 @@ def portions_of_redelivery(flight, end, settings, accepted_count):
 
 @pytest.mark.parametrize(("count", "sizes"), [(5, [64]), (6, [32] * 2), (7, [16] * 4), (9, [4] * 16), (10, [1] * 64)])
 def test_each_delivery_after_half_of_the_limit_halves_the_portions_of_a_batch(count, sizes):
-    assert portions_of_redelivery(Flight(0), 64, ShareSettings(delivery_limit=10), count) == sizes
+    assert portions_of_redelivery(InFlightRecords(0), 64, ShareSettings(delivery_limit=10), count) == sizes
 
 
 def test_neighbouring_batches_are_divided_each_by_its_own_size():
-    flight, settings = Flight(0), ShareSettings()
+    flight, settings = InFlightRecords(0), ShareSettings()
     flight.acquire(0, 5, "a", 9)
     flight.acquire(5, 21, "a", 9)
     flight.release("a", 0, settings, now=0)
