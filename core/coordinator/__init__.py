@@ -1,0 +1,1 @@
+"""This package hosts the shards of coordinators: state machines whose state is a partition of an internal topic."""

@@ -88,7 +88,15 @@ class ShardOut:
         self, ticket: Ticket, body: Any, from_committed_state: Callable[[], Any], confirm_leadership: bool = True
     ) -> None:
         """Send the response to a request that only reads (see `Reply.from_committed_state`)."""
-        self.actions.append(Reply(ticket, body, True, confirm_leadership, False, from_committed_state))
+        self.actions.append(
+            Reply(
+                ticket,
+                body,
+                after_commit=True,
+                confirm_leadership=confirm_leadership,
+                from_committed_state=from_committed_state,
+            )
+        )
 
     def append(
         self,

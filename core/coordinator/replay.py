@@ -73,7 +73,7 @@ class Replay:
             self._broker.timers.set(self, now.mono + WRITE_POLL_MS * MS)
             return
         try:
-            result = self._log.read(self.next, self.read_bytes, max(self._upto, self.until), True)
+            result = self._log.read(self.next, self.read_bytes, max(self._upto, self.until), at_least_one=True)
         except Refused as refused:
             self._sink.replay_failed(str(refused), now, out)
             return

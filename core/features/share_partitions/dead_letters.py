@@ -110,7 +110,9 @@ class DeadLetters:
         try:
             if first >= after:
                 raise Refused(ErrorCode.OFFSET_NOT_AVAILABLE)
-            batches = self.reading.find(first, after, partition.leader.high_watermark, READ_BYTES, True, out)
+            batches = self.reading.find(
+                first, after, partition.leader.high_watermark, READ_BYTES, at_least_one=True, out=out
+            )
         except Refused as refused:
             self._retry(refused.code.name, now, out)
             return

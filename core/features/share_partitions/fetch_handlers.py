@@ -453,7 +453,7 @@ class ShareCall:
             log = partition.leader.log
             if log.quarantined or first < log.start:
                 return True
-            found = log.read(first, missing_bytes, partition.end, True)
+            found = log.read(first, missing_bytes, partition.end, at_least_one=True)
             if not isinstance(found, Slice) or found.next < partition.end:
                 return True
             missing_bytes -= found.size

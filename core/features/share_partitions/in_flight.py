@@ -111,7 +111,7 @@ class InFlightRecords(SpanTable):
         for span in self.ready_spans:
             portion = _portion(span, limit)
             if span.first >= end or (first >= 0 and (portion or span.first - after > SKIPPED_MAX)):
-                return None if first < 0 else AcquirableRange(first, after, False)
+                return None if first < 0 else AcquirableRange(first, after, may_extend=False)
             if portion:
                 return self._acquirable_portion(span, min(max_records, portion), end, limit)
             first = span.first if first < 0 else first
@@ -121,8 +121,8 @@ class InFlightRecords(SpanTable):
                 return AcquirableRange(first, after, not span.delivery_count)
         new_records = min(max_records, new_records_max, end - self.end)
         if new_records > 0 and (first < 0 or self.end - after <= SKIPPED_MAX):
-            return AcquirableRange(self.end if first < 0 else first, self.end + new_records, True)
-        return None if first < 0 else AcquirableRange(first, after, False)
+            return AcquirableRange(self.end if first < 0 else first, self.end + new_records, may_extend=True)
+        return None if first < 0 else AcquirableRange(first, after, may_extend=False)
 
     def _acquirable_portion(self, lowest: InFlightSpan, size: int, end: Offset, limit: int) -> AcquirableRange:
         """Select up to `size` available records of one batch, from the span `lowest` on. The range ends before a record
@@ -135,7 +135,7 @@ class InFlightRecords(SpanTable):
                 break
             after = min(span.after, span.first + size, end)
             size -= after - span.first
-        return AcquirableRange(lowest.first, after, False)
+        return AcquirableRange(lowest.first, after, may_extend=False)
 
     def acquire(self, first: Offset, after: Offset, member: str, due: Instant) -> list[tuple[Offset, Offset, int]]:
         """Lock the available records from `first` up to `after` (exclusive) for `member`, until `due`. Returns the

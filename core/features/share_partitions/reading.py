@@ -58,7 +58,7 @@ class ShareReading:
         """
         if first < self._log.start and self._log.remote is not None:
             return self._find_uploaded(self._log.remote, first, after, max_bytes, at_least_one)
-        last = self._log.read(after - 1, 0, end, True)
+        last = self._log.read(after - 1, 0, end, at_least_one=True)
         found = (
             last
             if isinstance(last, Probe)
@@ -66,7 +66,7 @@ class ShareReading:
         )
         if isinstance(found, Slice):
             return found
-        self._read(found, False, out)
+        self._read(found, out, wants_bytes=False)
         return None
 
     def _find_uploaded(
@@ -88,21 +88,21 @@ class ShareReading:
     def is_intact(self, batches: Slice, end: Offset, since: Instant, out: Out) -> bool:
         """Return whether these batches were written, or had their checksums verified, after the time `since`. If not,
         begin a disk read that verifies them, and that may read ahead up to the offset `end`."""
-        needed = checked.read(self._log, batches.first, batches.size, batches.next, True, since)
+        needed = checked.read(self._log, batches.first, batches.size, batches.next, at_least_one=True, since=since)
         if isinstance(needed, Slice):
             return True
         if isinstance(needed, Unchecked) and needed.size < CHECKED_BYTES_MIN:
-            more = checked.read(self._log, needed.offset, CHECKED_BYTES_MIN, end, True, since)
+            more = checked.read(self._log, needed.offset, CHECKED_BYTES_MIN, end, at_least_one=True, since=since)
             needed = more if isinstance(more, Unchecked) and more.size > needed.size else needed
-        self._read(needed, False, out)
+        self._read(needed, out, wants_bytes=False)
         return False
 
     def load(self, batches: Slice, since: Instant, out: Out) -> None:
         """Read the bytes of `batches` from the log on behalf of this reading's owner."""
         read = Unchecked(*batches.slices[0], self._log.generation, batches.first, batches.next, batches.size, since)
-        self._read(read, True, out)
+        self._read(read, out, wants_bytes=True)
 
-    def _read(self, read: Probe | Unchecked, wants_bytes: bool, out: Out) -> None:
+    def _read(self, read: Probe | Unchecked, out: Out, *, wants_bytes: bool) -> None:
         assert self.pending_read is None
         self.pending_read, self._wants_bytes = read, wants_bytes
         out.do(Read(read.file, read.at, read.size, self._broker.expect_read(self)))

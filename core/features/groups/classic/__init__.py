@@ -1,0 +1,1 @@
+"""This package holds the rules of classic groups, whose members use JoinGroup and SyncGroup."""

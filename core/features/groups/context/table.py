@@ -54,7 +54,7 @@ class GroupTable:
 
     def remove(self, ctx: ShardContext, group: AnyGroup) -> None:
         """Remove a group from memory."""
-        self._rules_of(group.kind).retire(ctx, group, False)
+        self._rules_of(group.kind).retire(ctx, group, resigning=False)
         self._release_memory(self.groups.pop(group.id))
 
     def drop_if_unused(self, ctx: ShardContext, group_id: str) -> None:
@@ -67,7 +67,7 @@ class GroupTable:
         """Remove all groups, and return them."""
         groups, self.groups = self.groups, {}
         for group in groups.values():
-            self._rules_of(group.kind).retire(ctx, group, True)
+            self._rules_of(group.kind).retire(ctx, group, resigning=True)
             self._release_memory(group)
         for group_id in list(self.histories):
             self.memory_budget.histories.forget(self.histories, group_id)

@@ -1,0 +1,1 @@
+"""This package remembers the recent events of each group, for `odradek group explain`."""

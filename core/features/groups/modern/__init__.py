@@ -1,0 +1,1 @@
+"""This package holds the rules of the groups whose members have epochs: consumer, share and streams groups."""

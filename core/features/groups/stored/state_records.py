@@ -29,25 +29,28 @@ class GroupRecordKind(NamedTuple):
     """Bytes of memory for each encoded byte of a value, including the objects that the group builds from it."""
 
 
+_PER_GROUP, _PER_NAME = False, True
+"""The values of `GroupRecordKind.named`: a group has one such record, or one for each member or expression."""
+
 RECORD_KINDS: Final[dict[int, GroupRecordKind]] = {
-    3: GroupRecordKind("consumer", False, "consumer_schema.ConsumerGroupMetadataValue"),
-    5: GroupRecordKind("consumer", True, "consumer_schema.ConsumerGroupMemberMetadataValue"),
-    6: GroupRecordKind("consumer", False, "consumer_schema.ConsumerGroupTargetAssignmentMetadataValue"),
-    7: GroupRecordKind("consumer", True, "consumer_schema.ConsumerGroupTargetAssignmentMemberValue", 30),
-    8: GroupRecordKind("consumer", True, "consumer_schema.ConsumerGroupCurrentMemberAssignmentValue", 30),
-    10: GroupRecordKind("share", True, "share_schema.ShareGroupMemberMetadataValue"),
-    11: GroupRecordKind("share", False, "share_schema.ShareGroupMetadataValue"),
-    12: GroupRecordKind("share", False, "consumer_schema.ConsumerGroupTargetAssignmentMetadataValue"),
-    13: GroupRecordKind("share", True, "consumer_schema.ConsumerGroupTargetAssignmentMemberValue", 30),
-    14: GroupRecordKind("share", True, "share_schema.ShareGroupCurrentMemberAssignmentValue", 30),
-    15: GroupRecordKind("share", False, "share_schema.ShareGroupStatePartitionMetadataValue", 30),
-    16: GroupRecordKind("consumer", True, "consumer_schema.ConsumerGroupRegularExpressionValue"),
-    17: GroupRecordKind("streams", False, "streams_schema.StreamsGroupMetadataValue"),
-    19: GroupRecordKind("streams", True, "streams_schema.StreamsGroupMemberMetadataValue", 20),
-    20: GroupRecordKind("streams", False, "streams_schema.StreamsGroupTargetAssignmentMetadataValue"),
-    21: GroupRecordKind("streams", True, "streams_schema.StreamsGroupTargetAssignmentMemberValue", 50),
-    22: GroupRecordKind("streams", True, "streams_schema.StreamsGroupCurrentMemberAssignmentValue", 80),
-    23: GroupRecordKind("streams", False, "streams_schema.StreamsGroupTopologyValue", 30),
+    3: GroupRecordKind("consumer", _PER_GROUP, "consumer_schema.ConsumerGroupMetadataValue"),
+    5: GroupRecordKind("consumer", _PER_NAME, "consumer_schema.ConsumerGroupMemberMetadataValue"),
+    6: GroupRecordKind("consumer", _PER_GROUP, "consumer_schema.ConsumerGroupTargetAssignmentMetadataValue"),
+    7: GroupRecordKind("consumer", _PER_NAME, "consumer_schema.ConsumerGroupTargetAssignmentMemberValue", 30),
+    8: GroupRecordKind("consumer", _PER_NAME, "consumer_schema.ConsumerGroupCurrentMemberAssignmentValue", 30),
+    10: GroupRecordKind("share", _PER_NAME, "share_schema.ShareGroupMemberMetadataValue"),
+    11: GroupRecordKind("share", _PER_GROUP, "share_schema.ShareGroupMetadataValue"),
+    12: GroupRecordKind("share", _PER_GROUP, "consumer_schema.ConsumerGroupTargetAssignmentMetadataValue"),
+    13: GroupRecordKind("share", _PER_NAME, "consumer_schema.ConsumerGroupTargetAssignmentMemberValue", 30),
+    14: GroupRecordKind("share", _PER_NAME, "share_schema.ShareGroupCurrentMemberAssignmentValue", 30),
+    15: GroupRecordKind("share", _PER_GROUP, "share_schema.ShareGroupStatePartitionMetadataValue", 30),
+    16: GroupRecordKind("consumer", _PER_NAME, "consumer_schema.ConsumerGroupRegularExpressionValue"),
+    17: GroupRecordKind("streams", _PER_GROUP, "streams_schema.StreamsGroupMetadataValue"),
+    19: GroupRecordKind("streams", _PER_NAME, "streams_schema.StreamsGroupMemberMetadataValue", 20),
+    20: GroupRecordKind("streams", _PER_GROUP, "streams_schema.StreamsGroupTargetAssignmentMetadataValue"),
+    21: GroupRecordKind("streams", _PER_NAME, "streams_schema.StreamsGroupTargetAssignmentMemberValue", 50),
+    22: GroupRecordKind("streams", _PER_NAME, "streams_schema.StreamsGroupCurrentMemberAssignmentValue", 80),
+    23: GroupRecordKind("streams", _PER_GROUP, "streams_schema.StreamsGroupTopologyValue", 30),
 }
 """The kinds of record, by Kafka's number of the record type, which is the first field of the key."""
 

@@ -81,7 +81,7 @@ def heartbeat(ctx: ShardContext, incoming: ShareHeartbeat) -> ShareGroup:
         MEMBERSHIP.leave(Draft(ctx, found), found, member, (incoming.ticket, response))
         return found
     if request.member_epoch != member.epoch:
-        epochs.check_other_epoch(ctx, found, member, request.member_epoch, True)
+        epochs.check_other_epoch(ctx, found, member, request.member_epoch, owns_only_assigned=True)
     _advance(Draft(ctx, found), found, member.metadata, incoming)
     return found
 
