@@ -170,14 +170,14 @@ _QUORUM = (
         1000,
         "Milliseconds after which an election without a winner ends.",
         1,
-    )._replace(loose=True, effective_range=_POSITIVE),
+    )._replace(lenient=True, effective_range=_POSITIVE),
     _int(
         "controller.quorum.fetch.timeout.ms",
         2000,
         "Milliseconds without an answer from the quorum's leader after which another one is elected. A leader resigns "
         "if a majority did not fetch from it for 1.5 times as long.",
         1,
-    )._replace(loose=True, effective_range=_POSITIVE),
+    )._replace(lenient=True, effective_range=_POSITIVE),
     _flag(
         "controller.quorum.auto.join.enable",
         False,
@@ -203,7 +203,7 @@ _QUORUM = (
     ),
     _int(
         "controller.quorum.request.timeout.ms", 2000, "Milliseconds to wait for a response within the quorum.", 1
-    )._replace(loose=True, effective_range=_POSITIVE),
+    )._replace(lenient=True, effective_range=_POSITIVE),
     _int("controller.quorum.retry.backoff.ms", 20, "Milliseconds before a request within the quorum is repeated."),
 )
 
@@ -219,8 +219,8 @@ _REPLICAS = (
         500,
         "Milliseconds that a leader holds a follower's fetch if there is nothing new.",
         1,
-    )._replace(loose=True, effective_range=_POSITIVE),
-    _int("replica.fetch.min.bytes", 1, "Bytes of records that a follower's fetch waits for.")._replace(loose=True),
+    )._replace(lenient=True, effective_range=_POSITIVE),
+    _int("replica.fetch.min.bytes", 1, "Bytes of records that a follower's fetch waits for.")._replace(lenient=True),
     _int(
         "replica.fetch.max.bytes", 1_048_576, "Maximum bytes of records of one partition in a response to a follower."
     ),
@@ -287,7 +287,7 @@ _NETWORK = (
     )._replace(value_level=lambda text: 3 if int(text) == 0 else 1),
     OVERRIDES,
     _long("connections.max.idle.ms", 600_000, "Milliseconds after which an unused connection is closed.", -1)._replace(
-        loose=True
+        lenient=True
     ),
     _long(
         "queued.max.request.bytes",
@@ -295,7 +295,7 @@ _NETWORK = (
         "Bytes of requests that wait for a response before the broker slows the clients that add to them; -1 uses the "
         "built-in bound.",
         -1,
-    )._replace(loose=True),
+    )._replace(lenient=True),
     _int(
         "fetch.max.bytes",
         57_671_680,
@@ -384,17 +384,17 @@ _LOG = (
     ),
     _long(
         "log.retention.bytes", -1, "Default of the topic setting retention.bytes; -1 is no limit.", -1, True
-    )._replace(loose=True),
+    )._replace(lenient=True),
     _long("log.retention.check.interval.ms", 300_000, "Milliseconds between two checks for segments to delete.", 1),
     _int(
         "log.retention.hours",
         168,
         "Hours to keep records, if neither log.retention.ms nor log.retention.minutes is set; -1 is no limit.",
         -1,
-    )._replace(loose=True),
+    )._replace(lenient=True),
     _int(
         "log.retention.minutes", None, "Minutes to keep records, if log.retention.ms is not set; -1 is no limit.", -1
-    )._replace(loose=True),
+    )._replace(lenient=True),
     _long(
         "log.retention.ms",
         None,
@@ -402,7 +402,7 @@ _LOG = (
         -1,
         True,
         (("log.retention.minutes", _MINUTE_MS), ("log.retention.hours", _HOUR_MS)),
-    )._replace(loose=True),
+    )._replace(lenient=True),
     _int("log.roll.hours", 168, "Hours after which a segment is closed, if log.roll.ms is not set.", 1),
     _int("log.roll.jitter.hours", 0, "Hours of jitter, if log.roll.jitter.ms is not set."),
     _long(
@@ -474,7 +474,7 @@ _GROUPS = (
         0,
         "Milliseconds that a new group waits for more members before its first assignment. Default 0, so that a first "
         "consumer starts at once (an Odradek difference: Kafka waits 3000).",
-    )._replace(loose=True),
+    )._replace(lenient=True),
     _int(
         "group.max.session.timeout.ms",
         1_800_000,
@@ -484,7 +484,7 @@ _GROUPS = (
     _int("group.max.size", INT_MAX, "Maximum number of members of one group; 10,000 unless it is set.", 1),
     _int(
         "group.min.session.timeout.ms", 6000, "Shortest session timeout that a member may request, in milliseconds.", 1
-    )._replace(loose=True, effective_range=_POSITIVE),
+    )._replace(lenient=True, effective_range=_POSITIVE),
     _int(
         "offset.metadata.max.bytes",
         4096,

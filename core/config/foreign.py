@@ -36,7 +36,7 @@ REFUSED: Final = {
 """Unimplemented Kafka settings that protect something, each with the reason for rejecting it. They are accepted only
 with Kafka's default value."""
 
-MISSED: Final = {
+WITH_WARNING: Final = {
     "config.providers": "providers are asked only for the settings with which a node starts",
     "cordoned.log.dirs": "there is only one data directory, and it gets every new partition",
     "kafka.metrics.reporters": _NO_REPORTERS,
@@ -48,7 +48,7 @@ MISSED: Final = {
 """Unimplemented Kafka settings whose effect a user would miss if the value differs from Kafka's default, each with an
 explanation."""
 
-MISSED_AT_START: Final = {
+WITH_WARNING_AT_START: Final = {
     "group.share.dlq.manager.class.name": _PLUGIN,
     "group.share.persister.class.name": _PLUGIN,
     "group.streams.topology.description.plugin.class": _PLUGIN,
@@ -58,7 +58,7 @@ MISSED_AT_START: Final = {
     "transaction.partition.verification.enable": "the partitions of transactions are always verified",
 }
 """Unimplemented Kafka settings whose effect a user would miss, each with an explanation. They cause a warning when a
-node starts. Unlike with `MISSED`, a client may still change those that are dynamic."""
+node starts. Unlike with `WITH_WARNING`, a client may still change those that are dynamic."""
 
 REMOVED: Final = {
     "advertised.host.name": "it was removed from Kafka; use advertised.listeners",
@@ -86,7 +86,7 @@ _CLASSES: Final = (".class", ".classes", ".class.name")
 _BITNAMI: Final = "cfg."
 
 
-class SettingVerdict(NamedTuple):
+class SettingTreatment(NamedTuple):
     """The decision about one setting that is not implemented: reject it, warn about it, or ignore it."""
 
     why: str = ""
@@ -94,35 +94,35 @@ class SettingVerdict(NamedTuple):
     refused: bool = False
 
 
-def verdict(name: str, properties: Mapping[str, str]) -> SettingVerdict:
+def treatment_of(name: str, properties: Mapping[str, str]) -> SettingTreatment:
     """Decide about one unimplemented setting with which a node starts. An empty value is ignored silently."""
     text, setting = properties[name].strip(), kafka_definition(name)
     if not text or (setting is not None and _is_default(setting, text)):
-        return SettingVerdict()
+        return SettingTreatment()
     if name == _TIERING and text.lower() == "true" and properties.get(URL, "").strip():
-        return SettingVerdict()
+        return SettingTreatment()
     if setting is not None:
         return _of_kafka(setting, text, properties)
     if name == "zookeeper.connect":
         return _of_zookeeper(properties)
     if name.startswith("zookeeper."):
-        return SettingVerdict()
+        return SettingTreatment()
     if name in REMOVED:
-        return SettingVerdict(REMOVED[name])
+        return SettingTreatment(REMOVED[name])
     if name == "-----END":
-        return SettingVerdict("it ends a PEM block: each earlier line of that block needs a backslash at its end")
+        return SettingTreatment("it ends a PEM block: each earlier line of that block needs a backslash at its end")
     unknown = _unknown(name, text, properties)
     return unknown._replace(why=_lost_underscore(name, properties) or unknown.why)
 
 
-def _of_zookeeper(properties: Mapping[str, str]) -> SettingVerdict:
+def _of_zookeeper(properties: Mapping[str, str]) -> SettingTreatment:
     """Each broker of a cluster with ZooKeeper would become a cluster of its own, unless the settings name a quorum."""
     if properties.get("single.broker", "").strip().lower() == "true":
-        return SettingVerdict()
+        return SettingTreatment()
     if any(properties.get(f"controller.quorum.{name}", "").strip() for name in ("voters", "bootstrap.servers")):
-        return SettingVerdict("there is no ZooKeeper here: controller.quorum.* decides which nodes form the cluster")
+        return SettingTreatment("there is no ZooKeeper here: controller.quorum.* decides which nodes form the cluster")
     # Releases up to 0.6.0 advised `process.roles`, so a node that has followed them still starts.
-    return SettingVerdict(REMOVED["zookeeper.connect"], "process.roles" not in properties)
+    return SettingTreatment(REMOVED["zookeeper.connect"], "process.roles" not in properties)
 
 
 def _lost_underscore(name: str, properties: Mapping[str, str]) -> str:
@@ -154,7 +154,7 @@ def changeable(name: str, text: str | None = None) -> Setting | None:
     """
     setting, base = kafka_definition(name), unprefixed(name)
     if setting is not None:
-        why = REFUSED.get(base) or MISSED.get(base) or (_PLUGIN if setting.type is ConfigType.CLASS else "")
+        why = REFUSED.get(base) or WITH_WARNING.get(base) or (_PLUGIN if setting.type is ConfigType.CLASS else "")
         if setting.dynamic and why and (text is None or (text.strip() and not _is_default(setting, text.strip()))):
             raise refusal(name, why)
         return setting if setting.dynamic else None
@@ -187,21 +187,21 @@ def _is_default(setting: Setting, text: str) -> bool:
     return setting.default == (text.lower() if setting.type is ConfigType.BOOLEAN else text)
 
 
-def _of_kafka(setting: Setting, text: str, properties: Mapping[str, str]) -> SettingVerdict:
+def _of_kafka(setting: Setting, text: str, properties: Mapping[str, str]) -> SettingTreatment:
     base = unprefixed(setting.name)
     if base in REFUSED:
-        return SettingVerdict(REFUSED[base], True)
+        return SettingTreatment(REFUSED[base], True)
     if base == "config.providers":  # The driver removes this setting when it has replaced the references.
-        return SettingVerdict("its references were not resolved", any("${" in value for value in properties.values()))
+        return SettingTreatment("its references were not resolved", any("${" in value for value in properties.values()))
     if not has_no_effect(base):
-        return SettingVerdict(_PLUGIN if setting.type is ConfigType.CLASS else _SECURITY, _is_used(base, properties))
+        return SettingTreatment(_PLUGIN if setting.type is ConfigType.CLASS else _SECURITY, _is_used(base, properties))
     if base == "metadata.log.dir" and text == data_directory(properties):
-        return SettingVerdict()
+        return SettingTreatment()
     try:
         read(setting, text)
     except ConfigError as error:
-        return SettingVerdict(error.message)
-    return SettingVerdict(MISSED.get(base) or MISSED_AT_START.get(base, ""))
+        return SettingTreatment(error.message)
+    return SettingTreatment(WITH_WARNING.get(base) or WITH_WARNING_AT_START.get(base, ""))
 
 
 def data_directory(properties: Mapping[str, str]) -> str:
@@ -212,7 +212,7 @@ def data_directory(properties: Mapping[str, str]) -> str:
     return named if named and is_broker else properties["metadata.log.dir"].strip()
 
 
-def _unknown(name: str, text: str, properties: Mapping[str, str]) -> SettingVerdict:
+def _unknown(name: str, text: str, properties: Mapping[str, str]) -> SettingTreatment:
     """Decide whether to reject, or only warn about, a setting that neither Kafka nor this broker knows. Its name may be
     mistyped, or have the prefix `cfg.` that comes from the variables of Bitnami's Docker image."""
     plain = name.removeprefix(_BITNAMI)
@@ -220,7 +220,7 @@ def _unknown(name: str, text: str, properties: Mapping[str, str]) -> SettingVerd
     meant = base if base in BROKER else similar(base, BROKER)
     if not meant:
         refused = bool(_CHECKS.search(base)) and _is_used(base, properties)
-        return SettingVerdict(_SECURITY if refused else "neither Kafka nor this broker knows it", refused)
+        return SettingTreatment(_SECURITY if refused else "neither Kafka nor this broker knows it", refused)
     if meant == plain != name:
         why = f"CFG_ is the prefix of Bitnami's image; leave it out to set {meant}"
     elif meant == base:
@@ -228,11 +228,11 @@ def _unknown(name: str, text: str, properties: Mapping[str, str]) -> SettingVerd
     else:
         why = f"neither Kafka nor this broker knows it; did you mean {meant}?"
     if text == BROKER[meant].default or plain.removesuffix(base) + meant in properties:
-        return SettingVerdict(why)
+        return SettingTreatment(why)
     secures = meant == "listeners" and any(
         "SSL" in protocol or "SASL" in protocol for protocol in _meant_protocols(text, properties)
     )
-    return SettingVerdict(why, BROKER[meant].refuses_misspelling or secures or _is_used(meant, properties))
+    return SettingTreatment(why, BROKER[meant].refuses_misspelling or secures or _is_used(meant, properties))
 
 
 def _meant_protocols(listeners: str, properties: Mapping[str, str]) -> list[str]:

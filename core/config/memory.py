@@ -45,7 +45,7 @@ POSITION_BYTES: Final = 768
 """The memory of one partition of a consumer that the node remembers, or whose fetch waits."""
 BUSY_CONNECTIONS: Final = 512
 """The buffers that each connection has for itself are sized for this many connections that use them."""
-PIECE_BYTES_MIN: Final = 32 * KIB
+CHUNK_BYTES_MIN: Final = 32 * KIB
 """The least size of such a buffer. Half of it holds one record of TLS."""
 
 
@@ -69,15 +69,15 @@ def shrunk(limits: Limits, target_bytes: int) -> Limits:
     if target_bytes <= 0:
         return limits
     share = partial(_share, target_bytes)
-    piece_bytes = max(PIECE_BYTES_MIN, share(4) // BUSY_CONNECTIONS)
+    chunk_bytes = max(CHUNK_BYTES_MIN, share(4) // BUSY_CONNECTIONS)
     fitting = {
         "partial_bytes_total": share(4),
         "login_bytes_total": share(32),
         "queued_request_bytes": share(8),
         "fetch_session_partitions": share(2) // POSITION_BYTES,
-        "send_piece_bytes": piece_bytes,
-        "send_pause_bytes": piece_bytes,
-        "tls_piece_bytes": piece_bytes // 2,
+        "send_piece_bytes": chunk_bytes,
+        "send_pause_bytes": chunk_bytes,
+        "tls_piece_bytes": chunk_bytes // 2,
         "computations_max": max(1, share(2) // COMPUTATION_BYTES),
         "index_bytes_total": share(8),
         "access_decisions": share(16) // DECISION_BYTES,

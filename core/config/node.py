@@ -262,12 +262,12 @@ def _alone(
     own = [
         (host, listener.port)
         for listener in quorum
-        for host in (listener.host, *(_LOOPBACK if listener.host in OPEN_HERE else ()))
+        for host in (listener.host, *(_LOOPBACK if listener.host in LOCAL_HOSTS else ()))
     ]
     return all(voter.id == node_id for voter in voters) and all(server in own for server in servers)
 
 
-OPEN_HERE: Final = (*WILDCARD_HOSTS, *_LOOPBACK)
+LOCAL_HOSTS: Final = (*WILDCARD_HOSTS, *_LOOPBACK)
 """The hosts that stand for whichever machine uses them."""
 
 

@@ -135,7 +135,7 @@ class Setting(NamedTuple):
     synonyms: tuple[tuple[str, int], ...] = ()
     """The broker settings that are used if this setting is not set, in order of precedence. Each comes with the factor
     that converts its unit to the unit of this setting."""
-    loose: bool = False
+    lenient: bool = False
     """Whether Kafka checks less than this definition does. A number below the minimum then counts as the minimum, and
     empty elements of a list are dropped."""
     effective_range: tuple[float, float] | None = None
@@ -217,9 +217,9 @@ def canonical(setting: Setting, text: str) -> str:
     """Normalise the text of a setting to the form that DescribeConfigs shows. Invalid text, which only a setting
     without effect can have, is returned unchanged."""
     try:
-        if setting.loose and setting.type is ConfigType.LIST:
+        if setting.lenient and setting.type is ConfigType.LIST:
             return ",".join(part.strip() for part in text.split(","))
-        keeps_number = setting.loose and setting.effective_range is None  # Such as -5, which means the same as -1.
+        keeps_number = setting.lenient and setting.effective_range is None  # Such as -5, which means the same as -1.
         return as_text(read(setting._replace(minimum=None) if keeps_number else setting, text)) or ""
     except ConfigError:
         return text
@@ -243,7 +243,7 @@ def similar(name: str, names: Iterable[str]) -> str:
     return "".join(get_close_matches(name[:200], names, n=1, cutoff=0.9))
 
 
-def strongest(setting: Setting, own: Value, synonyms: Mapping[str, Value]) -> Value:
+def value_in_force(setting: Setting, own: Value, synonyms: Mapping[str, Value]) -> Value:
     """Return the value in force: `own` if it is set, or else that of the first synonym with a value, converted to the
     setting's unit. A negative value means "none" and is not scaled."""
     if own is not None:
@@ -291,13 +291,13 @@ def _integer(setting: Setting, text: str) -> int:
     if not digits.isascii() or not digits.isdigit() or len(digits) > 100:
         raise _invalid(setting, text, f"Not a number of type {setting.type.name}")
     number = int(text)
-    top = _TOPS[setting.type]
+    top = _MAXIMUM_BY_TYPE[setting.type]
     if not -top - 1 <= number <= top:
         raise _invalid(setting, text, f"Not a number of type {setting.type.name}")
     return int(_in_range(setting, text, number))
 
 
-_TOPS = {ConfigType.SHORT: 2**15 - 1, ConfigType.INT: INT_MAX, ConfigType.LONG: LONG_MAX}
+_MAXIMUM_BY_TYPE = {ConfigType.SHORT: 2**15 - 1, ConfigType.INT: INT_MAX, ConfigType.LONG: LONG_MAX}
 _FRACTION = re.compile(r"[+-]?(\d{1,40}\.?\d{0,40}|\.\d{1,40})([eE][+-]?\d{1,3})?[dDfF]?", re.ASCII)
 
 
@@ -309,7 +309,7 @@ def _fraction(setting: Setting, text: str) -> float:
 
 def _in_range(setting: Setting, text: str, number: float) -> float:
     if setting.minimum is not None and number < setting.minimum:
-        if setting.loose:
+        if setting.lenient:
             return setting.minimum
         raise _invalid(setting, text, f"Value must be at least {setting.minimum}")
     if setting.maximum is not None and number > setting.maximum:
@@ -323,7 +323,7 @@ def _in_range(setting: Setting, text: str, number: float) -> float:
 def _elements(setting: Setting, text: str) -> tuple[str, ...]:
     """Parse a comma-separated list. An element that occurs twice counts once."""
     parts = (part.strip() for part in text.split(",")) if text else ()
-    elements = tuple(dict.fromkeys(filter(None, parts) if setting.loose else parts))
+    elements = tuple(dict.fromkeys(filter(None, parts) if setting.lenient else parts))
     for element in elements:
         if not element:
             raise _invalid(setting, text, "an element of the list is empty")

@@ -75,7 +75,7 @@ def cleanup_policy_level(text: str) -> int:
 def _replicas(name: str, side: str) -> Setting:
     """Define a setting that lists the replicas to throttle. No broker setting is its default."""
     text = f"Replicas that are throttled as {side} while they are not in sync: PARTITION:BROKER each, or * for all."
-    return Setting(name, _LIST, "", text, dynamic=True, loose=True, copied=CopyRule.NEVER)
+    return Setting(name, _LIST, "", text, dynamic=True, lenient=True, copied=CopyRule.NEVER)
 
 
 DEFINITIONS = (
@@ -295,7 +295,7 @@ DEFINITIONS = (
         minimum=-1,
         level=1,
         copied=CopyRule.ALWAYS,
-    )._replace(loose=True),
+    )._replace(lenient=True),
     _topic(
         "retention.ms",
         _LONG,

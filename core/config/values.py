@@ -29,7 +29,7 @@ from odradek.core.config.setting import (
     read,
     shown,
     similar,
-    strongest,
+    value_in_force,
 )
 from odradek.core.config.tiering import check_tiered, tiered_violations
 from odradek.core.config.topic import ACCEPTED, DECOMPRESSED_MAX, SEGMENT_BYTES_MIN, SMALL_SEGMENTS
@@ -343,7 +343,7 @@ def parse_some(properties: Mapping[str, str]) -> dict[str, Any]:
     own, _, _ = _sorted_out(properties)
     values: dict[str, Any] = _DEFAULTS | {name: read(BROKER[name], own[name]) for name in own if name in BROKER}
     values["node.id"] = _node_id(values, own)
-    values["log.dirs"] = _log_dirs(strongest(BROKER["log.dirs"], values["log.dirs"], values))
+    values["log.dirs"] = _log_dirs(value_in_force(BROKER["log.dirs"], values["log.dirs"], values))
     return values
 
 
@@ -359,9 +359,9 @@ def _sorted_out(properties: Mapping[str, str]) -> tuple[dict[str, str], dict[str
     if others:
         from odradek.core.config import foreign  # noqa: PLC0415 - start-up time
 
-        verdicts = {name: foreign.verdict(name, properties) for name in others}
-        errors += [foreign.refusal(name, why) for name, (why, refused) in verdicts.items() if refused]
-        warnings += [(name, why) for name, (why, _) in verdicts.items() if why]
+        treatments = {name: foreign.treatment_of(name, properties) for name in others}
+        errors += [foreign.refusal(name, why) for name, (why, refused) in treatments.items() if refused]
+        warnings += [(name, why) for name, (why, _) in treatments.items() if why]
         if others.get("metadata.log.dir", "").strip():
             own["log.dirs"] = foreign.data_directory(properties)
     errors += _unreadable(own)
@@ -581,8 +581,11 @@ def check_default(name: str, text: str) -> None:
     """
     if name == f"group.{STANDBY_TAGS}":
         check_standby_tags(name, text, read(BROKER[name], text))
-    elif name in _HEIRS:
-        value = read(BROKER[name]._replace(minimum=_HEIRS[name].minimum, maximum=_HEIRS[name].maximum), text)
+    elif name in _INHERITED_BY:
+        value = read(
+            BROKER[name]._replace(minimum=_INHERITED_BY[name].minimum, maximum=_TOPIC_SETTING_BY_DEFAULT[name].maximum),
+            text,
+        )
         if name == _GZIP_LEVEL:
             _check_gzip_level(value)
         if name in _RETENTIONS and value == 0:
@@ -638,12 +641,12 @@ _GZIP_LEVEL = "compression.gzip.level"
 _RETENTIONS = ("log.retention.ms", "log.retention.minutes", "log.retention.hours")
 """The settings for the default retention, in order of precedence."""
 
-_HEIRS = {row.synonyms[0][0]: row for row in ACCEPTED.values() if row.synonyms}
+_INHERITED_BY = {row.synonyms[0][0]: row for row in ACCEPTED.values() if row.synonyms}
 """The topic settings that have a default in the broker, by the name of that default."""
 
 _STATIC_FIELDS = (*NodeTopology._fields, "without_effect", "ignored", "warnings", "adjusted")
 
-_ABSORBED = frozenset(name for row in BROKER.values() for name, _ in row.synonyms) | {
+_WITHOUT_OWN_FIELD = frozenset(name for row in BROKER.values() for name, _ in row.synonyms) | {
     *AUTHENTICATION,
     *DRIVER_SETTINGS,
     *REGISTRY,
@@ -661,7 +664,7 @@ _TOPIC_FIELDS = tuple(
 its default, if there is one."""
 
 _TOPIC_DEFAULTS = {row.name: default(row) for row in ACCEPTED.values()}
-_FIELDS = tuple((row.name, row.field) for row in BROKER.values() if row.name not in _ABSORBED)
+_FIELDS = tuple((row.name, row.field) for row in BROKER.values() if row.name not in _WITHOUT_OWN_FIELD)
 _DEFAULTS = {name: default(row) for name, row in BROKER.items()}
 _WITH_SYNONYMS = tuple(row for row in BROKER.values() if row.synonyms)
 
@@ -678,7 +681,7 @@ def _broker(texts: Mapping[str, str], properties: Mapping[str, str]) -> BrokerCo
         if topology.alone and name not in texts:
             values[name] = read(BROKER[name], text)
     for setting in _WITH_SYNONYMS:
-        values[setting.name] = strongest(setting, values[setting.name], values)
+        values[setting.name] = value_in_force(setting, values[setting.name], values)
 
     fields: dict[str, Any] = {field: values[name] for name, field in _FIELDS}
     fields |= {"node_id": node_id, **topology._asdict()}

@@ -6,7 +6,7 @@ The drivers look up those names, and pass them in as a `MachineNames`.
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-from odradek.core.config.node import OPEN_HERE, WILDCARD_HOSTS, Listener
+from odradek.core.config.node import LOCAL_HOSTS, WILDCARD_HOSTS, Listener
 from odradek.core.config.values import BrokerConfig
 
 
@@ -68,7 +68,7 @@ def _with_address_of_fixed_voter(config: BrokerConfig) -> BrokerConfig:
     if not entries or not config.controller_listeners or config.advertised_controller_listeners:
         return config
     first, *others = config.controller_listeners
-    if first.host not in WILDCARD_HOSTS or (config.alone and entries[0].host in OPEN_HERE):
+    if first.host not in WILDCARD_HOSTS or (config.alone and entries[0].host in LOCAL_HOSTS):
         return config
     own = Listener(first.name, entries[0].host, entries[0].port)
     return config._replace(advertised_controller_listeners=(own, *others))

@@ -59,21 +59,21 @@ TOPICS = Table(topics, ("topic",), lambda topic: (topic.name,), each=_TOPICS)
 ALL_TOPICS = Table(all_topics, sums=_TOPICS)
 
 
-def copied_topics(source: Source) -> Iterator[Topic | None]:
+def replicated_topics(source: Source) -> Iterator[Topic | None]:
     """Yield each topic that has replication traffic to or from this node, and None for each other topic."""
     for topic in tuple(source.node.broker.topics.values()):
         yield topic if topic.replication_traffic.bytes_in or topic.replication_traffic.bytes_out else None
 
 
-def all_copied(source: Source) -> Iterator[Broker | Topic | None]:
+def all_replicated(source: Source) -> Iterator[Broker | Topic | None]:
     """Yield each topic that has replication traffic on this node, and the `Broker`, which holds the replication traffic
     of deleted topics."""
     yield source.node.broker
-    yield from copied_topics(source)
+    yield from replicated_topics(source)
 
 
-COPIED_TOPICS = Table(
-    copied_topics,
+REPLICATED_TOPICS = Table(
+    replicated_topics,
     ("topic",),
     lambda topic: (topic.name,),
     each=tuple(
@@ -89,8 +89,8 @@ COPIED_TOPICS = Table(
 """Replication traffic by topic.  It has names of its own, because Kafka has only the totals, and dashboards add up all
 series of those names."""
 
-COPIED = Table(
-    all_copied,
+REPLICATION = Table(
+    all_replicated,
     sums=(
         Metric(
             f"{TOPIC}_replicationbytesin_total",
@@ -251,4 +251,4 @@ PARKED = Table(
     sums=(Metric("odradek_parked_requests", "Requests of all APIs that wait.", lambda call: 1),),
 )
 
-TABLES = (TOPICS, ALL_TOPICS, COPIED, COPIED_TOPICS, REQUESTS, CONNECTIONS, LISTENERS, PARKED)
+TABLES = (TOPICS, ALL_TOPICS, REPLICATION, REPLICATED_TOPICS, REQUESTS, CONNECTIONS, LISTENERS, PARKED)

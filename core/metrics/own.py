@@ -47,24 +47,24 @@ JOURNAL = Table(
 # Memory and disk ------------------------------------------------------------------------------------------------------
 
 
-class Held(NamedTuple):
+class TableMemory(NamedTuple):
     """The number of bytes that one in-memory table occupies."""
 
     table: str
     bytes: int
 
 
-def held(source: Source) -> Iterator[Held]:
+def table_memory(source: Source) -> Iterator[TableMemory]:
     """The memory of each table that counts its bytes."""
     broker, committer = source.node.broker, source.node.store.committer
-    yield Held("requests", broker.backlog.bytes - broker.backlog.released.bytes)
+    yield TableMemory("requests", broker.backlog.bytes - broker.backlog.released.bytes)
     for feature in broker.features.hooks:
-        yield from map(Held._make, feature.memory(broker).items())
-    yield Held("indexes", committer.indexes.size)
+        yield from map(TableMemory._make, feature.memory(broker).items())
+    yield TableMemory("indexes", committer.indexes.size)
 
 
 MEMORY = Table(
-    held,
+    table_memory,
     ("table",),
     lambda usage: (usage.table,),
     each=(Metric("odradek_memory_bytes", "Bytes that the entries of a table take.", attrgetter("bytes")),),

@@ -6,7 +6,7 @@ from odradek.core.log.files.trash_names import Reason
 from odradek.core.metrics.metric import Kind, Metric, Source, Table
 
 
-class Share(NamedTuple):
+class TrashUsage(NamedTuple):
     """What the trash of a node holds for one reason."""
 
     reason: Reason
@@ -14,15 +14,15 @@ class Share(NamedTuple):
     size: int = 0
 
 
-def _shares(source: Source) -> list[Share]:
+def _usage(source: Source) -> list[TrashUsage]:
     trash = source.node.broker.trash
     if trash is None:
-        return [Share(reason) for reason in Reason]
-    return [Share(reason, trash.counts[reason], trash.sizes[reason]) for reason in Reason]
+        return [TrashUsage(reason) for reason in Reason]
+    return [TrashUsage(reason, trash.counts[reason], trash.sizes[reason]) for reason in Reason]
 
 
-SHARES = Table(
-    _shares,
+USAGE = Table(
+    _usage,
     ("reason",),
     lambda share: (share.reason.value,),
     each=(
@@ -43,4 +43,4 @@ TOTALS = Table(
     ),
 )
 
-TABLES = (SHARES, TOTALS)
+TABLES = (USAGE, TOTALS)

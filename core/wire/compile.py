@@ -51,7 +51,7 @@ def nested_decoder(message: type, cls: type, version: int) -> Decode:
     """Compile the decode function of `cls`, which is `message` or a structure in it. The result is not cached."""
     scope: dict[str, Any] = dict(reading.HELPERS)
     scope.update(struct_error=struct.error, unpack_from=struct.unpack_from, WireError=WireError)
-    text = reading.Reading(version, _flexible(message, version), scope).text(cls)
+    text = reading.DecoderSource(version, _flexible(message, version), scope).text(cls)
     function: Decode = _run(text, f"<wire decode {cls.__name__} v{version}>", scope)["decode"]
     return function
 
@@ -60,7 +60,7 @@ def nested_encoder(message: type, cls: type, version: int) -> Encode:
     """Compile the encode function of `cls`, which is `message` or a structure in it. The result is not cached."""
     scope: dict[str, Any] = dict(writing.HELPERS)
     scope.update(struct_error=struct.error, pack=struct.pack, EncodeError=EncodeError)
-    text = writing.Writing(version, _flexible(message, version), scope).text(cls)
+    text = writing.EncoderSource(version, _flexible(message, version), scope).text(cls)
     function: Encode = _run(text, f"<wire encode {cls.__name__} v{version}>", scope)["encode"]
     return function
 

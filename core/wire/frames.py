@@ -224,7 +224,7 @@ def _framed(head: bytes, chunks: list[Any]) -> Chunks:
 
 
 def payload(frame: Chunks) -> bytes:
-    """The content of a frame after its size, in one piece.  All its chunks must be in memory."""
+    """The content of a frame after its size, as one object.  All its chunks must be in memory."""
     return b"".join(frame)[4:]  # type: ignore[arg-type]
 
 

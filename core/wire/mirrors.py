@@ -145,10 +145,10 @@ class MirrorAppend:
 
     If the log ends at `expected_end` and was reset `resets` times, `records` are appended: batches as a Fetch with
     `read_uncommitted` returned them, with the source's offsets and leader epochs, markers included.  Batches before
-    `expected_end` and an incomplete last one are ignored.  Gaps get fillers, and so does the range from the last batch
-    to `fill_to`.  Nothing is unpacked; sizes, timestamps and sequences are not checked.  The leader may take only the
-    first batches, and none that begins 2^31 offsets or more after `expected_end`: it fills a gap only up to there.
-    Continue at the `end_offset` of the result.
+    `expected_end` and an incomplete last one are ignored.  Skipped offsets get fillers, and so does the range from the
+    last batch to `fill_to`.  Nothing is unpacked; sizes, timestamps and sequences are not checked.  The leader may take
+    only the first batches, and none that begins 2^31 offsets or more after `expected_end`: it adds fillers only up to
+    there. Continue at the `end_offset` of the result.
 
     The log start follows `source_start`, up to the high watermark that the request finds; repeat it until the result
     shows it.  With `expected_end` ANY the log does not change, and `resets` is not compared: that asks for the
@@ -200,7 +200,7 @@ class MirrorPosition:
 
     OUT_OF_ORDER_SEQUENCE_NUMBER    the log ends elsewhere, or was reset: continue from this position
     OFFSET_OUT_OF_RANGE             the copy cannot go on without a RESET: `source_start` is beyond its end and not
-                                    in a first batch that begins there, a gap has more than 2^40 offsets, or a batch
+                                    in a first batch that begins there, over 2^40 offsets are skipped, or a batch
                                     with records begins before the end and reaches beyond it (in an empty log: reset to
                                     its base offset)
     PRODUCER_FENCED                 there is a newer generation, or the promotion has begun: stop

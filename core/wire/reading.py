@@ -100,7 +100,7 @@ HELPERS: dict[str, Any] = {
 }
 
 
-class Reading:
+class DecoderSource:
     """Generates the source code of one decode function, and collects the global names that the code needs in
     `scope`."""
 
@@ -338,8 +338,8 @@ class Reading:
         if of is not None and of.kind in FIXED:
             form, width = FIXED[of.kind]
             if of.kind == "uuid":
-                pieces = f"bytes(buf[p:p + 16]) for p in range(pos, pos + {size} * 16, 16)"
-                self._line(indent, f"{target} = tuple([{pieces}])")
+                uuids = f"bytes(buf[p:p + 16]) for p in range(pos, pos + {size} * 16, 16)"
+                self._line(indent, f"{target} = tuple([{uuids}])")
             else:
                 few = f"FEW_INTS[{size}](buf, pos) if {size} < {len(FEW_INTS)} else " if of.kind == "int32" else ""
                 self._line(indent, f"{target} = {few}unpack_from(f'>{{{size}}}{form}', buf, pos)")

@@ -47,7 +47,7 @@ class FetchSnapshotRequestTopicSnapshot:
 
 @body_of(ApiKey.FETCH_SNAPSHOT)
 class FetchSnapshotRequest:
-    """Request a piece of a metadata snapshot."""
+    """Request a chunk of a metadata snapshot."""
 
     cluster_id: str | None = string(default=None, nullable=True, tag=0)
     replica_id: int = int32(default=-1)

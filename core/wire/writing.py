@@ -76,7 +76,7 @@ def holds_records(cls: Any) -> bool:
 LAST_CHUNK = [" if last: chunks.append(last)", " return chunks, total + len(last)"]
 
 
-class Writing:
+class EncoderSource:
     """Generates the source code of one encode function, and collects the global names that the code needs in
     `scope`."""
 
@@ -250,9 +250,9 @@ class Writing:
         self._flush(indent)
 
     def _null_size(self, field: Field) -> tuple[str, str]:
-        """Return two pieces of source code for the length prefix of `field`: the value that encodes null, and the text
-        to append to an expression for a real length. They are "0" and " + 1" for a compact length, and otherwise "-1"
-        and ""."""
+        """Return two fragments of source code for the length prefix of `field`: the value that encodes null, and the
+        text to append to an expression for a real length. They are "0" and " + 1" for a compact length, and otherwise
+        "-1" and ""."""
         return ("0", " + 1") if self.flexible and field.flexible else ("-1", "")
 
     def _text(self, field: Field, value: str, indent: int) -> None:

@@ -148,7 +148,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.cluster.links", "elif now.mono < request.close_at:", "elif False:", "NodeServes"
     ),
     "sole-voter-advertises-its-host-name": _without(
-        "core.kernel.advertised", " and entries[0].host in OPEN_HERE", "", "NodeServes", "EveryoneFinishes"
+        "core.kernel.advertised", " and entries[0].host in LOCAL_HOSTS", "", "NodeServes", "EveryoneFinishes"
     ),
     "voter-added-at-another-node": _without(
         "core.raft.reconfig", "if failure is not None:", "if 'no node' in str(failure):", "VotersChangeOneAtATime"

@@ -54,7 +54,7 @@ anything."""
 def test_no_name_is_both_implemented_and_foreign() -> None:
     for name in BROKER:
         assert not foreign.has_no_effect(name)
-    assert (foreign.REFUSED | foreign.MISSED).keys() <= UNIMPLEMENTED.keys()
+    assert (foreign.REFUSED | foreign.WITH_WARNING).keys() <= UNIMPLEMENTED.keys()
     assert not foreign.REMOVED.keys() & (UNIMPLEMENTED | BROKER).keys()
 
 
