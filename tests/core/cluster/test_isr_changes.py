@@ -43,7 +43,7 @@ class Desk:
         self.asked: list[AlterPartitionRequest] = []
         for index in (0, 1):
             state = PartitionImage((ME, OTHER), (ME, OTHER), ME, self.leader(index).epoch, 1)
-            self.leader(index).metadata(state, self.now, self.out)
+            self.leader(index).apply_metadata(state, self.now, self.out)
 
     def leader(self, index: int) -> Leader:
         return self.broker.leader_of("t", index)

@@ -274,6 +274,6 @@ def test_no_fetch_waits_for_acknowledged_records_that_a_full_disk_has_undone() -
     bench.log.truncate(kept, bench.now, bench.out)
     bench.leader.appends_undone(kept, bench.out)
 
-    assert bench.member.promised == {bench.leader: kept}
+    assert bench.member.acked_uncommitted == {bench.leader: kept}
     bench.synced()
-    assert bench.member.promised == {}
+    assert bench.member.acked_uncommitted == {}

@@ -190,8 +190,11 @@ def test_a_missing_label_is_found(monkeypatch, action):
 @pytest.mark.parametrize(
     ("seed", "bug"),
     [
-        ("7", (Followers, "bound", lambda self, high_watermark: high_watermark)),  # It waits for no follower.
-        ("6", (Leader, "_judge", lambda self, out: None)),  # It commits while too few are in sync.
+        (
+            "7",
+            (Followers, "limit_high_watermark", lambda self, high_watermark: high_watermark),
+        ),  # It waits for no follower.
+        ("6", (Leader, "_check_min_isr", lambda self, out: None)),  # It commits while too few are in sync.
     ],
 )
 def test_a_leader_that_commits_too_early_is_found(monkeypatch, seed, bug):

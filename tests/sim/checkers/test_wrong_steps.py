@@ -116,7 +116,7 @@ def leader_commits_alone(is_internal):
         def alone(self, out):
             with monkeypatch.context() as patch:
                 if self.name.startswith("__") == is_internal:
-                    patch.setattr(Followers, "bound", lambda self, end: end)
+                    patch.setattr(Followers, "limit_high_watermark", lambda self, end: end)
                 moved(self, out)
 
         monkeypatch.setattr(Leader, "moved", alone)
