@@ -1,0 +1,1 @@
+"""The tables that define all settings, and the parsing of their values."""

@@ -67,23 +67,23 @@ def _long(
     synonyms: tuple[tuple[str, int], ...] = (),
 ) -> Setting:
     text = None if value is None else str(value)
-    return Setting(name, _LONG, text, doc, least, LONG_MAX, (), dynamic, False, synonyms)
+    return Setting(name, _LONG, text, doc, least, LONG_MAX, dynamic=dynamic, synonyms=synonyms)
 
 
-def _flag(name: str, value: bool, doc: str, dynamic: bool = False, choices: tuple[str, ...] = ()) -> Setting:
-    return Setting(name, _BOOLEAN, "true" if value else "false", doc, None, None, choices, dynamic)
+def _flag(name: str, doc: str, *, default: bool, dynamic: bool = False, choices: tuple[str, ...] = ()) -> Setting:
+    return Setting(name, _BOOLEAN, "true" if default else "false", doc, None, None, choices, dynamic)
 
 
 def _choice(name: str, value: str, doc: str, choices: tuple[str, ...]) -> Setting:
-    return Setting(name, _STRING, value, doc, None, None, choices, True)
+    return Setting(name, _STRING, value, doc, choices=choices, dynamic=True)
 
 
 def _text(name: str, value: str | None, doc: str, synonyms: tuple[tuple[str, int], ...] = ()) -> Setting:
-    return Setting(name, _STRING, value, doc, None, None, (), False, False, synonyms)
+    return Setting(name, _STRING, value, doc, synonyms=synonyms)
 
 
 def _names(name: str, value: str | None, doc: str, synonyms: tuple[tuple[str, int], ...] = ()) -> Setting:
-    return Setting(name, _LIST, value, doc, None, None, (), False, False, synonyms)
+    return Setting(name, _LIST, value, doc, synonyms=synonyms)
 
 
 _NODE = (
@@ -141,8 +141,8 @@ _NODE = (
     ),
     _flag(
         "controlled.shutdown.enable",
-        True,
         "Whether a broker that stops first hands the leadership of its partitions to other brokers.",
+        default=True,
     ),
 )
 
@@ -180,21 +180,21 @@ _QUORUM = (
     )._replace(lenient=True, effective_range=_POSITIVE),
     _flag(
         "controller.quorum.auto.join.enable",
-        False,
         "Whether a controller makes itself a voter of a quorum that can change, in place of any earlier disk with its "
         "node id.",
+        default=False,
     ),
     _flag(
         "controller.quorum.founding.requires.all.voters",
-        False,
         "Whether empty controllers found a cluster only when all voters run and are empty. Set it where empty disks "
         "are formatted automatically. Odradek's own setting.",
+        default=False,
     ),
     _flag(
         "single.broker",
-        False,
         "States that this is the only broker of its cluster, so that it starts in spite of zookeeper.connect. "
         "Odradek's own setting.",
+        default=False,
     ),
     _int(
         "controller.quorum.election.backoff.max.ms",
@@ -259,8 +259,8 @@ _REPLICAS = (
     )._replace(listed=False),
     _flag(
         "auto.leader.rebalance.enable",
-        True,
         "Whether the first replica of a partition becomes its leader again when it is in sync.",
+        default=True,
     )._replace(read_by=ReadBy.CONTROLLERS),
     _long(
         "leader.imbalance.check.interval.seconds",
@@ -309,20 +309,20 @@ _NETWORK = (
 _TOPICS = (
     _flag(
         "auto.create.topics.enable",
-        True,
         "Whether a request for the metadata of a topic that does not exist creates the topic.",
+        default=True,
     )._replace(read_by=ReadBy.BROKERS),
     _int("num.partitions", 1, "Partitions of a topic created without a number.", 1),
     _int("default.replication.factor", 1, "Replicas of a topic created without a number.", 1, 32_767)._replace(
         refuses_misspelling=True
     ),
-    _flag("delete.topic.enable", True, "Whether topics can be deleted.")._replace(read_by=ReadBy.CONTROLLERS),
+    _flag("delete.topic.enable", "Whether topics can be deleted.", default=True)._replace(read_by=ReadBy.CONTROLLERS),
     _int("min.insync.replicas", 1, "Default of the topic setting min.insync.replicas.", 1, dynamic=True)._replace(
         scope=Scope.AGREED, safer=higher, refuses_misspelling=True
     ),
-    _flag("unclean.leader.election.enable", False, "Default of the topic setting of this name.", dynamic=True)._replace(
-        read_by=ReadBy.CONTROLLERS, safer=lower
-    ),
+    _flag(
+        "unclean.leader.election.enable", "Default of the topic setting of this name.", default=False, dynamic=True
+    )._replace(read_by=ReadBy.CONTROLLERS, safer=lower),
     _int("message.max.bytes", 1_048_588, "Default of the topic setting max.message.bytes, in bytes.", dynamic=True),
     _int(
         "max.decompressed.message.bytes",
@@ -330,12 +330,12 @@ _TOPICS = (
         "Default of the topic setting of this name.",
         1,
         DECOMPRESSED_MAX,
-        True,
+        dynamic=True,
     )._replace(value_level=lambda text: 1 if text == str(DECOMPRESSED_MAX) else 3),
     _choice("compression.type", "producer", "Default of the topic setting of this name.", COMPRESSIONS),
-    _int("compression.gzip.level", -1, "Default of the topic setting of this name.", -1, 9, True),
-    _int("compression.lz4.level", 9, "Default of the topic setting of this name.", 1, 17, True),
-    _int("compression.zstd.level", 3, "Default of the topic setting of this name.", -131_072, 22, True),
+    _int("compression.gzip.level", -1, "Default of the topic setting of this name.", -1, 9, dynamic=True),
+    _int("compression.lz4.level", 9, "Default of the topic setting of this name.", 1, 17, dynamic=True),
+    _int("compression.zstd.level", 3, "Default of the topic setting of this name.", -131_072, 22, dynamic=True),
     _choice(
         "durability",
         "sync",
@@ -363,9 +363,9 @@ _LOG = (
         dynamic=True,
         value_level=cleanup_policy_level,
     ),
-    _long("log.flush.interval.messages", LONG_MAX, "Default of the topic setting flush.messages.", 1, True)._replace(
-        safer=lower, refuses_misspelling=True
-    ),
+    _long(
+        "log.flush.interval.messages", LONG_MAX, "Default of the topic setting flush.messages.", 1, dynamic=True
+    )._replace(safer=lower, refuses_misspelling=True),
     _long(
         "log.flush.interval.ms",
         None,
@@ -379,11 +379,11 @@ _LOG = (
     _long("log.message.timestamp.after.max.ms", _HOUR_MS, "Default of message.timestamp.after.max.ms.", dynamic=True),
     _long("log.message.timestamp.before.max.ms", LONG_MAX, "Default of message.timestamp.before.max.ms.", dynamic=True),
     _choice("log.message.timestamp.type", "CreateTime", "Default of message.timestamp.type.", TIMESTAMP_TYPES),
-    _flag("log.preallocate", False, "Default of the topic setting preallocate, which has no effect.", True)._replace(
-        value_level=true_from_level(3)
-    ),
+    _flag(
+        "log.preallocate", "Default of the topic setting preallocate, which has no effect.", default=False, dynamic=True
+    )._replace(value_level=true_from_level(3)),
     _long(
-        "log.retention.bytes", -1, "Default of the topic setting retention.bytes; -1 is no limit.", -1, True
+        "log.retention.bytes", -1, "Default of the topic setting retention.bytes; -1 is no limit.", -1, dynamic=True
     )._replace(lenient=True),
     _long("log.retention.check.interval.ms", 300_000, "Milliseconds between two checks for segments to delete.", 1),
     _int(
@@ -400,8 +400,8 @@ _LOG = (
         None,
         "Default of the topic setting retention.ms; -1 is no limit.",
         -1,
-        True,
-        (("log.retention.minutes", _MINUTE_MS), ("log.retention.hours", _HOUR_MS)),
+        dynamic=True,
+        synonyms=(("log.retention.minutes", _MINUTE_MS), ("log.retention.hours", _HOUR_MS)),
     )._replace(lenient=True),
     _int("log.roll.hours", 168, "Hours after which a segment is closed, if log.roll.ms is not set.", 1),
     _int("log.roll.jitter.hours", 0, "Hours of jitter, if log.roll.jitter.ms is not set."),
@@ -412,7 +412,14 @@ _LOG = (
         dynamic=True,
         synonyms=(("log.roll.jitter.hours", _HOUR_MS),),
     ),
-    _long("log.roll.ms", None, "Default of the topic setting segment.ms.", 1, True, (("log.roll.hours", _HOUR_MS),)),
+    _long(
+        "log.roll.ms",
+        None,
+        "Default of the topic setting segment.ms.",
+        1,
+        dynamic=True,
+        synonyms=(("log.roll.hours", _HOUR_MS),),
+    ),
     _int(
         "log.segment.bytes",
         1_073_741_824,

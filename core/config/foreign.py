@@ -190,7 +190,7 @@ def _is_default(setting: Setting, text: str) -> bool:
 def _of_kafka(setting: Setting, text: str, properties: Mapping[str, str]) -> SettingTreatment:
     base = unprefixed(setting.name)
     if base in REFUSED:
-        return SettingTreatment(REFUSED[base], True)
+        return SettingTreatment(REFUSED[base], refused=True)
     if base == "config.providers":  # The driver removes this setting when it has replaced the references.
         return SettingTreatment("its references were not resolved", any("${" in value for value in properties.values()))
     if not has_no_effect(base):

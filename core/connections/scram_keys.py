@@ -44,7 +44,7 @@ class ScramKeyLookup:
             token = known.tokens.get(name)
             if self._tokens is not None and token is not None and wall < token.expiration_timestamp:
                 return self._token_keys(scram, name, salt), AuthenticatedIdentity(
-                    token.owner, token.expiration_timestamp, True
+                    token.owner, token.expiration_timestamp, by_token=True
                 )
         elif name in self.own_passwords:
             keys = self._own_keys(scram, self.own_passwords[name], salt)

@@ -213,7 +213,7 @@ class Throttler:
     def spent(self, session: Session | None, nanoseconds: int, now: Instant, out: Out) -> None:
         """Charge the time that the driver has worked for a connection to its request quota."""
         if not self._rules.quotas:
-            self._measure(False, out)
+            self._measure(out, wanted=False)
         elif session is not None and session.quota_state is not None and (time := session.quota_state.allowances[2]):
             time.charge(nanoseconds, now)
 
@@ -307,10 +307,10 @@ class Throttler:
             client_id, self._rules.changes, *(self.allowance_of(key, session, client_id, now) for key in keys)
         )
         if quota_state.allowances[2] is not None:
-            self._measure(True, out)
+            self._measure(out, wanted=True)
         return quota_state
 
-    def _measure(self, wanted: bool, out: Out) -> None:
+    def _measure(self, out: Out, *, wanted: bool) -> None:
         if wanted != self._measuring:
             self._measuring = wanted
             out.note(MEASURE, wanted=wanted)

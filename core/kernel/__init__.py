@@ -1,0 +1,1 @@
+"""The state of one node, its start and stop, how it applies metadata, and the hooks of its features."""

@@ -1,0 +1,1 @@
+"""The metrics that belong to no feature: their names, their meaning, and where each is read."""

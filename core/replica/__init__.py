@@ -1,0 +1,1 @@
+"""The leaders and followers of partitions: in-sync replicas, the high watermark, and hand-overs."""

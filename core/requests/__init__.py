@@ -1,0 +1,1 @@
+"""The declarations of APIs, the rules for all requests, and the handlers that belong to no feature."""

@@ -1,0 +1,1 @@
+"""Principals, their ACLs and their quotas."""

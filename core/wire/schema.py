@@ -169,7 +169,7 @@ def array(
 ) -> Any:
     """Declare a field that holds a tuple of `of`, which is a `@struct` class or a wire type such as `int32`. The
     encoder accepts a list as well."""
-    return Field("array", of, since, until, default, nullable, ignorable, tag, tagged, True)
+    return Field("array", of, since, until, default, nullable, ignorable, tag, tagged, flexible=True)
 
 
 def nested(
@@ -185,7 +185,7 @@ def nested(
 ) -> Any:
     """Declare a field that holds one instance of the `@struct` class `of`. A nullable one is preceded on the wire by a
     byte that tells whether it is null (KIP-893)."""
-    return Field("nested", of, since, until, default, nullable, ignorable, tag, tagged, True)
+    return Field("nested", of, since, until, default, nullable, ignorable, tag, tagged, flexible=True)
 
 
 class Shape:

@@ -196,7 +196,7 @@ class EncoderSource:
             run = [*[(FIXED[member.kind][0], f"{value}.{member.name}") for member in shape(field.of).fields], ("x", "")]
         if not run:
             return f"{self._tag_function(field)}({value})"
-        head = uvarint(field.tag or 0) + uvarint(field_bytes_min(field, self.version, True))
+        head = uvarint(field.tag or 0) + uvarint(field_bytes_min(field, self.version, flexible=True))
         return self._pack([(f"{len(head)}s", repr(head)), *run])
 
     def _is_flat(self, field: Field) -> bool:

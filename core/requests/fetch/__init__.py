@@ -1,0 +1,1 @@
+"""The handler of Fetch, with its general path and its fast paths."""

@@ -433,7 +433,7 @@ class FetchCall:
         replica, probe = self.probes[ticket]
         read = self.compacted.get(replica)
         if read is None or not read.begins_inside(probe, data):
-            self._learn(ticket, data, True, now, out)
+            self._learn(ticket, data, reaches=True, now=now, out=out)
             return
         scheduler = self.broker.scheduler
         search = Computation(scheduler, partial(reaching, data, read.offset), partial(self._learn, ticket, data))
@@ -549,7 +549,7 @@ class FetchCall:
         of_others = sum(self.available.values()) - self.available.get(replica.partition, 0)
         budget = max(0, min(requested.partition_max_bytes, self.max_bytes - of_others))
         try:
-            result = log.read(requested.fetch_offset, budget, end, True)
+            result = log.read(requested.fetch_offset, budget, end)
         except Refused:
             return False
         if not isinstance(result, Slice) or (result.size and _fills(result, budget, end)):

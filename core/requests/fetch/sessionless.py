@@ -53,6 +53,9 @@ TOPIC_COST: Final = 3
 """A remembered topic takes about as much memory as this many positions. The budget is charged for each topic but the
 first, which the limit on connections bounds."""
 
+_IS_INCREMENTAL: Final = False
+"""A fetch without a session gets all its partitions in each response."""
+
 _READ: Final = int(Operation.READ)
 _TOPIC: Final = int(ResourceType.TOPIC)
 _data: Final = maker(PartitionData)
@@ -353,7 +356,7 @@ class ChangedFetchCall(FetchCall):
     __slots__ = ("_owner",)
 
     def __init__(self, owner: SessionlessFetch) -> None:
-        super().__init__(owner.broker, owner.call, owner.positions.session, False, owner.view)
+        super().__init__(owner.broker, owner.call, owner.positions.session, _IS_INCREMENTAL, owner.view)
         self._owner = owner
 
     def collect(self, out: Out) -> list[tuple[Key, CachedPartition, PartitionData]]:

@@ -138,7 +138,8 @@ class ClientView:
 FOLLOWERS_SINCE: Final = 11
 """The first version of Fetch in which clients can read from followers."""
 
-LEADER_ONLY_VIEW, ANY_REPLICA_VIEW = ClientView(False), ClientView(True)
+LEADER_ONLY_VIEW = ClientView(at_followers=False)
+ANY_REPLICA_VIEW = ClientView(at_followers=True)
 
 
 def view_of(broker: Broker, call: Call) -> ClientView:
@@ -146,4 +147,6 @@ def view_of(broker: Broker, call: Call) -> ClientView:
     rack = call.body.rack_id
     if call.version < FOLLOWERS_SINCE:
         return LEADER_ONLY_VIEW
-    return ClientView(True, rack) if rack and broker.config.replica_selector_class == RACK_AWARE else ANY_REPLICA_VIEW
+    if rack and broker.config.replica_selector_class == RACK_AWARE:
+        return ClientView(at_followers=True, rack=rack)
+    return ANY_REPLICA_VIEW

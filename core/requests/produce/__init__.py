@@ -1,0 +1,1 @@
+"""The handler of Produce, with its general path and its fast path."""
