@@ -583,7 +583,7 @@ def check_default(name: str, text: str) -> None:
         check_standby_tags(name, text, read(BROKER[name], text))
     elif name in _INHERITED_BY:
         value = read(
-            BROKER[name]._replace(minimum=_INHERITED_BY[name].minimum, maximum=_TOPIC_SETTING_BY_DEFAULT[name].maximum),
+            BROKER[name]._replace(minimum=_INHERITED_BY[name].minimum, maximum=_INHERITED_BY[name].maximum),
             text,
         )
         if name == _GZIP_LEVEL:
