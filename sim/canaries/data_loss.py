@@ -52,7 +52,7 @@ DATA_LOSS_CANARIES: Final = (
            "tiering tiering-misconfigured",
            Edit(CORE + "log.partition.retention", "gate.removable_until(log, expired, now)", "expired")),
     _drawn("DL4", "a restore stops at a missing object", "RestoreComplete", 1, "tiering tiering-restore",
-           Edit(CORE + "offline.restore.remote_log", "data = gone.data", "raise")),
+           Edit(CORE + "offline.restore.remote_log", "data = unusable.data", "raise")),
     _drawn("DL5", "a repair drops the intact batches after the damage", "AckedSurvives", 1, "operator",
            Edit(CORE + "offline.salvage", "= _after_damage(source, at, offset, gaps)", "= ()")),
     scripted("DL6", "a named topic with two underscores is not copied", "MirrorFollowsTopics",
