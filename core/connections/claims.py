@@ -3,8 +3,10 @@
 Anyone can make a claim. So it gives no right, and permits only short requests that move no records.
 """
 
+from __future__ import annotations
+
 from enum import Enum
-from typing import Final
+from typing import Any, Final
 
 from odradek.core.connections.session import Call
 from odradek.core.types import CLI_SOFTWARE, NODE_SOFTWARE
@@ -33,14 +35,14 @@ class Claim(Enum):
     OPERATOR = "the command line of an operator"
 
 
-def claim_in(call: Call) -> Claim:
+def claim_in(call: Call[Any]) -> Claim:
     """Return the claim that a request makes."""
     if call.api_key != ApiKey.API_VERSIONS:
         return Claim.NONE
     return {NODE_SOFTWARE: Claim.NODE, CLI_SOFTWARE: Claim.OPERATOR}.get(call.body.client_software_name, Claim.NONE)
 
 
-def permits(claim: Claim, call: Call) -> bool:
+def permits(claim: Claim, call: Call[Any]) -> bool:
     """Whether a reserved connection with this claim may send this request, which is no traffic between nodes."""
     if claim is Claim.OPERATOR:
         lists_only_brokers = call.api_key == ApiKey.METADATA and call.version > 0 and call.body.topics in ((), [])

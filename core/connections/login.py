@@ -24,7 +24,7 @@ from odradek.core.security.sasl.bearer import KeysNotLoaded
 from odradek.core.security.sasl.exchange import AuthenticatedIdentity, LoginFailed, Verifier
 from odradek.core.types import MS, Instant, Now
 from odradek.core.wire.frames import API_VERSIONS
-from odradek.core.wire.sasl import SaslAuthenticateResponse, SaslHandshakeResponse
+from odradek.core.wire.sasl import SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse
 
 if TYPE_CHECKING:
     from odradek.core.connections.authenticator import Authenticator, SaslListener
@@ -112,7 +112,7 @@ class Login:
             return True
         return False
 
-    def serve(self, call: Call, now: Now, out: Out) -> bool:
+    def serve(self, call: Call[Any], now: Now, out: Out) -> bool:
         """Serve a SaslHandshake or SaslAuthenticate request; False if it is not expected in this stage."""
         may_renew = self.stage is LoginStage.LOGGED_IN and self._renew_from is not None and now.mono >= self._renew_from
         if call.api_key == AUTHENTICATE and self.stage is LoginStage.EXCHANGING:
@@ -123,7 +123,7 @@ class Login:
             return False
         return True
 
-    def _handshake(self, call: Call, now: Now, out: Out) -> None:
+    def _handshake(self, call: Call[SaslHandshakeRequest], now: Now, out: Out) -> None:
         mechanism = call.body.mechanism
         response = SaslHandshakeResponse(mechanisms=(self._mechanism,) if self._logins else self._listener.mechanisms)
         if mechanism not in response.mechanisms:

@@ -9,9 +9,11 @@ close the connection (`Session.close`).  Kafka does the same, because it reads n
 previous one.  A producer that gets no response sends the batch again, and it may then be stored twice.
 """
 
+from __future__ import annotations
+
 from collections import deque
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, Protocol
 
 from odradek.core.base.client_notes import ClientIdentity
 from odradek.core.base.machine import Out
@@ -21,6 +23,7 @@ from odradek.core.connections.throttling import QuotaState
 from odradek.core.effects import Chunks, Close, Pause, Resume, Send
 from odradek.core.types import ConnId, Instant, Now, made
 from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.schema import Body
 
 if TYPE_CHECKING:
     from odradek.core.connections.login import Login
@@ -37,8 +40,12 @@ Handlers = Mapping[tuple[int, int], ServedApi]
 ANONYMOUS: Final = "User:ANONYMOUS"
 
 
-class Call:
-    """One request that is being served."""
+class Call(Generic[Body]):
+    """One request that is being served.
+
+    A handler names the class of its request, as in `Call[OffsetCommitRequest]`.  A plain `Call` may have any request,
+    so its user can read no field of `body`.
+    """
 
     __slots__ = (
         "api_key",
@@ -57,12 +64,12 @@ class Call:
 
     def __init__(
         self,
-        session: "Session",
+        session: Session,
         api_key: int,
         version: int,
         correlation_id: int,
         client_id: str | None,
-        body: Any,
+        body: Body,
         size: int,
         received: Instant,
     ) -> None:
@@ -72,6 +79,8 @@ class Call:
         self.correlation_id = correlation_id
         self.client_id = client_id
         self.body = body
+        """The decoded request. `Session.finish` sets it to None to free its memory, although the type does not say so:
+        whoever may run after the response must not read it."""
         self.size = size
         """The bytes of the frame and of its decoded objects."""
         self.pool = session.backlog.small
@@ -81,7 +90,7 @@ class Call:
         """Whether `requests/node_traffic.py` has classified this request as traffic between nodes."""
         self.response: Chunks | None = None
         """The encoded response; None until it is ready."""
-        self.response_hooks: tuple[Callable[[Call, Any, Out], None], ...] = ()
+        self.response_hooks: tuple[Callable[[Call[Any], Any, Out], None], ...] = ()
         """Functions that change the handler's response before it is sent, in order."""
 
     @property

@@ -17,6 +17,7 @@ from odradek.core.wire.keys import ApiKey
 
 if TYPE_CHECKING:
     from odradek.core.connections.session import Call
+    from odradek.core.wire.produce import ProduceRequest
 
 
 class QuotaDelay(NamedTuple):
@@ -35,7 +36,7 @@ class ThrottleNotes(NamedTuple):
     notes: ClientNotes
     topics_by_id: Mapping[TopicId, Topic]
 
-    def note_request(self, call: Call, delay: QuotaDelay) -> None:
+    def note_request(self, call: Call[Any], delay: QuotaDelay) -> None:
         """Note the delay of any request but a fetch."""
         self._note(call, delay, self._written(call) if call.api_key == ApiKey.PRODUCE else iter(()))
 
@@ -43,7 +44,7 @@ class ThrottleNotes(NamedTuple):
         """Note the delay of a Fetch or a ShareFetch. In a session, only its response names the topics."""
         self._note(call, delay, self._read(response))
 
-    def _written(self, call: Call) -> Iterator[tuple[str, int]]:
+    def _written(self, call: Call[ProduceRequest]) -> Iterator[tuple[str, int]]:
         for data in call.body.topic_data:
             partition = data.partition_data[0].index if data.partition_data else NO_PARTITION
             yield data.name or self._name_of(data.topic_id), partition

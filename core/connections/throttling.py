@@ -27,6 +27,7 @@ from odradek.core.wire.keys import ApiKey
 
 if TYPE_CHECKING:
     from odradek.core.connections.session import Call, Session
+    from odradek.core.wire.fetch import FetchRequest
 
 SECOND: Final = 1000 * MS
 DEBT_NS_MAX: Final = 60 * SECOND
@@ -160,7 +161,7 @@ class Throttler:
         self.delayed_ms = 0
         """The sum of all delays that quotas have imposed on this node's clients, in milliseconds."""
 
-    def charge(self, call: Call, declared: Quota, size: int, out: Out) -> None:
+    def charge(self, call: Call[Any], declared: Quota, size: int, out: Out) -> None:
         """Charge a request of `size` bytes, which arrived on a listener for clients, as its API declares. Traffic
         between nodes is never charged."""
         session, now = call.session, call.received
@@ -186,7 +187,7 @@ class Throttler:
             until = min(time.paid_until, now + self._config.quota_window_size_seconds * SECOND)
             self.delay(call, quota.REQUEST_PERCENTAGE, until, out)
 
-    def requested_max_bytes(self, call: Call) -> int:
+    def requested_max_bytes(self, call: Call[FetchRequest]) -> int:
         """Return the `max_bytes` with which the last fetch of a connection has arrived."""
         quota_state = call.session.quota_state
         if quota_state is not None and self._charge_fetched in call.response_hooks:

@@ -492,7 +492,8 @@ class Broker:
         return self._readers.pop(ticket, None)
 
 
-Handler = Callable[[Broker, Call, Now, Out], None]
+Handler = Callable[[Broker, Call[Any], Now, Out], None]
+"""A function that serves calls. The key of an API chooses it, so only the handler itself knows its request's class."""
 """A request handler from `requests`. It responds to a call at once, or parks it and responds later."""
 
 

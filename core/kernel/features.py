@@ -8,10 +8,12 @@ start.  A hook therefore looks first whether the event concerns its feature, and
 Invariant: hooks are called in the order of `features/installed.py`, and a node has at most one state of each feature.
 """
 
+from __future__ import annotations
+
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from random import Random
-from typing import Any, Generic, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.totals import Total
@@ -29,6 +31,9 @@ from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.topic import Topic
 from odradek.core.types import ConnId, Now, Offset, TopicId, TopicPartition, WallMs
+
+if TYPE_CHECKING:
+    from odradek.core.wire.produce import ProduceRequest
 
 State = TypeVar("State")
 
@@ -84,7 +89,7 @@ class SchemaCheck(Protocol):
 class SchemaChecks(Protocol):
     """What the kernel needs for topics whose records must have registered schema ids."""
 
-    def begin(self, call: Call) -> SchemaCheck:
+    def begin(self, call: Call[ProduceRequest]) -> SchemaCheck:
         """Create the check for one Produce request."""
 
     def lookup_completed(self, event: SchemaLookedUp, now: Now, out: Out) -> None:

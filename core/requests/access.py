@@ -6,22 +6,28 @@ Any broker describes ACLs and quotas from its own metadata.  The active controll
 Invariant: the response to a change is sent when every live broker enforces the change, or after a second.
 """
 
+from __future__ import annotations
+
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final
+from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.controller.access import acls, quotas
-from odradek.core.controller.state.view import Decision, View
+from odradek.core.controller.state.view import Decision, Reply, View
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.requests.decisions import SPREAD_MS, respond
 from odradek.core.requests.splicing import ListedResponse, reply_listed
 from odradek.core.security.acl import ENTRY, FILTER, AclFilter, as_fields, of_fields
 from odradek.core.types import Now
-from odradek.core.wire.acls import AclDescription, DescribeAclsResource, DescribeAclsResponse
+from odradek.core.wire.acls import AclDescription, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse
 from odradek.core.wire.refusal import refusal
+from odradek.core.wire.schema import Body
+
+if TYPE_CHECKING:
+    from odradek.core.wire.quotas import DescribeClientQuotasRequest
 
 ACL_WORK: Final = 5
 """The cost of listing one ACL, in the units of `base/work.py`."""
@@ -39,19 +45,21 @@ def _with_authorizer(handler: Handler, broker: Broker, call: Call, now: Now, out
         broker.reply(call, refusal(call.body, call.version, ErrorCode.SECURITY_DISABLED, DISABLED), out)
 
 
-def _decide(rule: Callable[[View, Any], Decision[Any]], broker: Broker, call: Call, now: Now, out: Out) -> None:
+def _decide(
+    rule: Callable[[View, Body], Decision[Reply]], broker: Broker, call: Call[Body], now: Now, out: Out
+) -> None:
     respond(broker, call, lambda controller: controller.decide(rule, call.body), now, out, SPREAD_MS)
 
 
-def _describe(read: Callable[[Broker, Any], Any], broker: Broker, call: Call, now: Now, out: Out) -> None:
+def _quotas(broker: Broker, call: Call[DescribeClientQuotasRequest], now: Now, out: Out) -> None:
     try:
-        response = read(broker, call.body)
+        response = quotas.describe(broker.access.quotas, call.body)
     except Refused as refused:
         response = refusal(call.body, call.version, refused.code, refused.message)
     broker.reply(call, response, out)
 
 
-def _acls(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def _acls(broker: Broker, call: Call[DescribeAclsRequest], now: Now, out: Out) -> None:
     """Serve a DescribeAcls request. A long response is built in portions, with other requests served in between, so
     each resource pattern is listed with the ACLs that it has when the listing reaches it."""
     acl_filter = AclFilter(*of_fields(call.body, FILTER))
@@ -83,5 +91,5 @@ def _resource(
 describe_acls: Final[Handler] = partial(_with_authorizer, _acls)
 create_acls: Final[Handler] = partial(_with_authorizer, partial(_decide, acls.create))
 delete_acls: Final[Handler] = partial(_with_authorizer, partial(_decide, acls.delete))
-describe_quotas: Final[Handler] = partial(_describe, lambda broker, body: quotas.describe(broker.access.quotas, body))
+describe_quotas: Final[Handler] = _quotas
 alter_quotas: Final[Handler] = partial(_decide, quotas.alter)

@@ -7,6 +7,8 @@ Invariant: each accepted registration or heartbeat restarts the session timeout 
 controller's own process has no session timeout.
 """
 
+from __future__ import annotations
+
 from odradek.core.base.machine import Out
 from odradek.core.cluster.controllers import INTERNAL_CONN
 from odradek.core.connections.session import Call
@@ -34,10 +36,10 @@ from odradek.core.wire.brokers import (
 from odradek.core.wire.producers import AllocateProducerIdsRequest, AllocateProducerIdsResponse
 
 
-def register(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def register(broker: Broker, call: Call[BrokerRegistrationRequest], now: Now, out: Out) -> None:
     """Handle a BrokerRegistration request (key 62).  The broker in the controller's own process shares its
     metadata, so that broker is always caught up."""
-    body: BrokerRegistrationRequest = call.body
+    body = call.body
     metadata = broker.metadata
     is_local = call.session.conn == INTERNAL_CONN
 
@@ -88,19 +90,19 @@ def _first_users(
     return ()
 
 
-def register_controller(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def register_controller(broker: Broker, call: Call[ControllerRegistrationRequest], now: Now, out: Out) -> None:
     """Handle a ControllerRegistration request (key 70)."""
-    body: ControllerRegistrationRequest = call.body
+    body = call.body
     respond(broker, call, lambda controller: controller.register_controller(body), now, out)
 
 
-def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def heartbeat(broker: Broker, call: Call[BrokerHeartbeatRequest], now: Now, out: Out) -> None:
     """Handle a BrokerHeartbeat request (key 63).
 
     A broker may be unfenced before it has read from the metadata log that it was fenced.  Until it has, the response
     reports it as not caught up, because it still acts as the leader of partitions that other brokers now lead.
     """
-    body: BrokerHeartbeatRequest = call.body
+    body = call.body
     metadata = broker.metadata
     node = NodeId(body.broker_id)
     reported: list[TopicPartition] = []
@@ -125,9 +127,9 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
         controller_tasks.log_comparison.on_heartbeat(body, reported, now, out)
 
 
-def unregister(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def unregister(broker: Broker, call: Call[UnregisterBrokerRequest], now: Now, out: Out) -> None:
     """Handle an UnregisterBroker request (key 64)."""
-    body: UnregisterBrokerRequest = call.body
+    body = call.body
 
     def decide(controller: Controller) -> Decision[UnregisterBrokerResponse]:
         controller_tasks, node = broker.metadata.controller_tasks, NodeId(body.broker_id)
@@ -139,9 +141,9 @@ def unregister(broker: Broker, call: Call, now: Now, out: Out) -> None:
     respond(broker, call, decide, now, out, SPREAD_MS)
 
 
-def unregister_controller(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def unregister_controller(broker: Broker, call: Call[UnregisterControllerRequest], now: Now, out: Out) -> None:
     """Handle an UnregisterController request (key 94)."""
-    body: UnregisterControllerRequest = call.body
+    body = call.body
 
     def decide(controller: Controller) -> Decision[UnregisterControllerResponse]:
         raft, node = broker.metadata.raft, NodeId(body.controller_id)
@@ -153,9 +155,9 @@ def unregister_controller(broker: Broker, call: Call, now: Now, out: Out) -> Non
     respond(broker, call, decide, now, out, SPREAD_MS)
 
 
-def allocate_producer_ids(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def allocate_producer_ids(broker: Broker, call: Call[AllocateProducerIdsRequest], now: Now, out: Out) -> None:
     """Handle an AllocateProducerIds request (key 67)."""
-    body: AllocateProducerIdsRequest = call.body
+    body = call.body
 
     def decide(controller: Controller) -> Decision[AllocateProducerIdsResponse]:
         records, block = controller.allocate_producer_ids(NodeId(body.broker_id), body.broker_epoch)

@@ -6,6 +6,8 @@ of certificates belong to the node that receives the request (`loggers.py`, `sto
 Invariant: a change is reported as successful only after it is committed and in force.
 """
 
+from __future__ import annotations
+
 from collections.abc import Sequence
 
 from odradek.core.base.machine import Out
@@ -52,9 +54,9 @@ def _is_for_node_state(request: DescribeConfigsRequest) -> bool:
     return resource.resource_type == BROKER_RESOURCE and tuple(resource.configuration_keys or ()) == (NODE_STATE,)
 
 
-def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def describe(broker: Broker, call: Call[DescribeConfigsRequest], now: Now, out: Out) -> None:
     """Handle a DescribeConfigs request (key 32)."""
-    body: DescribeConfigsRequest = call.body
+    body = call.body
     if _is_for_node_state(body):
         from odradek.core.requests import node_state  # noqa: PLC0415 - start-up time
 
@@ -75,13 +77,12 @@ def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
     broker.reply(call, DescribeConfigsResponse(results=results), out)
 
 
-def list_resources(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def list_resources(broker: Broker, call: Call[ListConfigResourcesRequest], now: Now, out: Out) -> None:
     """Handle a ListConfigResources request (key 74, KIP-1142): all resources of these types, with settings or without.
 
     Version 0 asks for client metrics only.  Of groups and client metrics, only those with settings are listed.
     """
-    body: ListConfigResourcesRequest = call.body
-    resource_types = (CLIENT_METRICS,) if call.version == 0 else body.resource_types or LISTED
+    resource_types = (CLIENT_METRICS,) if call.version == 0 else call.body.resource_types or LISTED
     if not set(resource_types) <= set(LISTED):
         broker.reply(call, ListConfigResourcesResponse(error_code=ErrorCode.UNSUPPORTED_VERSION), out)
         return
@@ -97,9 +98,9 @@ def list_resources(broker: Broker, call: Call, now: Now, out: Out) -> None:
     broker.reply(call, ListConfigResourcesResponse(config_resources=resources), out)
 
 
-def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def alter(broker: Broker, call: Call[AlterConfigsRequest], now: Now, out: Out) -> None:
     """Handle an AlterConfigs request (key 33)."""
-    body: AlterConfigsRequest = call.body
+    body = call.body
     placeholder = _placeholder_results(body.resources)
 
     def decide(controller: Controller) -> Decision[tuple[AlterConfigsResult, ...]]:
@@ -128,7 +129,11 @@ def _mirror_refusals(
 
 
 def _altered(
-    broker: Broker, call: Call, results: tuple[AlterConfigsResult, ...], code: ErrorCode | None, out: Out
+    broker: Broker,
+    call: Call[AlterConfigsRequest],
+    results: tuple[AlterConfigsResult, ...],
+    code: ErrorCode | None,
+    out: Out,
 ) -> None:
     responses = tuple(
         AlterConfigsResponseAlterConfigsResourceResponse(**_client_result(result, code)._asdict()) for result in results
@@ -138,7 +143,9 @@ def _altered(
     broker.reply(call, AlterConfigsResponse(responses=responses), out)
 
 
-def _log_kept_settings(broker: Broker, call: Call, results: Sequence[AlterConfigsResult], out: Out) -> None:
+def _log_kept_settings(
+    broker: Broker, call: Call[AlterConfigsRequest], results: Sequence[AlterConfigsResult], out: Out
+) -> None:
     """Log the settings that a successful AlterConfigs has kept, because its client may wait for them to disappear."""
     replaced = {(result.resource_type, result.resource_name) for result in results if not result.error_code}
     for resource in call.body.resources:
@@ -154,9 +161,9 @@ def _log_kept_settings(broker: Broker, call: Call, results: Sequence[AlterConfig
             )
 
 
-def incremental_alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def incremental_alter(broker: Broker, call: Call[IncrementalAlterConfigsRequest], now: Now, out: Out) -> None:
     """Handle an IncrementalAlterConfigs request (key 44)."""
-    body: IncrementalAlterConfigsRequest = call.body
+    body = call.body
     if is_reload(body):
         StoreReload(broker, call).begin(now, out)
         return
@@ -190,7 +197,11 @@ def only_loggers(body: IncrementalAlterConfigsRequest) -> bool:
 
 
 def _changed(
-    broker: Broker, call: Call, results: tuple[AlterConfigsResult, ...], code: ErrorCode | None, out: Out
+    broker: Broker,
+    call: Call[IncrementalAlterConfigsRequest],
+    results: tuple[AlterConfigsResult, ...],
+    code: ErrorCode | None,
+    out: Out,
 ) -> None:
     _send_changes(broker, call, [_client_result(result, code) for result in results], out)
 

@@ -7,8 +7,10 @@ but at most `SPREAD_MS` if the request has no timeout of its own.
 Invariant: a success is reported only after its records are committed and published.
 """
 
+from __future__ import annotations
+
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Any, Final, Generic
 
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import REFUSED_BY_CONTROLLER
@@ -20,11 +22,12 @@ from odradek.core.kernel.broker import Broker
 from odradek.core.types import Now
 from odradek.core.wire.refusal import LISTS, refusal
 from odradek.core.wire.registry import APIS
+from odradek.core.wire.schema import Body
 
 SPREAD_MS: Final = 1_000
 """The default for how long a response waits for its committed decision to reach all live brokers."""
 
-Responder = Callable[[Broker, Call, Any, ErrorCode | None, Out], None]
+Responder = Callable[[Broker, Call[Body], Any, ErrorCode | None, Out], None]
 """A module-level function that sends the response to a call, built from the decision's reply or from the error code
 that replaces it."""
 
@@ -38,13 +41,15 @@ def controller_of(broker: Broker) -> Controller:
     return controller
 
 
-class DecisionCall:
+class DecisionCall(Generic[Body]):
     """This is a request that waits until its decision is committed, and then until every live broker has the
     decision."""
 
     __slots__ = ("broker", "call", "reply", "responder", "spread_ms")
 
-    def __init__(self, broker: Broker, call: Call, responder: Responder, reply: Any, spread_ms: int = 0) -> None:
+    def __init__(
+        self, broker: Broker, call: Call[Body], responder: Responder[Body], reply: Any, spread_ms: int = 0
+    ) -> None:
         self.broker = broker
         self.call = call
         self.responder = responder
@@ -74,10 +79,10 @@ Decide = Callable[[Controller], Decision[Any]]
 
 def decide_and_respond(
     broker: Broker,
-    call: Call,
+    call: Call[Body],
     decide: Decide,
     placeholder: Any,
-    responder: Responder,
+    responder: Responder[Body],
     now: Now,
     out: Out,
     spread_ms: int | None = None,

@@ -7,6 +7,8 @@ then, up to `COMMIT_WAIT_MS`.
 Invariant: after a success no client can read the deleted records, except on a broker that was fenced meanwhile.
 """
 
+from __future__ import annotations
+
 from functools import partial
 from typing import NamedTuple
 
@@ -45,7 +47,7 @@ class DeleteRecordsCall:
 
     __slots__ = ("awaited", "began", "broker", "call", "count", "response")
 
-    def __init__(self, broker: Broker, call: Call, began: Instant) -> None:
+    def __init__(self, broker: Broker, call: Call[DeleteRecordsRequest], began: Instant) -> None:
         self.broker = broker
         self.began = began
         """The time at which the request was first served. Its timeouts count from then."""
@@ -155,10 +157,10 @@ class DeleteRecordsCall:
         self.broker.reply(self.call, self.response, out)
 
 
-def delete_records(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def delete_records(broker: Broker, call: Call[DeleteRecordsRequest], now: Now, out: Out) -> None:
     """Handle a DeleteRecords request (key 21).  If it reaches beyond the last stable offset, it is served when the
     records and markers that are on their way are committed."""
-    body: DeleteRecordsRequest = call.body
+    body = call.body
     ends: dict[Leader, Offset] = {}
     wait_ms = MARKER_WAIT_MS
     for topic in body.topics:
@@ -176,8 +178,8 @@ def delete_records(broker: Broker, call: Call, now: Now, out: Out) -> None:
     when_committed(broker, call, ends, body.timeout_ms, then, now, out)
 
 
-def _delete(began: Instant, broker: Broker, call: Call, now: Now, out: Out) -> None:
-    body: DeleteRecordsRequest = call.body
+def _delete(began: Instant, broker: Broker, call: Call[DeleteRecordsRequest], now: Now, out: Out) -> None:
+    body = call.body
     deleting = DeleteRecordsCall(broker, call, began)
     deleting.response.topics = tuple(
         [

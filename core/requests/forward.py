@@ -7,6 +7,8 @@ Invariant: a client gets the bytes that the controller would have sent to it, in
 no active controller, its call waits at most `FORWARD_MS`.
 """
 
+from __future__ import annotations
+
 from functools import partial
 from typing import Any, Final
 
@@ -225,7 +227,9 @@ class EnvelopeSession(Session):
 
     __slots__ = ("broker", "envelope")
 
-    def __init__(self, broker: Broker, envelope: Call, host: str, principal: DefaultPrincipalData) -> None:
+    def __init__(
+        self, broker: Broker, envelope: Call[EnvelopeRequest], host: str, principal: DefaultPrincipalData
+    ) -> None:
         outer = envelope.session
         super().__init__(outer.conn, (host, 0), outer.local, in_flight_max=1, backlog=broker.backlog)
         self.listener = outer.listener
@@ -246,7 +250,7 @@ class EnvelopeSession(Session):
         self.broker.reply(self.envelope, response, out)
 
 
-def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def serve(broker: Broker, call: Call[EnvelopeRequest], now: Now, out: Out) -> None:
     """Handle an Envelope request (key 58): serve the request in it as if its client had connected to this node."""
     try:
         handler, carried = _unwrap(broker, call, now)
@@ -257,10 +261,10 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
     handler(broker, carried, now, out)
 
 
-def _unwrap(broker: Broker, call: Call, now: Now) -> tuple[Handler, Call]:
+def _unwrap(broker: Broker, call: Call[EnvelopeRequest], now: Now) -> tuple[Handler, Call]:
     """Return the handler and the call for the request in an envelope. Raises `Refused` where Kafka rejects it, with the
     same codes."""
-    body: EnvelopeRequest = call.body
+    body = call.body
     try:
         principal, _ = decode_versioned(DefaultPrincipalData, body.request_principal or b"", broker.limits)
     except WireError as error:

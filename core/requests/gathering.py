@@ -1,23 +1,26 @@
 """This module collects the responses of several shards of a coordinator into one response to the client."""
 
+from __future__ import annotations
+
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Generic
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.kernel.broker import Broker
+from odradek.core.wire.schema import Body
 
-Combine = Callable[[Call, list[Any]], Any]
+Combine = Callable[[Call[Body], list[Any]], object]
 """A module-level function that builds the response to a call from the shards' responses, which are in request order."""
 
 
-class GatheredCall:
+class GatheredCall(Generic[Body]):
     """This is a request that collects several responses of shards, and combines them into one response to the
     client."""
 
     __slots__ = ("broker", "call", "combine", "missing", "parts")
 
-    def __init__(self, broker: Broker, call: Call, count: int, combine: Combine) -> None:
+    def __init__(self, broker: Broker, call: Call[Body], count: int, combine: Combine[Body]) -> None:
         self.broker = broker
         self.call = call
         self.combine = combine
@@ -25,12 +28,12 @@ class GatheredCall:
         self.missing = count
         """The number of `parts` that have not arrived yet."""
 
-    def part(self, index: int) -> "GatheredPart":
+    def part(self, index: int) -> GatheredPart:
         """Return the ticket (the receiver of a shard's response) whose response fills position `index` among the
         collected responses."""
         return GatheredPart(self, index)
 
-    def put(self, index: int, body: Any, out: Out) -> None:
+    def put(self, index: int, body: object, out: Out) -> None:
         """Store one shard's response at position `index`. If no other is missing, send the combined response to the
         client."""
         assert self.parts[index] is None, "a shard answers a ticket once"
@@ -53,6 +56,6 @@ class GatheredPart:
         self.gathering = gathering
         self.index = index
 
-    def on_shard_response(self, body: Any, out: Out) -> None:
+    def on_shard_response(self, body: object, out: Out) -> None:
         """Pass the shard's response to the `GatheredCall`."""
         self.gathering.put(self.index, body, out)

@@ -10,9 +10,11 @@ Invariant: a handler gets no entry that its client may not use, and a response n
 see.
 """
 
+from __future__ import annotations
+
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import NO_RESPONSE, Call
@@ -25,9 +27,13 @@ from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
 from odradek.core.security.rights import IfDenied, Need
 from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_TOPIC_ID, Now
 from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.produce import ProduceRequest
 from odradek.core.wire.refusal import ListPair, add_refused, entries, lists_of, refusal
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.schema import shape
+
+if TYPE_CHECKING:
+    from odradek.core.wire.commits import OffsetFetchRequest
 
 PRODUCE: Final = int(ApiKey.PRODUCE)
 CLUSTER: Final = ResourceType.CLUSTER
@@ -41,7 +47,7 @@ def guarded(api: Api, version: int, handler: Handler) -> Handler:
     return _producing(needs, handler) if api.key == PRODUCE else partial(_serve, needs, handler)
 
 
-def _serve(needs: tuple[Need, ...], handler: Handler, broker: Broker, call: Call, now: Now, out: Out) -> None:
+def _serve(needs: tuple[Need, ...], handler: Handler, broker: Broker, call: Call[Any], now: Now, out: Out) -> None:
     """Check the rights, and run the handler with what is allowed. A produce with acks=0 has no response, so a denial
     closes its connection, as any other error does."""
     has_no_response = call.api_key == PRODUCE and call.body.acks == 0
@@ -65,7 +71,7 @@ def _producing(needs: tuple[Need, ...], handler: Handler) -> Handler:
     _, written = needs
     operation, resource = int(written.operation), int(written.resource)
 
-    def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    def serve(broker: Broker, call: Call[ProduceRequest], now: Now, out: Out) -> None:
         body = call.body
         if body.transactional_id is None:
             for data in body.topic_data:
@@ -225,7 +231,7 @@ def _hide_settings(need: Need, broker: Broker, call: Call, response: Any, out: O
             topic.num_partitions, topic.replication_factor, topic.configs = -1, -1, ()
 
 
-def _hide_offsets(need: Need, broker: Broker, call: Call, response: Any, out: Out) -> None:
+def _hide_offsets(need: Need, broker: Broker, call: Call[OffsetFetchRequest], response: Any, out: Out) -> None:
     """Hide the offsets of topics that the client may not see: a topic that the request named gets an error, and any
     other is left out. Before version 8 the request and the response have the fields of their only group (KIP-163,
     KIP-709)."""

@@ -5,6 +5,8 @@ The sizes of partitions come from their logs, and the size of the disk is what t
 Invariant: no replica moves to another directory, because there is only one.
 """
 
+from __future__ import annotations
+
 from functools import partial
 from typing import Final
 
@@ -30,9 +32,9 @@ ENTRY_WORK: Final = 3
 """The cost of listing one topic or partition, in the units of `base/work.py`."""
 
 
-def describe_log_dirs(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def describe_log_dirs(broker: Broker, call: Call[DescribeLogDirsRequest], now: Now, out: Out) -> None:
     """Handle a DescribeLogDirs request (key 35, KIP-113, KIP-827)."""
-    body: DescribeLogDirsRequest = call.body
+    body = call.body
     named: dict[str, list[int]] = {}
     for requested in body.topics or ():
         named.setdefault(requested.topic, []).extend(requested.partitions)
@@ -71,9 +73,9 @@ def _response(broker: Broker, topics: tuple[DescribeLogDirsTopic, ...]) -> Descr
     return DescribeLogDirsResponse(results=(result,))
 
 
-def alter_replica_log_dirs(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def alter_replica_log_dirs(broker: Broker, call: Call[AlterReplicaLogDirsRequest], now: Now, out: Out) -> None:
     """Handle an AlterReplicaLogDirs request (key 34, KIP-113): every replica is already in the only directory."""
-    body: AlterReplicaLogDirsRequest = call.body
+    body = call.body
     results: dict[str, dict[int, ErrorCode]] = {}
     for directory in body.dirs:
         is_ours = directory.path.rstrip("/") == broker.config.log_dirs[0].rstrip("/")

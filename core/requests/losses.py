@@ -1,6 +1,8 @@
 """This module handles DismissLosses, with which an operator clears the reports of records lost in unclean elections.
 Each broker dismisses only the reports that it has recorded itself."""
 
+from __future__ import annotations
+
 from typing import NamedTuple
 
 from odradek.core.base.machine import Out
@@ -24,9 +26,9 @@ class Dismissal(NamedTuple):
             self.broker.reply(self.call, DismissLossesResponse(error_code=code), out)
 
 
-def dismiss(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def dismiss(broker: Broker, call: Call[DismissLossesRequest], now: Now, out: Out) -> None:
     """Handle a DismissLosses request (key 20030). The response waits until the change is durable."""
-    body: DismissLossesRequest = call.body
+    body = call.body
     if broker.trash is None:
         broker.reply(call, DismissLossesResponse(), out)
         return

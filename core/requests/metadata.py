@@ -7,6 +7,8 @@ Each client gets the broker addresses that it can reach.  Metadata and FindCoord
 Invariant: a partition is shown only when it can be written and read at once.
 """
 
+from __future__ import annotations
+
 import re
 from collections.abc import Callable, Iterable
 from functools import partial
@@ -30,7 +32,7 @@ from odradek.core.requests.topics import create_missing, is_creatable_by, report
 from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
 from odradek.core.security.quota import MUTATION_RATE
 from odradek.core.types import MS, NO_TOPIC_ID, Now
-from odradek.core.wire.cluster import DescribeClusterBroker, DescribeClusterResponse
+from odradek.core.wire.cluster import DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse
 from odradek.core.wire.membership import Coordinator, FindCoordinatorRequest, FindCoordinatorResponse
 from odradek.core.wire.metadata import (
     DescribeTopicPartitionsRequest,
@@ -84,9 +86,9 @@ _shown_partition = maker(MetadataResponsePartition)
 _located = maker(Coordinator)
 
 
-def metadata(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def metadata(broker: Broker, call: Call[MetadataRequest], now: Now, out: Out) -> None:
     """Handle a Metadata request (key 3). If it creates topics, the response waits until they can be used."""
-    body: MetadataRequest = call.body
+    body = call.body
     broker.scheduler.begin(now)
     if body.topics is None or (call.version == 0 and not body.topics):
         _respond(broker, call, {}, out)
@@ -119,7 +121,9 @@ def _charge(broker: Broker, call: Call, topics: int, now: Now, out: Out) -> None
         broker.throttler.delay(call, MUTATION_RATE, allowance.paid_until, out)
 
 
-def _created(denied: dict[str, ErrorCode], broker: Broker, call: Call, errors: dict[str, ErrorCode], out: Out) -> None:
+def _created(
+    denied: dict[str, ErrorCode], broker: Broker, call: Call[MetadataRequest], errors: dict[str, ErrorCode], out: Out
+) -> None:
     _respond(broker, call, errors | denied, out)
 
 
@@ -135,7 +139,7 @@ def _on_cluster(broker: Broker, call: Call) -> int:
     return operations if operations >> DESCRIBE & 1 else 0
 
 
-def _respond(broker: Broker, call: Call, errors: dict[str, ErrorCode], out: Out) -> None:
+def _respond(broker: Broker, call: Call[MetadataRequest], errors: dict[str, ErrorCode], out: Out) -> None:
     """Send the Metadata response. A large one is built in portions, with other requests served in between. `errors` has
     the error code of each topic that could not be created automatically."""
     requested_topics = call.body.topics
@@ -159,7 +163,9 @@ def _respond(broker: Broker, call: Call, errors: dict[str, ErrorCode], out: Out)
     reply_listed(broker, call, ListedResponse("topics", items, describe, partial(_response, broker, call)), work, out)
 
 
-def _response(broker: Broker, call: Call, topics: tuple[MetadataResponseTopic, ...]) -> MetadataResponse:
+def _response(
+    broker: Broker, call: Call[MetadataRequest], topics: tuple[MetadataResponseTopic, ...]
+) -> MetadataResponse:
     response = MetadataResponse(
         brokers=tuple(
             MetadataResponseBroker(node_id=node, host=host, port=port, rack=rack)
@@ -180,7 +186,9 @@ def _once(wanted: tuple[MetadataRequestTopic, ...]) -> list[MetadataRequestTopic
     return list({(topic.name, topic.topic_id): topic for topic in wanted}.values())
 
 
-def _any_topic(broker: Broker, call: Call, name: str, out: Out) -> tuple[MetadataResponseTopic | None, int]:
+def _any_topic(
+    broker: Broker, call: Call[MetadataRequest], name: str, out: Out
+) -> tuple[MetadataResponseTopic | None, int]:
     topic = broker.topics.get(name)
     if topic is None or not broker.authorizer.allows(call.session, DESCRIBE, TOPIC, name):
         return None, TOPIC_WORK
@@ -188,14 +196,14 @@ def _any_topic(broker: Broker, call: Call, name: str, out: Out) -> tuple[Metadat
 
 
 def _named_topic(
-    broker: Broker, call: Call, errors: dict[str, ErrorCode], wanted: MetadataRequestTopic, out: Out
+    broker: Broker, call: Call[MetadataRequest], errors: dict[str, ErrorCode], wanted: MetadataRequestTopic, out: Out
 ) -> tuple[MetadataResponseTopic, int]:
     shown = _topic(broker, call, wanted, errors, out)
     return shown, TOPIC_WORK + PARTITION_WORK * len(shown.partitions)
 
 
 def _topic(
-    broker: Broker, call: Call, requested: MetadataRequestTopic, errors: dict[str, ErrorCode], out: Out
+    broker: Broker, call: Call[MetadataRequest], requested: MetadataRequestTopic, errors: dict[str, ErrorCode], out: Out
 ) -> MetadataResponseTopic:
     by_id = requested.topic_id != NO_TOPIC_ID
     topic = broker.topic_of(requested.name or "", requested.topic_id, by_id)
@@ -218,14 +226,14 @@ def _topic(
     return _shown_topic(error_code=code, name=name, topic_id=requested.topic_id, topic_authorized_operations=operations)
 
 
-def _on_topic(broker: Broker, call: Call, name: str) -> int:
+def _on_topic(broker: Broker, call: Call[MetadataRequest], name: str) -> int:
     """Return the bit set of the operations that the client may perform on a topic, if its Metadata request wants it."""
     if not call.body.include_topic_authorized_operations:
         return OPERATIONS_OMITTED
     return broker.authorizer.operations(call.session, TOPIC, name)
 
 
-def _existing_topic(broker: Broker, call: Call, topic: Topic) -> MetadataResponseTopic:
+def _existing_topic(broker: Broker, call: Call[MetadataRequest], topic: Topic) -> MetadataResponseTopic:
     """Describe a topic for a client that has the right to see it."""
     return _shown_topic(
         name=topic.name,
@@ -273,7 +281,7 @@ def _partitions(broker: Broker, call: Call, topic: Topic, indexes: range) -> tup
     return tuple(partitions)
 
 
-def describe_cluster(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def describe_cluster(broker: Broker, call: Call[DescribeClusterRequest], now: Now, out: Out) -> None:
     """Handle a DescribeCluster request (key 60)."""
     body = call.body
     response = DescribeClusterResponse(endpoint_type=ENDPOINT_BROKERS, cluster_id=broker.cluster_id)
@@ -295,9 +303,9 @@ def describe_cluster(broker: Broker, call: Call, now: Now, out: Out) -> None:
     broker.reply(call, response, out)
 
 
-def describe_topic_partitions(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def describe_topic_partitions(broker: Broker, call: Call[DescribeTopicPartitionsRequest], now: Now, out: Out) -> None:
     """Handle a DescribeTopicPartitions request (key 75): topics by name, a page of partitions at a time (KIP-966)."""
-    body: DescribeTopicPartitionsRequest = call.body
+    body = call.body
     names = sorted({topic.name for topic in body.topics}) if body.topics else _visible(broker, call)
     cursor = body.cursor
     if cursor is not None:
@@ -363,10 +371,10 @@ def _described(broker: Broker, call: Call, topic: Topic, indexes: range) -> Desc
     )
 
 
-def find_coordinator(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def find_coordinator(broker: Broker, call: Call[FindCoordinatorRequest], now: Now, out: Out) -> None:
     """Handle a FindCoordinator request (key 10). The first request of each key type creates the coordinator's internal
     topic."""
-    body: FindCoordinatorRequest = call.body
+    body = call.body
     usable = body.key_type != TRANSACTION_KEY or level.reached(broker.metadata.image, level.TRANSACTIONS)
     usable = usable and (body.key_type != SHARE_KEY or _knows_share_keys(broker, call))
     if (
@@ -383,9 +391,9 @@ def _knows_share_keys(broker: Broker, call: Call) -> bool:
     return call.version >= SHARE_KEY_SINCE and bool(broker.metadata.image.features.get(SHARE_VERSION))
 
 
-def _found(broker: Broker, call: Call, errors: dict[str, ErrorCode], out: Out) -> None:
+def _found(broker: Broker, call: Call[FindCoordinatorRequest], errors: dict[str, ErrorCode], out: Out) -> None:
     """Send the FindCoordinator response. `errors` has the coordinator's topic if it could not be created."""
-    body: FindCoordinatorRequest = call.body
+    body = call.body
     keys = body.coordinator_keys if call.version >= 4 else (body.key,)
     coordinators = tuple(_coordinator(broker, call, key, body.key_type) for key in keys)
     if body.key_type in COORDINATOR_TOPICS:
@@ -405,7 +413,11 @@ def _found(broker: Broker, call: Call, errors: dict[str, ErrorCode], out: Out) -
 
 
 def _explain(
-    broker: Broker, call: Call, coordinators: tuple[Coordinator, ...], errors: dict[str, ErrorCode], out: Out
+    broker: Broker,
+    call: Call[FindCoordinatorRequest],
+    coordinators: tuple[Coordinator, ...],
+    errors: dict[str, ErrorCode],
+    out: Out,
 ) -> None:
     """Add the reason to the results if there are no coordinators because their topic needs more replicas than there are
     brokers.

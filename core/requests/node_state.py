@@ -11,6 +11,8 @@ no secret, and stay.
 Invariant: the response needs no other node, so it also comes without a quorum.  Its size is bounded.
 """
 
+from __future__ import annotations
+
 import json
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -38,13 +40,13 @@ from odradek.core.wire.configs import (
     DescribeConfigsResponse,
     DescribeConfigsResult,
 )
-from odradek.core.wire.node_state import DescribeNodeStateResponse
+from odradek.core.wire.node_state import DescribeNodeStateRequest, DescribeNodeStateResponse
 
 QUARANTINED_MAX: Final = 1000
 """The most entries in each list of quarantined, waiting, unreadable or stranded partitions."""
 
 
-def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def describe(broker: Broker, call: Call[DescribeNodeStateRequest], now: Now, out: Out) -> None:
     """Handle a DescribeNodeState request (key 20031)."""
     if call.body.about_clients:
         state = about_clients(broker, call.session, call.body, now)

@@ -14,8 +14,10 @@ Envelope. The requests that a node sends to itself meet no rights and no quotas 
 Invariant: node traffic appends records only to topics for dead letters, and reads records only as a follower.
 """
 
+from __future__ import annotations
+
 from collections.abc import Callable, Mapping
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from odradek.core.cluster.links import NODE_CLIENT_ID, SOFTWARE
 from odradek.core.config.shares import TAKES_DEAD_LETTERS
@@ -26,7 +28,11 @@ from odradek.core.replica.leadership import is_confirmation_request
 from odradek.core.requests.declaration import Api, Listeners
 from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
 from odradek.core.security.rights import is_from_replica
+from odradek.core.wire.fetch import FetchRequest
 from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.produce import ProduceRequest
+from odradek.core.wire.quorum import UpdateRaftVoterRequest
+from odradek.core.wire.schema import Body
 
 _CLUSTER_ACTION: Final = int(Operation.CLUSTER_ACTION)
 _CLUSTER: Final = int(ResourceType.CLUSTER)
@@ -37,10 +43,10 @@ class NodeForm(NamedTuple):
 
     text: str
     """The form in the words of the manual."""
-    matches: Callable[[Broker, Call], bool]
+    matches: Callable[[Broker, Call[Any]], bool]
 
 
-def classify(broker: Broker, call: Call, has_node_form: Callable[[Broker, Call], bool]) -> None:
+def classify(broker: Broker, call: Call[Body], has_node_form: Callable[[Broker, Call[Body]], bool]) -> None:
     """Mark a request that has just arrived if it is node traffic. Its bytes then count apart from those of clients."""
     if has_node_form(broker, call) and has_node_right(broker, call.session):
         call.is_node_traffic = True
@@ -76,11 +82,11 @@ def claims_to_be_node(broker: Broker, call: Call) -> bool:
     return call.session.software[0] == SOFTWARE and _has_node_client_id(broker, call)
 
 
-def _is_replication(broker: Broker, call: Call) -> bool:
+def _is_replication(broker: Broker, call: Call[FetchRequest]) -> bool:
     return is_from_replica(call.body) or is_confirmation_request(call.body)
 
 
-def _is_dead_letters(broker: Broker, call: Call) -> bool:
+def _is_dead_letters(broker: Broker, call: Call[ProduceRequest]) -> bool:
     """The sender may know a new topic before this node does. `guard.py` lets nothing be written to an unknown topic."""
     body = call.body
     if not claims_to_be_node(broker, call) or body.transactional_id is not None or len(body.topic_data) != 1:
@@ -89,7 +95,7 @@ def _is_dead_letters(broker: Broker, call: Call) -> bool:
     return topic is None or takes_dead_letters(broker.metadata.image, topic.name)
 
 
-def _concerns_its_sender(broker: Broker, call: Call) -> bool:
+def _concerns_its_sender(broker: Broker, call: Call[UpdateRaftVoterRequest]) -> bool:
     return call.client_id == f"node-{call.body.voter_id}"
 
 

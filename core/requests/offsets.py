@@ -8,6 +8,8 @@ Invariant: no offset above the high watermark is returned, and no end below one 
 (KIP-207).  With read_committed the end is the last stable offset, for timestamps too (KAFKA-5522).
 """
 
+from __future__ import annotations
+
 from collections import deque
 from typing import Any
 
@@ -88,7 +90,7 @@ class ListOffsetsCall:
         "unexamined",
     )
 
-    def __init__(self, broker: Broker, call: Call) -> None:
+    def __init__(self, broker: Broker, call: Call[ListOffsetsRequest]) -> None:
         self.broker = broker
         self.call = call
         self.response = ListOffsetsResponse()
@@ -246,13 +248,13 @@ class ListOffsetsCall:
         self.broker.scheduler.cancel(self.call.session.conn, self)
 
 
-def list_offsets(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def list_offsets(broker: Broker, call: Call[ListOffsetsRequest], now: Now, out: Out) -> None:
     """Handle a ListOffsets request (key 2).
 
     A request whose result may depend on the latest records waits until those are committed. With read_committed it also
     waits for transaction markers that are on their way.
     """
-    body: ListOffsetsRequest = call.body
+    body = call.body
     leaders = [
         broker.local_leader(topic.name, requested.partition_index)
         for topic in body.topics
@@ -266,8 +268,8 @@ def list_offsets(broker: Broker, call: Call, now: Now, out: Out) -> None:
     when_committed(broker, call, leaders, timeout_ms, then, now, out)
 
 
-def _list(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    body: ListOffsetsRequest = call.body
+def _list(broker: Broker, call: Call[ListOffsetsRequest], now: Now, out: Out) -> None:
+    body = call.body
     task = ListOffsetsCall(broker, call)
     twice = _named_twice(body)
     topics = []
@@ -307,7 +309,7 @@ def _named_twice(body: ListOffsetsRequest) -> set[tuple[str, int]]:
 
 def _resolve_partition(
     broker: Broker,
-    call: Call,
+    call: Call[ListOffsetsRequest],
     name: str,
     requested: ListOffsetsPartition,
     result: ListOffsetsPartitionResponse,
@@ -392,9 +394,9 @@ def _old_style(leader: Leader, requested: ListOffsetsPartition) -> tuple[int, ..
     return tuple(dict.fromkeys(ends))[: max(0, requested.max_num_offsets)]
 
 
-def offset_for_leader_epoch(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def offset_for_leader_epoch(broker: Broker, call: Call[OffsetForLeaderEpochRequest], now: Now, out: Out) -> None:
     """Handle an OffsetForLeaderEpoch request (key 23): where an epoch ended (KIP-101, KIP-279)."""
-    body: OffsetForLeaderEpochRequest = call.body
+    body = call.body
     topics = tuple(
         OffsetForLeaderTopicResult(
             topic=topic.topic,

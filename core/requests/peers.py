@@ -3,6 +3,8 @@
 Invariant: the response needs neither the disk nor another node.
 """
 
+from __future__ import annotations
+
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.kernel.broker import Broker
@@ -11,9 +13,9 @@ from odradek.core.types import NodeId, Now
 from odradek.core.wire.peers import CheckPeerRequest, CheckPeerResponse
 
 
-def check(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def check(broker: Broker, call: Call[CheckPeerRequest], now: Now, out: Out) -> None:
     """Handle a CheckPeer request (key 20032)."""
-    body: CheckPeerRequest = call.body
+    body = call.body
     if body.wants_padding:
         broker.reply(call, CheckPeerResponse(padding=bytes(max(0, min(body.response_padding_bytes, MIB)))), out)
         return

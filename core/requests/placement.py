@@ -4,6 +4,8 @@ These are AlterPartition, AssignReplicasToDirs, ElectLeaders, AlterPartitionReas
 ListPartitionReassignments.  Each handler passes its request to the active controller, whose rules are in `controller`.
 """
 
+from __future__ import annotations
+
 from typing import Final
 
 from odradek.core.base.machine import Out
@@ -20,10 +22,15 @@ from odradek.core.raft.conversion import converted_voters
 from odradek.core.raft.reconfig import FEATURE as QUORUM_FEATURE
 from odradek.core.requests.decisions import SPREAD_MS, controller_of, decide_and_respond, respond
 from odradek.core.types import Now
-from odradek.core.wire.features import UpdateFeaturesResponse
+from odradek.core.wire.features import UpdateFeaturesRequest, UpdateFeaturesResponse
+from odradek.core.wire.log_dirs import AssignReplicasToDirsRequest
 from odradek.core.wire.narrowing import narrowed
 from odradek.core.wire.placement import (
+    AlterPartitionReassignmentsRequest,
+    AlterPartitionRequest,
+    ElectLeadersRequest,
     ElectLeadersResponse,
+    ListPartitionReassignmentsRequest,
     ListPartitionReassignmentsResponse,
     PartitionResult,
     ReplicaElectionResult,
@@ -34,17 +41,17 @@ HAND_OVER_MS_MAX: Final = 30_000
 """A request waits for hand-overs for at most half of its timeout, within these bounds."""
 
 
-def alter_partition(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def alter_partition(broker: Broker, call: Call[AlterPartitionRequest], now: Now, out: Out) -> None:
     """Handle an AlterPartition request (key 56)."""
     respond(broker, call, lambda controller: controller.alter_partitions(call.body), now, out)
 
 
-def assign_directories(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def assign_directories(broker: Broker, call: Call[AssignReplicasToDirsRequest], now: Now, out: Out) -> None:
     """Handle an AssignReplicasToDirs request (key 73)."""
     respond(broker, call, lambda controller: controller.assign_directories(call.body), now, out)
 
 
-def elect_leaders(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def elect_leaders(broker: Broker, call: Call[ElectLeadersRequest], now: Now, out: Out) -> None:
     """Handle an ElectLeaders request (key 43)."""
     draft = broker.metadata.controller
     wanted = [] if draft is None else leaders.preferred_moves(draft.image, call.body)
@@ -67,7 +74,7 @@ def elect_leaders(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 def _after_hand_overs(
     broker: Broker,
-    call: Call,
+    call: Call[ElectLeadersRequest | AlterPartitionReassignmentsRequest],
     wanted: list[moves.LeaderMove],
     otherwise: moves.MoveRule,
     decide: Callback,
@@ -84,7 +91,13 @@ def _after_hand_overs(
     tasks.elections.hand_over(wanted, within_ms, otherwise, decide, now)
 
 
-def _elected(broker: Broker, call: Call, reply: ElectLeadersResponse | None, code: ErrorCode | None, out: Out) -> None:
+def _elected(
+    broker: Broker,
+    call: Call[ElectLeadersRequest],
+    reply: ElectLeadersResponse | None,
+    code: ErrorCode | None,
+    out: Out,
+) -> None:
     """Send the ElectLeaders response. An error of the whole request is also set for every partition, because version 0
     has no other field for it."""
     if code is not None:
@@ -101,7 +114,7 @@ def _elected(broker: Broker, call: Call, reply: ElectLeadersResponse | None, cod
     broker.reply(call, reply, out)
 
 
-def alter_reassignments(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def alter_reassignments(broker: Broker, call: Call[AlterPartitionReassignmentsRequest], now: Now, out: Out) -> None:
     """Handle an AlterPartitionReassignments request (key 45)."""
     draft = broker.metadata.controller
     wanted = [] if draft is None else reassign.cancelling_moves(draft.image, call.body)
@@ -112,7 +125,7 @@ def alter_reassignments(broker: Broker, call: Call, now: Now, out: Out) -> None:
     _after_hand_overs(broker, call, wanted, moves.force, decide, now, out)
 
 
-def list_reassignments(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def list_reassignments(broker: Broker, call: Call[ListPartitionReassignmentsRequest], now: Now, out: Out) -> None:
     """Handle a ListPartitionReassignments request (key 46)."""
     try:
         response = controller_of(broker).list_reassignments(call.body)
@@ -121,7 +134,7 @@ def list_reassignments(broker: Broker, call: Call, now: Now, out: Out) -> None:
     broker.reply(call, response, out)
 
 
-def update_features(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def update_features(broker: Broker, call: Call[UpdateFeaturesRequest], now: Now, out: Out) -> None:
     """Handle an UpdateFeatures request (key 57).
 
     If it raises `kraft.version`, Raft appends that change ahead of the decision's records. The response waits for the

@@ -6,6 +6,8 @@ batches are detected in `log.producers`.
 Invariant: two producers never get the same id.
 """
 
+from __future__ import annotations
+
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
@@ -46,13 +48,12 @@ class InitProducerIdCall:
         self.broker.reply(self.call, _refused(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS), out)
 
 
-def init_producer_id(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def init_producer_id(broker: Broker, call: Call[InitProducerIdRequest], now: Now, out: Out) -> None:
     """Handle an InitProducerId request (key 22).
 
     An idempotent producer gets a new id with each request.
     """
-    body: InitProducerIdRequest = call.body
-    if body.transactional_id is not None:
+    if call.body.transactional_id is not None:
         broker.feature_handlers[call.api_key](broker, call, now, out)
         return
     broker.producer_ids.request_id(InitProducerIdCall(broker, call), now, out)
@@ -62,17 +63,18 @@ def _refused(code: ErrorCode) -> InitProducerIdResponse:
     return InitProducerIdResponse(error_code=code, producer_id=NO_PRODUCER, producer_epoch=NO_EPOCH)
 
 
-def describe_producers(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def describe_producers(broker: Broker, call: Call[DescribeProducersRequest], now: Now, out: Out) -> None:
     """Handle a DescribeProducers request (key 61, KIP-664). Any replica can serve it; a leader first waits for markers
     that may be on their way."""
-    body: DescribeProducersRequest = call.body
-    leaders = [broker.local_leader(topic.name, index) for topic in body.topics for index in topic.partition_indexes]
+    leaders = [
+        broker.local_leader(topic.name, index) for topic in call.body.topics for index in topic.partition_indexes
+    ]
     writing = [leader for leader in leaders if leader is not None and leader.log.producers.txns.open]
     after_markers(writing, MARKER_WAIT_MS, _describe)(broker, call, now, out)
 
 
-def _describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    body: DescribeProducersRequest = call.body
+def _describe(broker: Broker, call: Call[DescribeProducersRequest], now: Now, out: Out) -> None:
+    body = call.body
     topics = tuple(
         TopicResponse(
             name=topic.name,

@@ -5,8 +5,10 @@ Most handlers only pass their request to a method of `Raft`.
 Invariant: the quorum responds to each call exactly once, at once or later, by emitting a fact.
 """
 
+from __future__ import annotations
+
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
@@ -18,7 +20,8 @@ from odradek.core.types import NodeId, Now
 from odradek.core.wire.cluster import DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse
 from odradek.core.wire.fetch import FetchRequest
 from odradek.core.wire.narrowing import narrowed
-from odradek.core.wire.quorum import DescribeQuorumResponse
+from odradek.core.wire.quorum import DescribeQuorumRequest, DescribeQuorumResponse
+from odradek.core.wire.schema import Body
 
 ENDPOINT_BROKERS, ENDPOINT_CONTROLLERS = 1, 2
 
@@ -33,10 +36,10 @@ def _raft(broker: Broker) -> Raft:
     return raft
 
 
-def _handler_for(method: Callable[[Raft, Any, Any, Now, Out], None]) -> Handler:
+def _handler_for(method: Callable[[Raft, Body, Call, Now, Out], None]) -> Handler:
     """A handler that passes a request to this method."""
 
-    def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    def serve(broker: Broker, call: Call[Body], now: Now, out: Out) -> None:
         method(_raft(broker), call.body, call, now, out)
 
     return serve
@@ -51,15 +54,15 @@ remove_voter = _handler_for(Raft.remove_voter)
 update_voter = _handler_for(Raft.update_voter)
 
 
-def fetch(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def fetch(broker: Broker, call: Call[FetchRequest], now: Now, out: Out) -> None:
     """Handle a Fetch (key 1) of the metadata log."""
-    body: FetchRequest = call.body
+    body = call.body
     node = body.replica_id if body.replica_state is None else body.replica_state.replica_id
     _raft(broker).fetch(body, call, now, out)
     broker.metadata.fetched(call, NodeId(node), now, out)
 
 
-def describe_quorum(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def describe_quorum(broker: Broker, call: Call[DescribeQuorumRequest], now: Now, out: Out) -> None:
     """Handle a DescribeQuorum request (key 55). There is only one quorum, so a request with a long list of partitions
     is rejected unread."""
     if sum([1 + len(topic.partitions) for topic in call.body.topics[:DESCRIBED_MAX]]) >= DESCRIBED_MAX:
@@ -68,10 +71,10 @@ def describe_quorum(broker: Broker, call: Call, now: Now, out: Out) -> None:
     broker.reply(call, narrowed(describe(_raft(broker), call.body, now), call.version), out)
 
 
-def describe_controllers(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def describe_controllers(broker: Broker, call: Call[DescribeClusterRequest], now: Now, out: Out) -> None:
     """Handle a DescribeCluster request (key 60) on a controller's listener: the voters, with their addresses on the
     listener of the same name (KIP-919)."""
-    body: DescribeClusterRequest = call.body
+    body = call.body
     response = DescribeClusterResponse(endpoint_type=body.endpoint_type, cluster_id=broker.cluster_id)
     if body.endpoint_type != ENDPOINT_CONTROLLERS:
         response.error_code = endpoint_error(body.endpoint_type)

@@ -4,9 +4,10 @@ This happens once, when the node is made.  A rule that an API does not need adds
 without an authorizer goes straight to its handler.  `core/requests/declaration.py` shows the order of the rules.
 """
 
+from __future__ import annotations
+
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
-from typing import Any
 
 from odradek.core.base.machine import Out
 from odradek.core.config.values import BrokerConfig
@@ -23,6 +24,7 @@ from odradek.core.requests.versions import served_range
 from odradek.core.types import Now
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.refusal import refusal
+from odradek.core.wire.schema import Body
 
 
 def for_clients(apis: Mapping[int, Api], config: BrokerConfig) -> Handlers:
@@ -148,7 +150,13 @@ def _forwarding(api: Api, handler: Handler) -> Handler:
 
 
 def _forward_unless(
-    is_local: Callable[[Any], bool], local: Handler, forwarding: Handler, broker: Broker, call: Call, now: Now, out: Out
+    is_local: Callable[[Body], bool],
+    local: Handler,
+    forwarding: Handler,
+    broker: Broker,
+    call: Call[Body],
+    now: Now,
+    out: Out,
 ) -> None:
     handler = local if is_local(call.body) else forwarding
     handler(broker, call, now, out)

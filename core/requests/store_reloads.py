@@ -9,6 +9,8 @@ keeps the present certificate.
 Invariant: no setting changes, and no request makes a node read a file that its own settings do not name.
 """
 
+from __future__ import annotations
+
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import RELOAD_REQUESTED
 from odradek.core.config.authentication import PREFIX, ListenerSettings, unprefixed
@@ -49,7 +51,7 @@ def is_reload(request: wire.IncrementalAlterConfigsRequest) -> bool:
 class StoreReload:
     """A request for which `is_reload` is true. It waits for the driver (see `Parked`)."""
 
-    def __init__(self, broker: Broker, call: Call) -> None:
+    def __init__(self, broker: Broker, call: Call[wire.IncrementalAlterConfigsRequest]) -> None:
         self._broker = broker
         self._call = call
         self._resource: wire.IncrementalAlterConfigsRequestAlterConfigsResource = call.body.resources[0]

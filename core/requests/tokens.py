@@ -5,6 +5,8 @@ It checks which clients may send these requests and see a token.  The rules for 
 Invariant: a client that has not authenticated, or has authenticated with a token, gets and changes no token.
 """
 
+from __future__ import annotations
+
 from typing import Any
 
 from odradek.core.base.machine import Out
@@ -20,11 +22,11 @@ from odradek.core.types import Now
 from odradek.core.wire import tokens as w
 
 
-def create(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def create(broker: Broker, call: Call[w.CreateDelegationTokenRequest], now: Now, out: Out) -> None:
     """Handle a CreateDelegationToken request (key 38)."""
     requester = call.session.principal
 
-    def decide(view: View, body: Any) -> Decision[w.CreateDelegationTokenResponse]:
+    def decide(view: View, body: w.CreateDelegationTokenRequest) -> Decision[w.CreateDelegationTokenResponse]:
         owner = f"{body.owner_principal_type}:{body.owner_principal_name}" if body.owner_principal_name else requester
         rules, admits = _rules(broker, call.session), broker.authorizer.admits
         if owner != requester and not admits(call, Operation.CREATE_TOKENS, ResourceType.USER, owner, out):
@@ -44,11 +46,11 @@ def create(broker: Broker, call: Call, now: Now, out: Out) -> None:
     respond(broker, call, lambda controller: controller.decide(decide, call.body), now, out, SPREAD_MS)
 
 
-def renew(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def renew(broker: Broker, call: Call[w.RenewDelegationTokenRequest], now: Now, out: Out) -> None:
     """Handle a RenewDelegationToken request (key 39)."""
     session = call.session
 
-    def decide(view: View, body: Any) -> Decision[w.RenewDelegationTokenResponse]:
+    def decide(view: View, body: w.RenewDelegationTokenRequest) -> Decision[w.RenewDelegationTokenResponse]:
         rules = _rules(broker, session)
         records, end = rules.renew(view.image, session.principal, body.hmac, body.renew_period_ms, now.wall)
         return Decision(records, w.RenewDelegationTokenResponse(expiry_timestamp_ms=end))
@@ -56,11 +58,11 @@ def renew(broker: Broker, call: Call, now: Now, out: Out) -> None:
     respond(broker, call, lambda controller: controller.decide(decide, call.body), now, out, SPREAD_MS)
 
 
-def expire(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def expire(broker: Broker, call: Call[w.ExpireDelegationTokenRequest], now: Now, out: Out) -> None:
     """Handle an ExpireDelegationToken request (key 40)."""
     session = call.session
 
-    def decide(view: View, body: Any) -> Decision[w.ExpireDelegationTokenResponse]:
+    def decide(view: View, body: w.ExpireDelegationTokenRequest) -> Decision[w.ExpireDelegationTokenResponse]:
         rules, period_ms = _rules(broker, session), body.expiry_time_period_ms
         records, end = rules.expire(view.image, session.principal, body.hmac, period_ms, now.wall)
         return Decision(records, w.ExpireDelegationTokenResponse(expiry_timestamp_ms=end))
@@ -68,7 +70,7 @@ def expire(broker: Broker, call: Call, now: Now, out: Out) -> None:
     respond(broker, call, lambda controller: controller.decide(decide, call.body), now, out, SPREAD_MS)
 
 
-def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def describe(broker: Broker, call: Call[w.DescribeDelegationTokenRequest], now: Now, out: Out) -> None:
     """Handle a DescribeDelegationToken request (key 41): the valid tokens that the client may see."""
     try:
         rules = _rules(broker, call.session)

@@ -6,7 +6,10 @@ The active controller decides, by the rules in `controller`, and the handlers tu
 Invariant: a success is sent when every live broker knows of the change, or after the client's timeout.
 """
 
+from __future__ import annotations
+
 from collections.abc import Callable
+from typing import Generic
 
 from odradek.core.base.client_notes import ClientEvent, NoteKind
 from odradek.core.base.machine import Out
@@ -23,6 +26,7 @@ from odradek.core.requests.decisions import decide_and_respond
 from odradek.core.requests.mirror_guard import MIRROR_REFUSAL, is_protected_mirror
 from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
 from odradek.core.types import Now, TopicId
+from odradek.core.wire.schema import Body
 from odradek.core.wire.topics import (
     CreatableTopicResult,
     CreatePartitionsRequest,
@@ -37,9 +41,9 @@ from odradek.core.wire.topics import (
 )
 
 
-def create_topics(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def create_topics(broker: Broker, call: Call[CreateTopicsRequest], now: Now, out: Out) -> None:
     """Handle a CreateTopics request (key 19)."""
-    body: CreateTopicsRequest = call.body
+    body = call.body
     placeholder = tuple(CreatableTopicResult(name=topic.name) for topic in body.topics)
 
     def decide(controller: Controller) -> Decision[tuple[CreatableTopicResult, ...]]:
@@ -61,9 +65,9 @@ def _created(
     broker.reply(call, CreateTopicsResponse(topics=results), out)
 
 
-def delete_topics(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def delete_topics(broker: Broker, call: Call[DeleteTopicsRequest], now: Now, out: Out) -> None:
     """Handle a DeleteTopics request (key 20)."""
-    body: DeleteTopicsRequest = call.body
+    body = call.body
     topics = body.topics if call.version >= 6 else tuple(DeleteTopicState(name=name) for name in body.topic_names)
     placeholder = tuple(DeletableTopicResult(name=topic.name, topic_id=topic.topic_id) for topic in topics)
     decide_and_respond(
@@ -88,9 +92,9 @@ def _deleted(
     broker.reply(call, DeleteTopicsResponse(responses=results), out)
 
 
-def create_partitions(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def create_partitions(broker: Broker, call: Call[CreatePartitionsRequest], now: Now, out: Out) -> None:
     """Handle a CreatePartitions request (key 37)."""
-    body: CreatePartitionsRequest = call.body
+    body = call.body
     placeholder = tuple(CreatePartitionsTopicResult(name=topic.name) for topic in body.topics)
 
     def decide(controller: Controller) -> Decision[tuple[CreatePartitionsTopicResult, ...]]:
@@ -114,18 +118,18 @@ def _grown(
     broker.reply(call, CreatePartitionsResponse(results=results), out)
 
 
-Resume = Callable[[Broker, Call, dict[str, ErrorCode], Out], None]
+Resume = Callable[[Broker, Call[Body], dict[str, ErrorCode], Out], None]
 """The type of a module-level function that continues a call after automatic topic creation. It receives the error code
 of each topic that was not created."""
 
 
-class AutoCreateCall:
+class AutoCreateCall(Generic[Body]):
     """This is a request that waits for the controller to create the topics that it needs, and then continues with
     `resume`."""
 
     __slots__ = ("broker", "call", "names", "resume")
 
-    def __init__(self, broker: Broker, call: Call, names: list[str], resume: Resume) -> None:
+    def __init__(self, broker: Broker, call: Call[Body], names: list[str], resume: Resume[Body]) -> None:
         self.broker = broker
         self.call = call
         self.names = names
@@ -172,7 +176,9 @@ def is_creatable_by(broker: Broker, call: Call, name: str, out: Out) -> bool:
     )
 
 
-def create_missing(broker: Broker, call: Call, names: list[str], resume: Resume, now: Now, out: Out) -> None:
+def create_missing(
+    broker: Broker, call: Call[Body], names: list[str], resume: Resume[Body], now: Now, out: Out
+) -> None:
     """Create topics because a request names them, then continue the call."""
     wanted = tuple(auto_created_topic(broker, name) for name in names)
     request = CreateTopicsRequest(topics=wanted, timeout_ms=CREATE_MS)

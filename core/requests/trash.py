@@ -4,6 +4,8 @@ A right on the cluster does not include the names of topics. A topic that the cl
 placeholder name.
 """
 
+from __future__ import annotations
+
 import re
 from heapq import nsmallest
 
@@ -26,15 +28,17 @@ from odradek.core.types import Now
 from odradek.core.wire.schema import INT64_MAX
 from odradek.core.wire.trash import (
     ITEMS_MAX,
+    DescribeTrashRequest,
     DescribeTrashResponse,
     EmptyTrashRequest,
     EmptyTrashResponse,
+    RestoreTopicsRequest,
     TrashEntry,
     TrashTopic,
 )
 
 
-def describe_trash(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def describe_trash(broker: Broker, call: Call[DescribeTrashRequest], now: Now, out: Out) -> None:
     """Handle a DescribeTrash request (key 20040). The pages are in the order of the paths and the topic ids."""
     if call.body.readers_of:
         broker.feature_handlers[call.api_key](broker, call, now, out)
@@ -101,14 +105,14 @@ def _entry(broker: Broker, call: Call, entry: Entry) -> TrashEntry:
     return described
 
 
-def restore_topics(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def restore_topics(broker: Broker, call: Call[RestoreTopicsRequest], now: Now, out: Out) -> None:
     """Handle a RestoreTopics request (key 20041)."""
     respond(broker, call, lambda controller: controller.decide(restore, call.body), now, out, SPREAD_MS)
 
 
-def empty_trash(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def empty_trash(broker: Broker, call: Call[EmptyTrashRequest], now: Now, out: Out) -> None:
     """Handle an EmptyTrash request (key 20042). A request with topics was forwarded to the active controller."""
-    body: EmptyTrashRequest = call.body
+    body = call.body
     if (body.topic_ids and body.paths) or len(body.topic_ids) + len(body.paths) > ITEMS_MAX:
         why = f"A request names either topics or paths, and at most {ITEMS_MAX}."
         broker.reply(call, EmptyTrashResponse(error_code=ErrorCode.INVALID_REQUEST, error_message=why), out)

@@ -5,6 +5,8 @@ The active controller decides changes, by the rules in `controller.users`.
 Invariant: a response has mechanisms and iterations, never a salt or a key.
 """
 
+from __future__ import annotations
+
 from collections import Counter
 
 from odradek.core.base.machine import Out
@@ -18,7 +20,7 @@ from odradek.core.types import Now
 from odradek.core.wire import scram as w
 
 
-def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def describe(broker: Broker, call: Call[w.DescribeUserScramCredentialsRequest], now: Now, out: Out) -> None:
     """Handle a DescribeUserScramCredentials request (key 50). A request without names describes all users."""
     known = broker.metadata.image.credentials.users
     named = Counter(user.name for user in call.body.users or ()) or {name: 1 for name, _ in sorted(known)}
@@ -39,7 +41,7 @@ def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
     broker.reply(call, w.DescribeUserScramCredentialsResponse(error_message=None, results=tuple(results)), out)
 
 
-def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def alter(broker: Broker, call: Call[w.AlterUserScramCredentialsRequest], now: Now, out: Out) -> None:
     """Handle an AlterUserScramCredentials request (key 51)."""
     body = call.body
     placeholder = tuple(w.AlterUserScramCredentialsResult(user=name) for name in users.by_user(body))

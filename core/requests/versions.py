@@ -6,6 +6,8 @@ Invariant: an API is advertised only if it has a handler, and a forwarded API on
 too.
 """
 
+from __future__ import annotations
+
 from collections.abc import Iterator
 from functools import lru_cache, partial
 from typing import Final
@@ -53,7 +55,7 @@ def advertised(keys: tuple[int, ...]) -> tuple[ApiVersion, ...]:
     return tuple(ranges)
 
 
-def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def serve(broker: Broker, call: Call[ApiVersionsRequest], now: Now, out: Out) -> None:
     """Handle an ApiVersions request (key 18)."""
     body = call.body
     handlers = call.session.handlers
@@ -102,13 +104,13 @@ def _reply_to_node(broker: Broker, call: Call, response: ApiVersionsResponse, in
     broker.reply(call, response, out)
 
 
-def _error_of(broker: Broker, call: Call, at_controllers: bool) -> ErrorCode:
+def _error_of(broker: Broker, call: Call[ApiVersionsRequest], at_controllers: bool) -> ErrorCode:
     """Validate an ApiVersions request, and return its error code.
 
     A client may name the cluster and the broker that it expects at this address. If another one has the address now,
     the client must begin again with its bootstrap servers (KIP-1242).
     """
-    body: ApiVersionsRequest = call.body
+    body = call.body
     if call.version >= 3 and not all(map(_is_software, (body.client_software_name, body.client_software_version))):
         return ErrorCode.INVALID_REQUEST
     if (body.cluster_id is None) != (body.node_id == -1):

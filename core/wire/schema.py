@@ -26,13 +26,21 @@ A tagged `nested` field that is absent reads None, whatever Kafka's default is: 
 
 from collections.abc import Callable
 from functools import cache
-from typing import Any, Final, ParamSpec, TypeVar, dataclass_transform
+from typing import TYPE_CHECKING, Any, Final, ParamSpec, TypeVar, dataclass_transform
 
 from odradek.core.effects import Chunks
 from odradek.core.types import Buffer
 
 T = TypeVar("T")
 Fields = ParamSpec("Fields")
+
+if TYPE_CHECKING:
+    import typing_extensions  # The type checker has it built in. `typing` knows defaults only from Python 3.13 on.
+
+    Body = typing_extensions.TypeVar("Body", covariant=True, default=object)  # noqa: PLC0105 - read in signatures
+    """The class of a message. Where an annotation leaves it out, it is `object`, whose fields nobody can read."""
+else:
+    Body = TypeVar("Body", covariant=True)  # noqa: PLC0105
 
 Records = Buffer | Chunks | None
 """Record batches: a slice of the frame when decoded; bytes, or chunks that the driver writes, when encoded."""

@@ -5,6 +5,8 @@ Invariant: the requests of one connection are served and responded to in their o
 struck.
 """
 
+from __future__ import annotations
+
 import re
 from collections import Counter
 from functools import partial
@@ -62,7 +64,7 @@ class Injector:
             and (fault.times is None or self.hits[name] < fault.times)
         }
 
-    def _passes(self, handler: Handler, call: Call, now: Now, out: Out) -> bool:
+    def _passes(self, handler: Handler, call: Call[Any], now: Now, out: Out) -> bool:
         """Apply the injected faults that match the request `call`, in the order in which they were added.
 
         Returns True if the request is to go to its `handler` now. If a fault has rejected only some of its topics or
@@ -90,7 +92,7 @@ class Injector:
                 _Blockage(self, call, fault, _plug(call), now)
         return True
 
-    def _control(self, call: Call, now: Now) -> None:
+    def _control(self, call: Call[Any], now: Now) -> None:
         """Handle a request that sets or lists faults, which is sent as a request for the node's logger settings. It is
         passed to the normal handler with its changes removed, so that the handler checks the permissions. The result of
         the fault operation is then put into the handler's response."""

@@ -29,6 +29,7 @@ from odradek.core.records.fields import Prefixes
 from odradek.core.records.validate import RECORD_ERRORS_MAX, Accepted
 from odradek.core.replica.topic import Topic
 from odradek.core.types import MS, Now
+from odradek.core.wire.produce import ProduceRequest
 
 if TYPE_CHECKING:
     from odradek.core.features.schema_validation.service import SchemaValidation
@@ -62,7 +63,7 @@ class RequestCheck:
 
     __slots__ = ("_call", "_failure", "_lane", "_pending", "_rejections", "_shared")
 
-    def __init__(self, shared: SchemaValidation, call: Call) -> None:
+    def __init__(self, shared: SchemaValidation, call: Call[ProduceRequest]) -> None:
         self._shared = shared
         self._call = call
         self._lane: Hashable = None

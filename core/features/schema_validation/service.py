@@ -1,5 +1,7 @@
 """This module holds the state that one node has for schema validation."""
 
+from __future__ import annotations
+
 from collections import OrderedDict
 from collections.abc import Hashable
 from typing import Final
@@ -17,6 +19,7 @@ from odradek.core.records.batch import Header
 from odradek.core.replica.topic import Topic
 from odradek.core.services import NodeServices
 from odradek.core.types import Now
+from odradek.core.wire.produce import ProduceRequest
 
 REMEMBERED_MAX: Final = 10_000
 """The most entries in each table of `SchemaValidation`. The oldest entry is dropped for a new one."""
@@ -38,7 +41,7 @@ class SchemaValidation:
         """By log, producer id and epoch: the sequence number of a producer's first batch, if that got a retriable
         error. A log accepts any sequence number from a new producer, so the second batch could otherwise overtake."""
 
-    def begin(self, call: Call) -> RequestCheck:
+    def begin(self, call: Call[ProduceRequest]) -> RequestCheck:
         """Create the check for the batches of one Produce request."""
         return RequestCheck(self, call)
 

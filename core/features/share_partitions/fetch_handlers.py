@@ -17,6 +17,8 @@ call examines one page at a time. The records of a response are all from one pag
 Invariant: an acknowledgement succeeds only when it is stored. A call gets exactly one response.
 """
 
+from __future__ import annotations
+
 from collections import deque
 from collections.abc import Sequence
 from enum import Enum, auto
@@ -83,6 +85,9 @@ _acquired = maker(wire.AcquiredRecords)
 _NO_LEADER: Final = wire.ShareFetchResponseLeaderIdAndEpoch()
 
 
+ShareRequest = wire.ShareFetchRequest | wire.ShareAcknowledgeRequest
+
+
 class ShareCallStage(Enum):
     """The steps of a `ShareCall`, in their order."""
 
@@ -125,12 +130,20 @@ class ShareCall:
     )  # fmt: skip
 
     def __init__(
-        self, broker: Broker, call: Call, session: ShareSession, named: dict[TopicPartition, list[Any]], now: Now
+        self,
+        broker: Broker,
+        call: Call[ShareRequest],
+        session: ShareSession,
+        named: dict[TopicPartition, list[Any]],
+        now: Now,
     ) -> None:
         body = call.body
-        fetches = call.api_key == SHARE_FETCH and body.share_session_epoch != CLOSING and body.max_records > 0
+        fetches, wait_ms = False, 0
+        if isinstance(body, wire.ShareFetchRequest) and body.share_session_epoch != CLOSING and body.max_records > 0:
+            fetches, wait_ms = True, max(0, body.max_wait_ms)
         self.broker = broker
-        self.call = call
+        self.call: Call[Any] = call
+        """The call. Its request is a ShareFetch wherever there are `pages`, which the type checker cannot know."""
         self.session = session
         self.stage = ShareCallStage.ACKNOWLEDGING
         self.to_acknowledge = deque(named.items())
@@ -155,7 +168,7 @@ class ShareCall:
         self.ending: Task | None = None
         """The task that releases the records of a session that this call has closed. The response waits for it, so that
         the next request of the connection finds them available."""
-        self.until: Instant = now.mono + (max(0, body.max_wait_ms) if fetches else 0) * MS
+        self.until: Instant = now.mono + wait_ms * MS
         """When MaxWaitMs is over."""
         self.limit: Instant = max(self.until, now.mono + STORE_MS * MS)
         """When the call also stops waiting for the share coordinator and for reads."""
@@ -444,7 +457,7 @@ class ShareCall:
     def _has_enough(self, first_offsets: dict[SharePartition, Offset]) -> bool:
         """Return whether the partitions have `min_bytes` from the offsets in `first_offsets` on, or as much as one
         response can take. As in a Fetch, a backlog never waits."""
-        body = self.call.body
+        body: wire.ShareFetchRequest = self.call.body
         missing_bytes = min(body.min_bytes, body.max_bytes, self.broker.limits.fetch_bytes_max)
         missing_records = body.max_records
         if missing_bytes <= 1:
@@ -472,7 +485,8 @@ class ShareCall:
         end of the session. A partition that waits for the share coordinator or for a read keeps the later ones from
         delivering for a while.
         """
-        broker, body, wanted = self.broker, self.call.body, self.session.wanted
+        body: wire.ShareFetchRequest = self.call.body
+        broker, wanted = self.broker, self.session.wanted
         records, size, served = body.max_records, min(body.max_bytes, broker.limits.fetch_bytes_max), False
         since = self.call.received - broker.limits.fetch_trust_ms * MS
         for partition in first_offsets:
@@ -624,21 +638,29 @@ def _named(broker: Broker, body: Any) -> dict[TopicPartition, list[Any]]:
     return named
 
 
-def _session_of(broker: Broker, call: Call, named: dict[TopicPartition, list[Any]], now: Now, out: Out) -> ShareSession:
-    body, sessions, fetches = call.body, SHARE_PARTITIONS.of(broker).sessions, call.api_key == SHARE_FETCH
-    if fetches and body.is_renew_ack and (body.max_wait_ms or body.min_bytes or body.max_bytes or body.max_records):
-        raise Refused(ErrorCode.INVALID_REQUEST, "With IsRenewAck, MaxWaitMs, MinBytes, MaxBytes and MaxRecords are 0.")
-    if fetches and not 0 <= body.share_acquire_mode <= RECORD_LIMIT:
-        raise Refused(ErrorCode.INVALID_REQUEST, f"ShareAcquireMode {body.share_acquire_mode} is unknown.")
+def _session_of(
+    broker: Broker,
+    call: Call[ShareRequest],
+    named: dict[TopicPartition, list[Any]],
+    now: Now,
+    out: Out,
+) -> ShareSession:
+    body, sessions = call.body, SHARE_PARTITIONS.of(broker).sessions
+    if isinstance(body, wire.ShareFetchRequest):
+        if body.is_renew_ack and (body.max_wait_ms or body.min_bytes or body.max_bytes or body.max_records):
+            why = "With IsRenewAck, MaxWaitMs, MinBytes, MaxBytes and MaxRecords are 0."
+            raise Refused(ErrorCode.INVALID_REQUEST, why)
+        if not 0 <= body.share_acquire_mode <= RECORD_LIMIT:
+            raise Refused(ErrorCode.INVALID_REQUEST, f"ShareAcquireMode {body.share_acquire_mode} is unknown.")
     if body.share_session_epoch != OPENING:
-        session = sessions.continued(body.group_id, body.member_id, body.share_session_epoch)
-    elif not fetches:
+        session = sessions.continued(body.group_id or "", body.member_id or "", body.share_session_epoch)
+    elif call.api_key != SHARE_FETCH:
         raise Refused(ErrorCode.INVALID_SHARE_SESSION_EPOCH)
     elif any(named.values()):
         raise Refused(ErrorCode.INVALID_REQUEST, "The first request of a share session cannot acknowledge records.")
     else:
-        session = sessions.open(body.group_id, body.member_id, call.session.conn)
-    if fetches and body.share_session_epoch != CLOSING:
+        session = sessions.open(body.group_id or "", body.member_id or "", call.session.conn)
+    if isinstance(body, wire.ShareFetchRequest) and body.share_session_epoch != CLOSING:
         forgotten = [
             TopicPartition(topic.topic_id, index) for topic in body.forgotten_topics_data for index in topic.partitions
         ]
@@ -650,19 +672,20 @@ def _session_of(broker: Broker, call: Call, named: dict[TopicPartition, list[Any
     return session
 
 
-def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def serve(broker: Broker, call: Call[ShareRequest], now: Now, out: Out) -> None:
     """Handle a ShareFetch (key 78) or ShareAcknowledge (key 79) request."""
-    body, is_fetch = call.body, call.api_key == SHARE_FETCH
+    body = call.body
     try:
         check_shares(broker)
         named = _named(broker, body)
         session = _session_of(broker, call, named, now, out)
     except Refused as refused:
         report_refusal(broker.client_notes, call, refused, out)
-        kind = _FETCHED if is_fetch else _ACKNOWLEDGED
+        kind = _FETCHED if call.api_key == SHARE_FETCH else _ACKNOWLEDGED
         late = LateRefusal(broker, call, kind[0](error_code=refused.code, error_message=refused.message))
-        waits = refused.code is ErrorCode.SHARE_SESSION_LIMIT_REACHED and body.max_wait_ms > 0
-        if not (waits and broker.park(call, late, now.mono + body.max_wait_ms * MS)):
+        wait_ms = body.max_wait_ms if isinstance(body, wire.ShareFetchRequest) else 0
+        waits = refused.code is ErrorCode.SHARE_SESSION_LIMIT_REACHED and wait_ms > 0
+        if not (waits and broker.park(call, late, now.mono + wait_ms * MS)):
             late.expire(now, out)
         return
     ShareCall(broker, call, session, named, now).proceed(now, out)

@@ -4,6 +4,8 @@ The changes themselves are made by `features/groups/handlers/share_state_change.
 Invariant: only the coordinator of a group serves these requests. A client sees no topic that it may not describe.
 """
 
+from __future__ import annotations
+
 from functools import partial
 from typing import Any, Final
 
@@ -174,7 +176,7 @@ class ShareOffsetsView:
             self.ticket.on_shard_response(self.entry, out)
 
 
-def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def describe(broker: Broker, call: Call[wire.DescribeShareGroupOffsetsRequest], now: Now, out: Out) -> None:
     """Handle a DescribeShareGroupOffsets request (key 90)."""
     groups = {group.group_id: group.topics for group in call.body.groups}
     gathering = GatheredCall(broker, call, len(groups), _described)
@@ -188,7 +190,12 @@ def _described(call: Call, parts: list[Any]) -> wire.DescribeShareGroupOffsetsRe
     return wire.DescribeShareGroupOffsetsResponse(groups=tuple(parts))
 
 
-def _change(broker: Broker, call: Call, then: Any, out: Out) -> ShareStateChange | None:
+def _change(
+    broker: Broker,
+    call: Call[wire.AlterShareGroupOffsetsRequest | wire.DeleteShareGroupOffsetsRequest],
+    then: Any,
+    out: Out,
+) -> ShareStateChange | None:
     """Create the `ShareStateChange` that will change the share state of the request's group; when it has ended, `then`
     builds the response. If the request is rejected, send the error response and return None."""
     try:
@@ -205,7 +212,7 @@ def _change(broker: Broker, call: Call, then: Any, out: Out) -> ShareStateChange
     return ShareStateChange(broker, call.body.group_id, ended)
 
 
-def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def alter(broker: Broker, call: Call[wire.AlterShareGroupOffsetsRequest], now: Now, out: Out) -> None:
     """Handle an AlterShareGroupOffsets request (key 91)."""
     starts = {
         topic_partition: partition.start_offset
@@ -219,7 +226,9 @@ def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
         change.reset(starts, now, out)
 
 
-def _altered(call: Call, change: ShareStateChange) -> wire.AlterShareGroupOffsetsResponse:
+def _altered(
+    call: Call[wire.AlterShareGroupOffsetsRequest], change: ShareStateChange
+) -> wire.AlterShareGroupOffsetsResponse:
     topics = []
     for topic in call.body.topics:
         topic_id, partitions = _id_of(change.broker, topic.topic_name), []
@@ -244,14 +253,16 @@ def _altered(call: Call, change: ShareStateChange) -> wire.AlterShareGroupOffset
     return wire.AlterShareGroupOffsetsResponse(responses=tuple(topics))
 
 
-def delete(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def delete(broker: Broker, call: Call[wire.DeleteShareGroupOffsetsRequest], now: Now, out: Out) -> None:
     """Handle a DeleteShareGroupOffsets request (key 92)."""
     if (change := _change(broker, call, _deleted, out)) is not None:
         call.response_hooks += (partial(resets.log_deleted_share_offsets, broker.client_notes),)
         change.delete([_id_of(broker, topic.topic_name) for topic in call.body.topics], now, out)
 
 
-def _deleted(call: Call, change: ShareStateChange) -> wire.DeleteShareGroupOffsetsResponse:
+def _deleted(
+    call: Call[wire.DeleteShareGroupOffsetsRequest], change: ShareStateChange
+) -> wire.DeleteShareGroupOffsetsResponse:
     to_delete, failures = dict(change.to_delete), {topic_id: error for (topic_id, _), error in change.failures.items()}
     topics = []
     for topic in call.body.topics:

@@ -7,6 +7,8 @@ ReadShareGroupStateSummary. Each partition of a request is routed to its shard, 
 Invariant: every partition of a request has a result, in the order of the request.
 """
 
+from __future__ import annotations
+
 from functools import partial
 from hashlib import blake2b
 from typing import Any, Final, NamedTuple
@@ -31,6 +33,15 @@ from odradek.core.wire import share_state as wire
 from odradek.core.wire.registry import APIS
 
 INITIALIZE, READ, WRITE, DELETE, SUMMARY = 83, 84, 85, 86, 87
+
+
+StateRequest = (
+    wire.InitializeShareGroupStateRequest
+    | wire.ReadShareGroupStateRequest
+    | wire.WriteShareGroupStateRequest
+    | wire.DeleteShareGroupStateRequest
+    | wire.ReadShareGroupStateSummaryRequest
+)
 
 
 class StateApi(NamedTuple):
@@ -59,7 +70,7 @@ _APIS: Final = {
 _NOTHING: Final = StoredShare(0, 0)
 
 
-def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def serve(broker: Broker, call: Call[StateRequest], now: Now, out: Out) -> None:
     """Handle a request to a share coordinator: InitializeShareGroupState, ReadShareGroupState, WriteShareGroupState,
     DeleteShareGroupState or ReadShareGroupStateSummary."""
     body, api = call.body, _APIS[call.api_key]
@@ -91,7 +102,7 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
         gathering.respond_empty(out)
 
 
-def _is_delayed_reset(broker: Broker, call: Call, entries: list[Any]) -> bool:
+def _is_delayed_reset(broker: Broker, call: Call[StateRequest], entries: list[Any]) -> bool:
     """Return whether this reset of offsets is a delayed copy of one that has arrived on a newer connection.
 
     The copy would undo the acknowledgements made since then. The state epoch cannot reveal it, because a leader moves
@@ -113,7 +124,7 @@ def _check(broker: Broker, key: ShareKey) -> None:
         raise Refused(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 
 
-def _response(api: StateApi, call: Call, parts: list[StateResult]) -> Any:
+def _response(api: StateApi, call: Call[StateRequest], parts: list[StateResult]) -> Any:
     results, topics = iter(parts), []
     for topic in call.body.topics:
         partitions = [_entry(api, call.api_key, entry, next(results)) for entry in topic.partitions]

@@ -3,6 +3,8 @@
 Invariant: the request loads no share partition, because that could choose the offset at which a group begins.
 """
 
+from __future__ import annotations
+
 from typing import Final
 
 from odradek.core.base.machine import Out
@@ -34,7 +36,7 @@ class WaitsCall:
 
     __slots__ = ("broker", "call", "unconfirmed")
 
-    def __init__(self, broker: Broker, call: Call) -> None:
+    def __init__(self, broker: Broker, call: Call[wire.DescribeShareWaitsRequest]) -> None:
         self.broker = broker
         self.call = call
         self.unconfirmed: dict[SharePartition, None] = {}
@@ -134,6 +136,6 @@ def _timestamp(instant: Instant, now: Now) -> WallMs:
     return now.wall + (instant - now.mono) // MS
 
 
-def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def describe(broker: Broker, call: Call[wire.DescribeShareWaitsRequest], now: Now, out: Out) -> None:
     """Handle a DescribeShareWaits request (key 20021)."""
     WaitsCall(broker, call).begin(now, out)

@@ -6,6 +6,8 @@ The rules are in `service.py`.
 Invariant: any broker responds to both requests at once.
 """
 
+from __future__ import annotations
+
 from odradek.core.base.machine import Out
 from odradek.core.connections.refusals import report_refusal
 from odradek.core.connections.session import Call
@@ -14,10 +16,15 @@ from odradek.core.features.telemetry.key import TELEMETRY
 from odradek.core.features.telemetry.service import CODECS, Telemetry
 from odradek.core.kernel.broker import Broker
 from odradek.core.types import Now
-from odradek.core.wire.telemetry import GetTelemetrySubscriptionsResponse, PushTelemetryResponse
+from odradek.core.wire.telemetry import (
+    GetTelemetrySubscriptionsRequest,
+    GetTelemetrySubscriptionsResponse,
+    PushTelemetryRequest,
+    PushTelemetryResponse,
+)
 
 
-def subscribe(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def subscribe(broker: Broker, call: Call[GetTelemetrySubscriptionsRequest], now: Now, out: Out) -> None:
     """Handle a GetTelemetrySubscriptions request (key 71).  A client without an id gets one."""
     given = bytes(call.body.client_instance_id)
     try:
@@ -37,7 +44,7 @@ def subscribe(broker: Broker, call: Call, now: Now, out: Out) -> None:
     broker.reply(call, response, out)
 
 
-def push(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def push(broker: Broker, call: Call[PushTelemetryRequest], now: Now, out: Out) -> None:
     """Handle a PushTelemetry request (key 72)."""
     code = ErrorCode.NONE
     try:

@@ -5,10 +5,12 @@ Invariant: the id of a subscription depends on its content alone, so a client ma
 restart.  Only metrics that a subscription names are kept.
 """
 
+from __future__ import annotations
+
 import zlib
 from base64 import urlsafe_b64encode
 from collections import OrderedDict
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.timers import Timers
 from odradek.core.config.client_metrics import ALL, INTERVAL_MS, SELECTORS, MetricsSubscription, subscription
@@ -23,6 +25,9 @@ from odradek.core.records.compress import unpack
 from odradek.core.types import MS, Instant
 from odradek.core.wire.otlp import MetricsReader, Point, TooManyFields
 from odradek.core.wire.primitives import WireError
+
+if TYPE_CHECKING:
+    from odradek.core.wire.telemetry import PushTelemetryRequest
 
 CODECS: Final = (4, 3, 1, 2)
 """The ids of the compression types accepted for pushed metrics: zstd, lz4, gzip and snappy, in Kafka's order of
@@ -95,7 +100,7 @@ class Telemetry:
         instance.subscribe_from, instance.push_from = call.received + instance.interval_ms * MS, 0
         return instance
 
-    def push(self, call: Call, bytes_max: int) -> None:
+    def push(self, call: Call[PushTelemetryRequest], bytes_max: int) -> None:
         """Handle PushTelemetry.  Raises `Refused`; the checks are in Kafka's order."""
         body, now = call.body, call.received
         if int.from_bytes(body.client_instance_id) in (0, 1):
@@ -127,7 +132,7 @@ class Telemetry:
             (principal, instance.id), client_labels, self._points(call, instance, bytes_max), now + shown_ms * MS
         )
 
-    def _points(self, call: Call, instance: ClientInstance, bytes_max: int) -> list[Point]:
+    def _points(self, call: Call[PushTelemetryRequest], instance: ClientInstance, bytes_max: int) -> list[Point]:
         points, prefixes = [], ("",) if instance.metrics == (ALL,) else instance.metrics
         try:
             data = unpack(call.body.metrics, call.body.compression_type, bytes_max)

@@ -4,6 +4,8 @@ With AlterTiers, leaders propose to the controller which parts of their logs are
 `controller.py`.  With DescribeTiers, tools read that state.
 """
 
+from __future__ import annotations
+
 from functools import partial
 from typing import Final
 
@@ -15,18 +17,24 @@ from odradek.core.requests.decisions import respond
 from odradek.core.requests.splicing import ListedResponse, reply_listed
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import Now, TopicPartition
-from odradek.core.wire.tiers import DescribedTier, DescribedTieredTopic, DescribeTiersResponse
+from odradek.core.wire.tiers import (
+    AlterTiersRequest,
+    DescribedTier,
+    DescribedTieredTopic,
+    DescribeTiersRequest,
+    DescribeTiersResponse,
+)
 
 ENTRY_WORK: Final = 3
 
 
-def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def alter(broker: Broker, call: Call[AlterTiersRequest], now: Now, out: Out) -> None:
     """Handle an AlterTiers request (key 20010)."""
     rule = partial(tiers.alter, broker.metadata.log.end)
     respond(broker, call, lambda controller: controller.decide(rule, call.body), now, out)
 
 
-def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def describe(broker: Broker, call: Call[DescribeTiersRequest], now: Now, out: Out) -> None:
     """Handle a DescribeTiers request (key 20011).  Topics that the client may not describe are left out."""
     image = broker.metadata.image
     names = sorted(image.topics) if image.tiers else []

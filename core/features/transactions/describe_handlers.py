@@ -4,6 +4,8 @@
 Invariant: only committed states are shown.
 """
 
+from __future__ import annotations
+
 from functools import partial
 from typing import Final
 
@@ -31,12 +33,12 @@ KNOWN_STATES: Final = (*STATE_NAMES.values(), "Dead", "PrepareEpochFence")
 """The valid state filters. The last two are states of Kafka that no transactional id ever has here."""
 
 
-def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def describe(broker: Broker, call: Call[wire.DescribeTransactionsRequest], now: Now, out: Out) -> None:
     """Handle a DescribeTransactions request (key 65)."""
     MarkerWait(broker, call, _describe, txn_ids=dict.fromkeys(call.body.transactional_ids)).begin(now, out)
 
 
-def _describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def _describe(broker: Broker, call: Call[wire.DescribeTransactionsRequest], now: Now, out: Out) -> None:
     ids = list(dict.fromkeys(call.body.transactional_ids))
     gathering = GatheredCall(broker, call, len(ids), partial(_all_described, ids))
     for index, txn_id in enumerate(ids):
@@ -86,7 +88,7 @@ def _described(txn_id: str, entry: TxnEntry | TxnResponse) -> Described:
     )
 
 
-def list_all(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def list_all(broker: Broker, call: Call[wire.ListTransactionsRequest], now: Now, out: Out) -> None:
     """Handle a ListTransactions request (key 66) from all shards of this node."""
     try:
         listing = TxnListing(broker, call, partial(_listed, broker))

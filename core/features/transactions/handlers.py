@@ -8,6 +8,8 @@ that was passed with the request.
 Invariant: a client gets no error code that its version lacks (KAFKA-9911).
 """
 
+from __future__ import annotations
+
 from typing import Any, Final
 
 from odradek.core.base.client_notes import ClientEvent, NoteKind
@@ -69,26 +71,40 @@ _ended, _added = maker(EndTxnResponse), maker(AddPartitionsToTxnResponse)
 _added_topic, _added_partition = maker(AddPartitionsToTxnTopicResult), maker(AddPartitionsToTxnPartitionResult)
 
 
+SingleResultRequest = InitProducerIdRequest | EndTxnRequest | AddOffsetsToTxnRequest
+
+
 class TxnCall:
     """A client's request that waits for a single result from the transaction coordinator, and then responds. If the
     coordinator needs a new producer id, this object obtains one and submits the request again."""
 
     __slots__ = ("broker", "call", "request")
 
-    def __init__(self, broker: Broker, call: Call, request: TxnRequest) -> None:
+    def __init__(
+        self,
+        broker: Broker,
+        call: Call[SingleResultRequest],
+        request: TxnRequest,
+    ) -> None:
         self.broker = broker
         self.call = call
         self.request = request
 
-    def send(self, broker: Broker, call: Call, now: Now, out: Out) -> None:
+    def send(
+        self,
+        broker: Broker,
+        call: Call[SingleResultRequest],
+        now: Now,
+        out: Out,
+    ) -> None:
         """Send the request to the shard."""
-        TRANSACTIONS.of(broker).submit(call.body.transactional_id, self.request, self, now, out)
+        TRANSACTIONS.of(broker).submit(call.body.transactional_id or "", self.request, self, now, out)
 
     def on_shard_response(self, body: TxnResponse, out: Out) -> None:
         """Respond to the client with the shard's result, or obtain the producer id that the shard needs."""
         call = self.call
         if body.code is FENCED:
-            _report_fenced(self.broker, call, call.body.transactional_id, out)
+            _report_fenced(self.broker, call, call.body.transactional_id or "", out)
         if body.needs_id:
             out.emit(CallUnblocked(call, self._want_id))
         elif call.api_key == ADD_OFFSETS:
@@ -135,9 +151,9 @@ def _code_for_version(call: Call, code: ErrorCode) -> ErrorCode:
     return code
 
 
-def init(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def init(broker: Broker, call: Call[InitProducerIdRequest], now: Now, out: Out) -> None:
     """Handle an InitProducerId request (key 22) that has a transactional id."""
-    body: InitProducerIdRequest = call.body
+    body = call.body
     pair = (body.producer_id, body.producer_epoch)
     if pair == (0, 0):
         pair = NO_PRODUCER_AND_EPOCH  # The first request of @platformatic/kafka.
@@ -157,10 +173,10 @@ def init(broker: Broker, call: Call, now: Now, out: Out) -> None:
         ticket.send(broker, call, now, out)
 
 
-def end(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def end(broker: Broker, call: Call[EndTxnRequest], now: Now, out: Out) -> None:
     """Handle an EndTxn request (key 26). The response is sent when the outcome is committed; the markers are written
     afterwards."""
-    body: EndTxnRequest = call.body
+    body = call.body
     request = TxnEndRequest(body.producer_id, body.producer_epoch, body.committed, call.version >= BUMPS_SINCE)
     if not request.bumps_epoch and TRANSACTIONS.of(broker).is_coordinator_again_since(
         body.transactional_id, call.session.opened
@@ -180,7 +196,7 @@ def _may_add(broker: Broker, call: Call, txn_id: str, producer: tuple[int, int],
     return newest.admits(call, sender, out)
 
 
-def add_offsets(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def add_offsets(broker: Broker, call: Call[AddOffsetsToTxnRequest], now: Now, out: Out) -> None:
     """Handle an AddOffsetsToTxn request (key 25).  Clients send it before they look for the group's coordinator, so it
     may have to create `__consumer_offsets`."""
     if OFFSETS_TOPIC in broker.topics:
@@ -189,12 +205,14 @@ def add_offsets(broker: Broker, call: Call, now: Now, out: Out) -> None:
         create_missing(broker, call, [OFFSETS_TOPIC], _offsets_created, now, out)
 
 
-def _offsets_created(broker: Broker, call: Call, errors: dict[str, ErrorCode], out: Out) -> None:
+def _offsets_created(
+    broker: Broker, call: Call[AddOffsetsToTxnRequest], errors: dict[str, ErrorCode], out: Out
+) -> None:
     out.emit(CallUnblocked(call, _add_offsets))
 
 
-def _add_offsets(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    body: AddOffsetsToTxnRequest = call.body
+def _add_offsets(broker: Broker, call: Call[AddOffsetsToTxnRequest], now: Now, out: Out) -> None:
+    body = call.body
     topic, producer = broker.topics.get(OFFSETS_TOPIC), (body.producer_id, body.producer_epoch)
     if topic is None:
         broker.reply(call, AddOffsetsToTxnResponse(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE), out)
@@ -208,7 +226,7 @@ class AddPartitionsCall:
 
     __slots__ = ("call", "invalid", "part", "request")
 
-    def __init__(self, call: Call, part: GatheredPart, request: TxnAddRequest) -> None:
+    def __init__(self, call: Call[AddPartitionsToTxnRequest], part: GatheredPart, request: TxnAddRequest) -> None:
         self.call = call
         self.part = part
         self.request = request
@@ -245,9 +263,9 @@ class AddPartitionsCall:
         self.part.on_shard_response(tuple(topics), out)
 
 
-def add_partitions(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def add_partitions(broker: Broker, call: Call[AddPartitionsToTxnRequest], now: Now, out: Out) -> None:
     """Handle an AddPartitionsToTxn request (key 24): of a client, or of a broker for many clients (KIP-890)."""
-    body: AddPartitionsToTxnRequest = call.body
+    body = call.body
     if len(body.transactions) > broker.limits.txns_per_request:
         broker.reply(call, AddPartitionsToTxnResponse(error_code=ErrorCode.INVALID_REQUEST), out)
         return
@@ -276,7 +294,9 @@ def _named(topics: tuple[AddPartitionsToTxnTopic, ...]) -> tuple[TxnPartition, .
     return tuple({(topic.name, index): None for topic in topics for index in topic.partitions})
 
 
-def _all_added(call: Call, parts: list[tuple[AddPartitionsToTxnTopicResult, ...]]) -> AddPartitionsToTxnResponse:
+def _all_added(
+    call: Call[AddPartitionsToTxnRequest], parts: list[tuple[AddPartitionsToTxnTopicResult, ...]]
+) -> AddPartitionsToTxnResponse:
     if call.version < BATCHES_SINCE:
         return _added(results_by_topic_v3_and_below=parts[0])
     results = [

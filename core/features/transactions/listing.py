@@ -24,7 +24,11 @@ from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import Now
 from odradek.core.wire.rows import encode_rows
 from odradek.core.wire.schema import maker
-from odradek.core.wire.transactions import ListTransactionsResponse, ListTransactionsResponseTransactionState
+from odradek.core.wire.transactions import (
+    ListTransactionsRequest,
+    ListTransactionsResponse,
+    ListTransactionsResponseTransactionState,
+)
 
 if TYPE_CHECKING:
     from odradek.core.features.transactions.ports import TransactionServices
@@ -53,7 +57,12 @@ class TxnListing:
     __slots__ = ("_left", "_matcher", "_next", "_pattern", "_producers", "_states", "broker", "call", "chunks", "code",
                  "count", "shards", "then")  # fmt: skip
 
-    def __init__(self, broker: TransactionServices, call: Call, then: Callable[[TxnListing, Now, Out], None]) -> None:
+    def __init__(
+        self,
+        broker: TransactionServices,
+        call: Call[ListTransactionsRequest],
+        then: Callable[[TxnListing, Now, Out], None],
+    ) -> None:
         """Prepare the listing for a ListTransactions call. Raises `Refused(INVALID_REGULAR_EXPRESSION)` if its pattern
         of transactional ids is invalid."""
         body = call.body

@@ -7,6 +7,8 @@ Invariant: the results are in the order of the request.  A request that its coor
 not served, because it could end the producer's next transaction.
 """
 
+from __future__ import annotations
+
 from typing import Final
 
 from odradek.core.base.machine import Out
@@ -25,6 +27,7 @@ from odradek.core.wire.transactions import (
     WritableTxnMarkerPartitionResult,
     WritableTxnMarkerResult,
     WritableTxnMarkerTopicResult,
+    WriteTxnMarkersRequest,
     WriteTxnMarkersResponse,
 )
 
@@ -40,7 +43,7 @@ class MarkersCall:
 
     __slots__ = ("awaited", "broker", "call", "count", "response")
 
-    def __init__(self, broker: Broker, call: Call) -> None:
+    def __init__(self, broker: Broker, call: Call[WriteTxnMarkersRequest]) -> None:
         self.broker = broker
         self.call = call
         self.awaited: dict[int, WritableTxnMarkerPartitionResult] = {}
@@ -108,7 +111,7 @@ class MarkersCall:
         self.broker.reply(self.call, self.response, out)
 
 
-def _is_current(broker: Broker, call: Call, out: Out) -> bool:
+def _is_current(broker: Broker, call: Call[WriteTxnMarkersRequest], out: Out) -> bool:
     """Return whether to serve a broker's request, and close its connection if the request may be a delayed copy.
 
     The coordinator may have sent the markers again: on a newer connection, or to a node that led a partition between
@@ -127,7 +130,7 @@ def _is_current(broker: Broker, call: Call, out: Out) -> bool:
     return TRANSACTIONS.of(broker).newest.admits(call, call.client_id, out)
 
 
-def write(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def write(broker: Broker, call: Call[WriteTxnMarkersRequest], now: Now, out: Out) -> None:
     """Handle a WriteTxnMarkers request (key 27)."""
     if len(call.body.markers) > broker.limits.txns_per_request:
         broker.reply(call, refusal(call.body, call.version, ErrorCode.INVALID_REQUEST), out)

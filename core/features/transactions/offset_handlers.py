@@ -8,6 +8,8 @@ transaction.  It is then converted to an OffsetCommit for the group's shard, whi
 Invariant: offsets are written only into a partition that the transaction's coordinator knows of.
 """
 
+from __future__ import annotations
+
 from functools import partial
 from itertools import compress
 from typing import Final
@@ -25,7 +27,12 @@ from odradek.core.features.transactions.marker_waits import MarkerWait
 from odradek.core.features.transactions.verification import TxnVerification
 from odradek.core.kernel.broker import Broker
 from odradek.core.types import Now, made
-from odradek.core.wire.commits import OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic
+from odradek.core.wire.commits import (
+    OffsetCommitRequest,
+    OffsetCommitRequestPartition,
+    OffsetCommitRequestTopic,
+    OffsetFetchRequest,
+)
 from odradek.core.wire.transactions import (
     TxnOffsetCommitRequest,
     TxnOffsetCommitResponse,
@@ -42,9 +49,9 @@ TOPIC_IDS_SINCE: Final = 6
 """The first version of TxnOffsetCommit that identifies topics by id and supports GROUP_ID_NOT_FOUND (KIP-1319)."""
 
 
-def commit(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def commit(broker: Broker, call: Call[TxnOffsetCommitRequest], now: Now, out: Out) -> None:
     """Handle a TxnOffsetCommit request (key 28)."""
-    body: TxnOffsetCommitRequest = call.body
+    body = call.body
     try:
         if not body.group_id:
             raise Refused(ErrorCode.INVALID_GROUP_ID)
@@ -54,11 +61,12 @@ def commit(broker: Broker, call: Call, now: Now, out: Out) -> None:
         ticket.on_shard_response(commit_refused(request, refused.code), out)
         return
     producer = (body.producer_id, body.producer_epoch)
-    verification = TxnVerification(broker, call, producer, call.version >= ADDS_SINCE, partial(_verified, broker))
+    adds = call.version >= ADDS_SINCE
+    verification = TxnVerification(broker, call, body.transactional_id, producer, adds, partial(_verified, broker))
     TRANSACTIONS.of(broker).verifications.begin(verification, [host.leader], now, out)
 
 
-def _verified(broker: Broker, verification: TxnVerification, now: Now, out: Out) -> None:
+def _verified(broker: Broker, verification: TxnVerification[TxnOffsetCommitRequest], now: Now, out: Out) -> None:
     version = verification.call.version
     ticket, request = _as_offset_commit(broker, verification.call)
     retriable_error = (
@@ -83,10 +91,12 @@ def _verified(broker: Broker, verification: TxnVerification, now: Now, out: Out)
         host.shard.txn_ids[verification.producer_id] = verification.txn_id
 
 
-def _as_offset_commit(broker: Broker, call: Call) -> tuple[PartitionOutcomes, OffsetCommitRequest]:
+def _as_offset_commit(
+    broker: Broker, call: Call[TxnOffsetCommitRequest]
+) -> tuple[PartitionOutcomes, OffsetCommitRequest]:
     """Convert a TxnOffsetCommit request. Returns the object that collects the result of each partition for the
     response, and an OffsetCommit request with those of the partitions that exist."""
-    body: TxnOffsetCommitRequest = call.body
+    body = call.body
     ticket = PartitionOutcomes(broker, call)
     by_id = call.version >= TOPIC_IDS_SINCE
     unknown = ErrorCode.UNKNOWN_TOPIC_ID if by_id else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
@@ -122,6 +132,6 @@ def _as_offset_commit(broker: Broker, call: Call) -> tuple[PartitionOutcomes, Of
     )
 
 
-def fetch_after_markers(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def fetch_after_markers(broker: Broker, call: Call[OffsetFetchRequest], now: Now, out: Out) -> None:
     """Handle an OffsetFetch request that the groups have passed on, because a group has offsets in a transaction."""
     MarkerWait(broker, call, fetch_at_once, pending_producers=pending_producers(broker, call)).begin(now, out)

@@ -6,6 +6,8 @@ called verification (`verification.py`).  After it, `requests/produce/general.py
 Invariant: a later batch is never appended in place of a first batch that has to be sent again (KAFKA-14904).
 """
 
+from __future__ import annotations
+
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -28,9 +30,9 @@ RETRIABLE_ERROR: Final = ErrorCode.NOT_ENOUGH_REPLICAS
 retry the errors of coordinators."""
 
 
-def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def serve(broker: Broker, call: Call[ProduceRequest], now: Now, out: Out) -> None:
     """Handle a Produce request (key 0) that has a transactional id."""
-    body: ProduceRequest = call.body
+    body = call.body
     leaders: list[Leader] = []
     producer = (NO_PRODUCER, NO_EPOCH)
     for data in body.topic_data:
@@ -47,12 +49,17 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
                 leaders.append(leader)
     # A call without a transactional batch has no producer whose connections could be compared.
     verification = TxnVerification(
-        broker, call, producer, call.version >= ADDS_SINCE or not leaders, partial(_verified, broker)
+        broker,
+        call,
+        body.transactional_id or "",
+        producer,
+        call.version >= ADDS_SINCE or not leaders,
+        partial(_verified, broker),
     )
     TRANSACTIONS.of(broker).verifications.begin(verification, leaders, now, out)
 
 
-def _verified(broker: Broker, verification: TxnVerification, now: Now, out: Out) -> None:
+def _verified(broker: Broker, verification: TxnVerification[ProduceRequest], now: Now, out: Out) -> None:
     produce.serve(broker, verification.call, now, out, VerifiedBatches(verification))
 
 

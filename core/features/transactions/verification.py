@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections import OrderedDict, deque
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, Generic
 
 from odradek.core.base.facts import CallSoon
 from odradek.core.base.machine import Out
@@ -28,6 +28,7 @@ from odradek.core.features.transactions.schema import TxnPartition, by_topic
 from odradek.core.log.producers.producer_txns import TxnMarker
 from odradek.core.replica.leader import Leader
 from odradek.core.types import NO_OFFSET, ConnId, Now
+from odradek.core.wire.schema import Body
 from odradek.core.wire.transactions import (
     AddPartitionsToTxnRequest,
     AddPartitionsToTxnResponse,
@@ -59,7 +60,7 @@ ROUTINE_ERRORS: Final = (
 """The results of a check during which the coordinator or the leader changes, or the previous transaction ends."""
 
 
-class TxnVerification:
+class TxnVerification(Generic[Body]):
     """The check with the transaction coordinator that the partitions of one transactional write request are in its
     transaction (KIP-890)."""
 
@@ -79,14 +80,15 @@ class TxnVerification:
     def __init__(
         self,
         broker: TransactionServices,
-        call: Call,
+        call: Call[Body],
+        txn_id: str,
         producer: tuple[int, int],
         adds_partitions: bool,
-        then: Callable[[TxnVerification, Now, Out], None],
+        then: Callable[[TxnVerification[Body], Now, Out], None],
     ) -> None:
         self.broker = broker
         self.call = call
-        self.txn_id: str = call.body.transactional_id
+        self.txn_id = txn_id
         self.producer_id, self.epoch = producer
         self.adds_partitions = adds_partitions
         """Whether the partitions are added to the transaction (version 2), and not only verified."""

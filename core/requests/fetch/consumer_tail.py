@@ -3,6 +3,8 @@
 Invariant: a consumer gets only committed records, and only of topics that it may read when the response is sent.
 """
 
+from __future__ import annotations
+
 from odradek.core.base.machine import Out
 from odradek.core.connections.fetch_sessions import CachedPartition, FetchSession, Slot
 from odradek.core.connections.session import Call, Session
@@ -12,12 +14,13 @@ from odradek.core.requests.fetch.replica_view import FETCH_CONSUMER
 from odradek.core.requests.fetch.tail import TailFetch
 from odradek.core.requests.fetch.views import ANY_REPLICA_VIEW, ClientView, visible_end
 from odradek.core.types import NO_EPOCH, Now
+from odradek.core.wire.fetch import FetchRequest
 
 
 class ConsumerTailFetch(TailFetch):
     """This class serves the plain fetches of one consumer in a fetch session."""
 
-    def __init__(self, broker: Broker, call: Call, session: FetchSession) -> None:
+    def __init__(self, broker: Broker, call: Call[FetchRequest], session: FetchSession) -> None:
         super().__init__(broker, call, broker.fetch_sessions, session, FETCH_CONSUMER)
         self.checks_topics = broker.authorizer.enabled
         self._response_hooks = ()  # A consumer has only those of its quotas, which each fetch gets in `begin`.

@@ -3,6 +3,8 @@
 Invariant: the leaders record the same progress of the follower on both paths.
 """
 
+from __future__ import annotations
+
 from odradek.core.base.machine import Out
 from odradek.core.connections.fetch_sessions import CachedPartition, FetchSession, Slot
 from odradek.core.connections.session import Call, Session
@@ -13,12 +15,13 @@ from odradek.core.requests.fetch.replica_view import FETCH_FOLLOWER, ReplicaView
 from odradek.core.requests.fetch.tail import TailFetch
 from odradek.core.requests.node_traffic import has_node_right
 from odradek.core.types import Now
+from odradek.core.wire.fetch import FetchRequest
 
 
 class FollowerTailFetch(TailFetch):
     """This class serves the plain fetches of one follower, each of which reports how far the follower has got."""
 
-    def __init__(self, broker: Broker, call: Call, session: FetchSession, view: ReplicaView) -> None:
+    def __init__(self, broker: Broker, call: Call[FetchRequest], session: FetchSession, view: ReplicaView) -> None:
         super().__init__(broker, call, broker.replica_sessions, session, FETCH_FOLLOWER)
         self.repeats_high_watermarks = True
         self._node = view.node

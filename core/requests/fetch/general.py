@@ -16,6 +16,8 @@ Invariant: a client never gets anything at or above the high watermark, nor with
 stable offset.  A fetch that waited gets exactly one response.
 """
 
+from __future__ import annotations
+
 from collections import deque
 from collections.abc import Collection, Iterable
 from functools import partial
@@ -114,12 +116,14 @@ class FetchCall:
         "view",
     )
 
-    def __init__(self, broker: Broker, call: Call, session: FetchSession, incremental: bool, view: FetchView) -> None:
+    def __init__(
+        self, broker: Broker, call: Call[FetchRequest], session: FetchSession, incremental: bool, view: FetchView
+    ) -> None:
         self.broker = broker
         self.view = view
         """The rules for this kind of reader: a client or a follower."""
         self.call = call
-        self.body: FetchRequest = call.body
+        self.body = call.body
         self.max_bytes = min(self.body.max_bytes, broker.limits.fetch_bytes_max)
         """The limit on the records of the whole response."""
         self.session = session
@@ -174,7 +178,7 @@ class FetchCall:
         else:
             self.begin(now, out)
 
-    def _committed(self, broker: Broker, call: Call, now: Now, out: Out) -> None:
+    def _committed(self, broker: Broker, call: Call[FetchRequest], now: Now, out: Out) -> None:
         self.begin(now, out)
 
     def fetched_among(self, leaders: Collection[Leader]) -> list[Leader]:

@@ -8,6 +8,8 @@ Invariant: only a registered broker can move a high watermark (CVE-2018-1288).  
 rejected.
 """
 
+from __future__ import annotations
+
 from odradek.core.base.machine import Out
 from odradek.core.connections.fetch_sessions import FetchSession, SessionOwner, is_sessionless
 from odradek.core.connections.refusals import report_refusal
@@ -25,9 +27,9 @@ from odradek.core.types import NodeId, Now
 from odradek.core.wire.fetch import FetchableTopicResponse, FetchRequest, FetchResponse, PartitionData
 
 
-def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def serve(broker: Broker, call: Call[FetchRequest], now: Now, out: Out) -> None:
     """Handle a Fetch request (key 1), of a client or of a replica."""
-    body: FetchRequest = call.body
+    body = call.body
     state = body.replica_state
     node = body.replica_id if state is None else state.replica_id
     if node < 0:
@@ -39,7 +41,7 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
         _serve_follower(broker, call, ReplicaView(NodeId(node), epoch, now.mono), now, out)
 
 
-def _serve_consumer(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def _serve_consumer(broker: Broker, call: Call[FetchRequest], now: Now, out: Out) -> None:
     """Serve a consumer on the general path, and prepare the fast path for the next ones."""
     existing = broker.metadata.image.partition_count
     try:
@@ -56,7 +58,7 @@ def _serve_consumer(broker: Broker, call: Call, now: Now, out: Out) -> None:
     FetchCall(broker, call, session, incremental, view).serve(now, out)
 
 
-def _prepare_sessionless(broker: Broker, call: Call) -> None:
+def _prepare_sessionless(broker: Broker, call: Call[FetchRequest]) -> None:
     """Give the connection a `SessionlessFetch` if this fetch has no session, and drop one of another version."""
     known = call.session.sessionless_fetch
     if known is not None and not known.is_busy and known.call.version != call.version:
@@ -67,7 +69,7 @@ def _prepare_sessionless(broker: Broker, call: Call) -> None:
         sessionless.prepare(broker, call)
 
 
-def _serve_follower(broker: Broker, call: Call, view: ReplicaView, now: Now, out: Out) -> None:
+def _serve_follower(broker: Broker, call: Call[FetchRequest], view: ReplicaView, now: Now, out: Out) -> None:
     _count(broker, call)
     replica_counts = broker.metadata.image.replica_counts
     owner = SessionOwner(view.node, replica_counts.get(view.node, 0), sum(replica_counts.values()))
@@ -85,7 +87,7 @@ def _serve_follower(broker: Broker, call: Call, view: ReplicaView, now: Now, out
         FetchCall(broker, call, session, incremental, view).begin(now, out)
 
 
-def _count(broker: Broker, call: Call) -> None:
+def _count(broker: Broker, call: Call[FetchRequest]) -> None:
     """Count and time this fetch as one of a replica, which the metrics keep apart from those of clients."""
     counts = broker.replica_fetches
     counts[call.version] = counts.get(call.version, 0) + 1
@@ -101,11 +103,11 @@ def _resend_high_watermarks(session: FetchSession, body: FetchRequest) -> None:
             session.cached[topic.topic, topic.topic_id, partition.partition].high_watermark = -1
 
 
-def _refuse(broker: Broker, call: Call, out: Out) -> None:
+def _refuse(broker: Broker, call: Call[FetchRequest], out: Out) -> None:
     """Respond with CLUSTER_AUTHORIZATION_FAILED to a fetch whose replica id is not that of another broker."""
     out.note("fetch as a replica refused", conn=call.session.conn)
     code = ErrorCode.CLUSTER_AUTHORIZATION_FAILED
-    body: FetchRequest = call.body
+    body = call.body
     responses = tuple(
         FetchableTopicResponse(
             topic=topic.topic,

@@ -17,6 +17,8 @@ The result of an idle position depends on three things:
 Invariant: a consumer gets the same bytes at the same time on both paths.
 """
 
+from __future__ import annotations
+
 from typing import Final
 
 from odradek.core.base.machine import Out
@@ -63,7 +65,7 @@ _topic: Final = maker(FetchableTopicResponse)
 _response: Final = maker(FetchResponse)
 
 
-def prepare(broker: Broker, call: Call) -> None:
+def prepare(broker: Broker, call: Call[FetchRequest]) -> None:
     """Give the connection of a sessionless fetch an object that serves its next fetches of this version."""
     served = call.session.handlers.get((FETCH, call.version))
     # If something has wrapped the handler, such as the injection of faults, it must see every fetch.
@@ -75,7 +77,7 @@ class SessionlessFetch:
     """This class serves the sessionless fetches of one connection, one at a time. While a fetch waits with only idle
     positions, this object is parked with the broker."""
 
-    def __init__(self, broker: Broker, call: Call, served: ServedApi) -> None:
+    def __init__(self, broker: Broker, call: Call[FetchRequest], served: ServedApi) -> None:
         self.broker = broker
         self.call = call
         """The last fetch, which may still be in progress."""
@@ -342,7 +344,7 @@ class SessionlessFetch:
         """Stop waiting, because the connection has closed."""
         self.positions.waiter = None
 
-    def _hand_over(self) -> "ChangedFetchCall":
+    def _hand_over(self) -> ChangedFetchCall:
         """Let the general path wait in the place of this object, until the same deadline."""
         fetching = ChangedFetchCall(self)
         self.broker.park(self.call, fetching, None)

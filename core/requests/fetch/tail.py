@@ -20,6 +20,8 @@ general path clears the slot of every partition that a request names, so a slot 
 Invariant: the reader gets the same bytes at the same time on both paths.
 """
 
+from __future__ import annotations
+
 from abc import ABC, abstractmethod
 from struct import Struct
 from typing import Final
@@ -62,10 +64,10 @@ Found = tuple[Key, CachedPartition, Slot, FileSlice | None]
 """A changed partition with its slot, and with the records that the reader lacks."""
 
 
-def needs_tail_fetch(call: Call, session: FetchSession) -> bool:
+def needs_tail_fetch(call: Call[FetchRequest], session: FetchSession) -> bool:
     """Whether the connection of a fetch, which the general path is serving in `session`, should get a new `TailFetch`:
     the fast path can serve fetches like this one, and the connection has none for them yet."""
-    request: FetchRequest = call.body
+    request = call.body
     if not session.id or call.version not in PLAIN_VERSIONS or call.client_id is None:
         return False
     if len(call.client_id) + len(request.rack_id) > NAME_CHARS_MAX:
@@ -107,7 +109,7 @@ class TailFetch(ABC):
     """
 
     def __init__(
-        self, broker: Broker, call: Call, sessions: FetchSessions, session: FetchSession, metric_name: str
+        self, broker: Broker, call: Call[FetchRequest], sessions: FetchSessions, session: FetchSession, metric_name: str
     ) -> None:
         self.broker = broker
         self.session = session
@@ -155,7 +157,7 @@ class TailFetch(ABC):
         for cached in self.session.cached.values():
             cached.slot = None
 
-    def is_made_for(self, call: Call) -> bool:
+    def is_made_for(self, call: Call[FetchRequest]) -> bool:
         """Whether a fetch has the version, the reader and the settings of the fetches that this object serves."""
         request, own = call.body, self._body
         return (

@@ -3,6 +3,8 @@
 Invariant: a client reads only below `visible_end`, on every path.
 """
 
+from __future__ import annotations
+
 from collections.abc import Iterable, Mapping
 from typing import Final, Protocol
 
@@ -18,6 +20,7 @@ from odradek.core.replica.view import check_leader_epoch
 from odradek.core.types import Offset, TopicPartition
 from odradek.core.wire.fetch import (
     FetchPartition,
+    FetchRequest,
 )
 
 Replica = Leader | Follower
@@ -142,7 +145,7 @@ LEADER_ONLY_VIEW = ClientView(at_followers=False)
 ANY_REPLICA_VIEW = ClientView(at_followers=True)
 
 
-def view_of(broker: Broker, call: Call) -> ClientView:
+def view_of(broker: Broker, call: Call[FetchRequest]) -> ClientView:
     """Return the view for a client's fetch, which depends on its version and its rack."""
     rack = call.body.rack_id
     if call.version < FOLLOWERS_SINCE:

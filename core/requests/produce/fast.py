@@ -12,6 +12,8 @@ Invariant: a client and the disk get the same bytes on both paths.  Only the for
 quotas are looked up in each step.
 """
 
+from __future__ import annotations
+
 from typing import Final
 
 from odradek.core.base.machine import Out
@@ -59,7 +61,7 @@ _WRITE: Final = int(Operation.WRITE)
 _TOPIC: Final = int(ResourceType.TOPIC)
 
 
-def learn_form(broker: Broker, call: Call, served: ServedApi, frame_bytes: int) -> None:
+def learn_form(broker: Broker, call: Call[ProduceRequest], served: ServedApi, frame_bytes: int) -> None:
     """Count a Produce request that was decoded in full, and from time to time keep a template of it (`ProduceForm`), so
     that similar requests on its connection need not be decoded."""
     session, body = call.session, call.body
@@ -106,8 +108,8 @@ class ExpectedProduce:
 
     __slots__ = ("acks_and_timeout", "body", "broker", "client_id", "decoded_bytes", "form", "served", "writer_due")
 
-    def __init__(self, broker: Broker, call: Call, served: ServedApi, frame_bytes: int) -> None:
-        body: ProduceRequest = call.body
+    def __init__(self, broker: Broker, call: Call[ProduceRequest], served: ServedApi, frame_bytes: int) -> None:
+        body = call.body
         self.broker = broker
         self.served = served
         self.client_id = call.client_id
@@ -223,7 +225,7 @@ class ExpectedProduce:
 
     def _stage_further(
         self,
-        call: Call,
+        call: Call[ProduceRequest],
         frame: memoryview,
         topic: Topic,
         first_run: ProduceRun,
@@ -271,7 +273,7 @@ class ExpectedProduce:
         if not broker.scheduler.run(call.session.conn, task, now, out):
             task.too_many_parked = not broker.park(call, task, None)
 
-    def _admit_bulk(self, call: Call, topic: Topic, first_partition: int, now: Now, out: Out) -> bool:
+    def _admit_bulk(self, call: Call[ProduceRequest], topic: Topic, first_partition: int, now: Now, out: Out) -> bool:
         """Have a large request measured, if offset commits may need to go ahead of such requests (`commit_priority`).
         Returns False if it may have to wait for them, which it can do only on the general path."""
         priority = self.broker.commit_priority

@@ -11,6 +11,8 @@ many requests wait already, nothing is appended.  The batches of a connection ar
 request takes several turns.
 """
 
+from __future__ import annotations
+
 from collections.abc import Iterator
 from typing import Any, Final, Protocol
 
@@ -126,7 +128,7 @@ class ProduceCall:
 
     __slots__ = ("acks", "broker", "call", "count", "has_other_leaders", "is_appending", "outstanding", "topics")
 
-    def __init__(self, broker: Broker, call: Call, acks: int) -> None:
+    def __init__(self, broker: Broker, call: Call[ProduceRequest], acks: int) -> None:
         self.broker = broker
         self.call = call
         self.acks = acks
@@ -203,10 +205,10 @@ class ProduceCall:
         self.outstanding.clear()
 
 
-def serve(broker: Broker, call: Call, now: Now, out: Out, guard: TxnGuard | None = None) -> None:
+def serve(broker: Broker, call: Call[ProduceRequest], now: Now, out: Out, guard: TxnGuard | None = None) -> None:
     """Handle a Produce request (key 0). A request with a transactional id is first passed to
     `transactions/produce.py`, which calls this function with a `guard`."""
-    body: ProduceRequest = call.body
+    body = call.body
     if body.transactional_id is not None and guard is None:
         broker.feature_handlers[call.api_key](broker, call, now, out)
         return
@@ -220,7 +222,7 @@ def serve(broker: Broker, call: Call, now: Now, out: Out, guard: TxnGuard | None
     task.too_many_parked = not broker.park(call, task, None)
 
 
-def _yield_to_commits(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def _yield_to_commits(broker: Broker, call: Call[ProduceRequest], now: Now, out: Out) -> None:
     """Let offset commits go ahead of a large request, if they need to (see `commit_priority`)."""
     if not call.body.topic_data:
         return
@@ -251,9 +253,9 @@ class ProduceTask:
         "work",
     )  # fmt: skip
 
-    def __init__(self, broker: Broker, call: Call, guard: TxnGuard | None) -> None:
+    def __init__(self, broker: Broker, call: Call[ProduceRequest], guard: TxnGuard | None) -> None:
         self.broker = broker
-        self.body: ProduceRequest = call.body
+        self.body = call.body
         self.guard = guard
         self.lane = call.session.conn
         self.pending = ProduceCall(broker, call, self.body.acks)
@@ -581,7 +583,7 @@ def _count_refusal(topic: Topic | None, data: PartitionProduceData, code: ErrorC
         topic.traffic.bytes_rejected += len(data.records)
 
 
-def _finish_without_response(pending: ProduceCall, call: Call, out: Out) -> None:
+def _finish_without_response(pending: ProduceCall, call: Call[ProduceRequest], out: Out) -> None:
     """Finish a call with acks=0, which gets no response.
 
     After an error the connection is closed, as in Kafka, because nothing else can inform such a client.

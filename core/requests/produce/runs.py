@@ -11,6 +11,8 @@ Invariant: the batches of a run are in one `Append`, so a full disk rejects all 
 success before the last record of each of its runs is as safe as `acks` requires.
 """
 
+from __future__ import annotations
+
 from typing import Final
 
 from odradek.core.base.machine import Out
@@ -21,7 +23,7 @@ from odradek.core.log.producers.producers import Duplicate
 from odradek.core.replica.leader import Leader, Wait
 from odradek.core.requests.produce.general import SOLE_REPLICA_TIMEOUT_MS_MIN, ProduceCall
 from odradek.core.types import MS, Now, Offset
-from odradek.core.wire.produce import PartitionProduceResponse, TopicProduceResponse
+from odradek.core.wire.produce import PartitionProduceResponse, ProduceRequest, TopicProduceResponse
 from odradek.core.wire.produce_form import ProduceForm, unpack_result
 
 RUN_BYTES_MAX: Final = 256 << 10
@@ -68,7 +70,7 @@ class ProduceRun:
             self.staged = None
         self.size = size
         """The bytes of the batches."""
-        self.calls: list[tuple[Call, ProduceForm, Offset]] = []
+        self.calls: list[tuple[Call[ProduceRequest], ProduceForm, Offset]] = []
         """The requests that have no other batch, each with the template of its response and the base offset of its
         batch."""
         self.abandoned = 0
@@ -134,13 +136,13 @@ class ProduceRun:
         if self.abandoned == len(self.calls):
             self._end()
 
-    def _end(self) -> list[tuple[Call, ProduceForm, Offset]]:
+    def _end(self) -> list[tuple[Call[ProduceRequest], ProduceForm, Offset]]:
         """End the wait of `calls`, and return those that still need a response."""
         calls, self.calls = self.calls, []
         self.broker.timers.cancel(self)
         return [entry for entry in calls if entry[0] in self.broker.parked] if self.abandoned else calls
 
-    def _to_general(self, call: Call, form: ProduceForm, base_offset: Offset) -> ProduceCall:
+    def _to_general(self, call: Call[ProduceRequest], form: ProduceForm, base_offset: Offset) -> ProduceCall:
         """Convert one of `calls` into a `ProduceCall` that awaits its one partition, under the number 0."""
         partition = self.leader.partition.partition
         result = PartitionProduceResponse(index=partition, base_offset=base_offset, log_start_offset=self.log_start)
@@ -155,7 +157,7 @@ class MultiPartitionProduce:
 
     __slots__ = ("batches_awaited", "broker", "call", "form", "results", "runs")
 
-    def __init__(self, broker: Broker, call: Call, form: ProduceForm, batches: int) -> None:
+    def __init__(self, broker: Broker, call: Call[ProduceRequest], form: ProduceForm, batches: int) -> None:
         self.broker = broker
         self.call = call
         self.form = form

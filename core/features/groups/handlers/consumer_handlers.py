@@ -5,6 +5,8 @@ The handlers check the client's rights on the topics that a request or a group n
 Invariant: a client can neither subscribe by name to a topic that it may not describe, nor see such a topic assigned.
 """
 
+from __future__ import annotations
+
 from functools import partial
 
 from odradek.core.base.machine import Out
@@ -29,6 +31,7 @@ from odradek.core.features.groups.stored.subscription import CONSUMER
 from odradek.core.kernel.broker import Broker
 from odradek.core.types import Now
 from odradek.core.wire.consumer_groups import (
+    ConsumerGroupDescribeRequest,
     ConsumerGroupDescribeResponse,
     ConsumerGroupHeartbeatRequest,
     ConsumerGroupHeartbeatResponse,
@@ -42,9 +45,9 @@ def _refusal(code: ErrorCode, message: str | None = None) -> ConsumerGroupHeartb
     return ConsumerGroupHeartbeatResponse(error_code=code, error_message=message)
 
 
-def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def heartbeat(broker: Broker, call: Call[ConsumerGroupHeartbeatRequest], now: Now, out: Out) -> None:
     """Handle a ConsumerGroupHeartbeat request (key 68)."""
-    body: ConsumerGroupHeartbeatRequest = call.body
+    body = call.body
     if drops_delayed(broker, call, out):
         return
     try:
@@ -71,7 +74,7 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
     run_in_shard(broker, body.group_id, ticket, _refusal, run_on_shard, now, out)
 
 
-def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def describe(broker: Broker, call: Call[ConsumerGroupDescribeRequest], now: Now, out: Out) -> None:
     """Handle a ConsumerGroupDescribe request (key 69)."""
     describe_groups(_DESCRIBE, broker, call, now, out)
 

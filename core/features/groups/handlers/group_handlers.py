@@ -8,6 +8,8 @@ Invariant: only a group's shard serves requests about that group. A request abou
 all their shards have responded.
 """
 
+from __future__ import annotations
+
 from functools import partial
 
 from odradek.core.base.machine import Out
@@ -31,7 +33,7 @@ from odradek.core.kernel.broker import Broker
 from odradek.core.requests.gathering import Combine, GatheredCall, GatheredPart
 from odradek.core.security.acl import ResourceType
 from odradek.core.types import HISTORY_QUERY, Now
-from odradek.core.wire.group_history import DescribeGroupHistoryResponse
+from odradek.core.wire.group_history import DescribeGroupHistoryRequest, DescribeGroupHistoryResponse
 from odradek.core.wire.groups import (
     DeletableGroupResult,
     DeleteGroupsRequest,
@@ -51,6 +53,7 @@ from odradek.core.wire.membership import (
     LeaveGroupResponse,
     SyncGroupRequest,
 )
+from odradek.core.wire.schema import Body
 
 LISTED_PER_WORK = 10
 """The number of listed groups that count as one unit of a shard's work budget."""
@@ -59,9 +62,9 @@ WAITING_CALL_BYTES = 512
 """The memory of a JoinGroup or SyncGroup that waits, apart from its names."""
 
 
-def join(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def join(broker: Broker, call: Call[JoinGroupRequest], now: Now, out: Out) -> None:
     """Handle a JoinGroup request (key 11). The response waits until the generation begins."""
-    body: JoinGroupRequest = call.body
+    body = call.body
     ticket = ShardCall(broker, call)
 
     def refusal(code: ErrorCode) -> JoinGroupResponse:
@@ -76,9 +79,9 @@ def join(broker: Broker, call: Call, now: Now, out: Out) -> None:
     _release(broker, call, out)
 
 
-def sync(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def sync(broker: Broker, call: Call[SyncGroupRequest], now: Now, out: Out) -> None:
     """Handle a SyncGroup request (key 14). The response waits until the leader's assignment is stored."""
-    body: SyncGroupRequest = call.body
+    body = call.body
     ticket = ShardCall(broker, call)
 
     def run_on_shard(shard: Shard, step: ShardOut) -> None:
@@ -90,19 +93,19 @@ def sync(broker: Broker, call: Call, now: Now, out: Out) -> None:
     _release(broker, call, out)
 
 
-def _release(broker: Broker, call: Call, out: Out) -> None:
+def _release(broker: Broker, call: Call[JoinGroupRequest | SyncGroupRequest], out: Out) -> None:
     """Count only the names of a JoinGroup or SyncGroup that waits for other members. Its group has taken over the
     subscription or the assignments, and counts them as its state. The names stay for the last check of the rights."""
     if call.response is None:
-        body: JoinGroupRequest | SyncGroupRequest = call.body
+        body = call.body
         names = (call.client_id, body.group_id, body.member_id, body.group_instance_id, body.protocol_type)
         size = WAITING_CALL_BYTES + sum([len(name or "") for name in names])
         call.session.move(call, broker.backlog.released, size, out)
 
 
-def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def heartbeat(broker: Broker, call: Call[HeartbeatRequest], now: Now, out: Out) -> None:
     """Handle a Heartbeat request (key 12)."""
-    body: HeartbeatRequest = call.body
+    body = call.body
     ticket = ShardCall(broker, call)
 
     def run_on_shard(shard: Shard, step: ShardOut) -> None:
@@ -111,9 +114,9 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
     run_in_shard(broker, body.group_id, ticket, lambda code: HeartbeatResponse(error_code=code), run_on_shard, now, out)
 
 
-def leave(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def leave(broker: Broker, call: Call[LeaveGroupRequest], now: Now, out: Out) -> None:
     """Handle a LeaveGroup request (key 13)."""
-    body: LeaveGroupRequest = call.body
+    body = call.body
     ticket = ShardCall(broker, call)
 
     def run_on_shard(shard: Shard, step: ShardOut) -> None:
@@ -124,9 +127,9 @@ def leave(broker: Broker, call: Call, now: Now, out: Out) -> None:
     )
 
 
-def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def describe(broker: Broker, call: Call[DescribeGroupsRequest], now: Now, out: Out) -> None:
     """Handle a DescribeGroups request (key 15)."""
-    body: DescribeGroupsRequest = call.body
+    body = call.body
     if call.client_id == HISTORY_QUERY and len(body.groups) == 1:
         _request_history(broker, call, body.groups[0], partial(_history_as_described, broker), now, out)
         return
@@ -137,12 +140,14 @@ def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
     run_for_each_group(broker, call, body.groups, partial(_described, broker), DescribedGroup, run_on_shard, now, out)
 
 
-def describe_history(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def describe_history(broker: Broker, call: Call[DescribeGroupHistoryRequest], now: Now, out: Out) -> None:
     """Handle a DescribeGroupHistory request (key 20020)."""
     _request_history(broker, call, call.body.group_id, lambda _, parts: parts[0], now, out)
 
 
-def _request_history(broker: Broker, call: Call, group_id: str, combine: Combine, now: Now, out: Out) -> None:
+def _request_history(
+    broker: Broker, call: Call[Body], group_id: str, combine: Combine[Body], now: Now, out: Out
+) -> None:
     from odradek.core.requests.visible_notes import NoteViewer  # noqa: PLC0415 - start-up time
 
     viewer = NoteViewer(broker, call.session, (group_id,), now)
@@ -154,13 +159,15 @@ def _request_history(broker: Broker, call: Call, group_id: str, combine: Combine
 
 
 def _history_as_described(
-    broker: Broker, call: Call, parts: list[DescribeGroupHistoryResponse]
+    broker: Broker, call: Call[DescribeGroupsRequest], parts: list[DescribeGroupHistoryResponse]
 ) -> DescribeGroupsResponse:
     return _described(broker, call, [as_described_group(part) for part in parts])
 
 
-def _described(broker: Broker, call: Call, parts: list[DescribedGroup]) -> DescribeGroupsResponse:
-    body: DescribeGroupsRequest | None = call.body
+def _described(
+    broker: Broker, call: Call[DescribeGroupsRequest | None], parts: list[DescribedGroup]
+) -> DescribeGroupsResponse:
+    body = call.body
     if body is not None and body.include_authorized_operations:
         allowed = partial(broker.authorizer.operations, call.session)
         for part in parts:
@@ -169,9 +176,9 @@ def _described(broker: Broker, call: Call, parts: list[DescribedGroup]) -> Descr
     return DescribeGroupsResponse(groups=tuple(parts))
 
 
-def delete(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def delete(broker: Broker, call: Call[DeleteGroupsRequest], now: Now, out: Out) -> None:
     """Handle a DeleteGroups request (key 42)."""
-    body: DeleteGroupsRequest = call.body
+    body = call.body
     call.response_hooks += (partial(resets.log_deleted_groups, broker.client_notes),)
 
     def run_on_shard(shard: Shard, group: str, ticket: GatheredPart, step: ShardOut) -> None:
@@ -191,9 +198,9 @@ def _deleted(call: Call, parts: list[DeletableGroupResult]) -> DeleteGroupsRespo
     return DeleteGroupsResponse(results=tuple(parts))
 
 
-def list_groups(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def list_groups(broker: Broker, call: Call[ListGroupsRequest], now: Now, out: Out) -> None:
     """Handle a ListGroups request (key 16) from all shards."""
-    body: ListGroupsRequest = call.body
+    body = call.body
     hosts = GROUPS.of(broker).hosts
     gathering = GatheredCall(broker, call, len(hosts), _listed)
     parts = [partial(_list_shard, host, body, gathering.part(index)) for index, host in enumerate(hosts.values())]

@@ -7,11 +7,13 @@ response in its method `on_shard_response`.
 Invariant: an offset is reported as committed only after its record is committed.
 """
 
+from __future__ import annotations
+
 from collections.abc import Iterable
 from contextlib import suppress
 from functools import partial
 from itertools import compress
-from typing import Any, Protocol
+from typing import Any, Generic, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
@@ -44,7 +46,7 @@ from odradek.core.wire.commits import (
     OffsetFetchResponsePartitions,
     OffsetFetchResponseTopics,
 )
-from odradek.core.wire.schema import maker
+from odradek.core.wire.schema import Body, maker
 
 TOPIC_IDS_SINCE = 10
 """The first version of OffsetCommit and OffsetFetch that names topics by id (KIP-848)."""
@@ -69,14 +71,14 @@ class PartitionOutcome(Protocol):
     error_code: int
 
 
-class PartitionOutcomes:
+class PartitionOutcomes(Generic[Body]):
     """This is the ticket of an OffsetCommit or OffsetDelete request. Partitions that do not exist get their error at
     once, and only the others are passed to the shard. The ticket merges the shard's error codes into the full
     response."""
 
     __slots__ = ("broker", "call", "open", "response")
 
-    def __init__(self, broker: Broker, call: Call) -> None:
+    def __init__(self, broker: Broker, call: Call[Body]) -> None:
         self.broker = broker
         self.call = call
         self.response: Any = None
@@ -114,7 +116,7 @@ class PartitionOutcomes:
             outcome.error_code = code
 
 
-class CommitByName(PartitionOutcomes):
+class CommitByName(PartitionOutcomes[OffsetCommitRequest]):
     """This is the ticket of an OffsetCommit that names its topics, and does not come from a member of the group.
 
     A coordinator that has missed the deletion of a topic stores an offset that is meant for a new topic of the same
@@ -126,7 +128,7 @@ class CommitByName(PartitionOutcomes):
 
     __slots__ = ("_deadline", "_is_steady", "_reported", "_since", "_topic_ids")
 
-    def __init__(self, broker: Broker, call: Call, now: Now) -> None:
+    def __init__(self, broker: Broker, call: Call[OffsetCommitRequest], now: Now) -> None:
         super().__init__(broker, call)
         self._since = now.mono
         self._topic_ids: dict[str, TopicId] = {
@@ -207,16 +209,16 @@ def _fail_successes(outcomes: Iterable[PartitionOutcome], code: ErrorCode) -> No
         outcome.error_code = outcome.error_code or code
 
 
-def _may_mistake_topics(broker: Broker, call: Call) -> bool:
+def _may_mistake_topics(broker: Broker, call: Call[OffsetCommitRequest]) -> bool:
     """Return whether an OffsetCommit needs the check of `CommitByName`. A single node has no outdated metadata."""
     if call.version >= TOPIC_IDS_SINCE or call.body.generation_id_or_member_epoch >= 0 or broker.metadata.is_alone:
         return False
     return level.reached(broker.metadata.image, level.OFFSET_TOPIC_IDS)
 
 
-def commit(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def commit(broker: Broker, call: Call[OffsetCommitRequest], now: Now, out: Out) -> None:
     """Handle an OffsetCommit request (key 8)."""
-    body: OffsetCommitRequest = call.body
+    body = call.body
     by_id = call.version >= TOPIC_IDS_SINCE
     unknown = ErrorCode.UNKNOWN_TOPIC_ID if by_id else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     ticket = CommitByName(broker, call, now) if _may_mistake_topics(broker, call) else PartitionOutcomes(broker, call)
@@ -242,7 +244,7 @@ def commit(broker: Broker, call: Call, now: Now, out: Out) -> None:
     run_in_shard(broker, body.group_id, ticket, partial(commit_refused, body), run_on_shard, now, out)
 
 
-def fetch(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def fetch(broker: Broker, call: Call[OffsetFetchRequest], now: Now, out: Out) -> None:
     """Handle an OffsetFetch request (key 9). An unknown group is not an error: its offsets are -1. If a group has
     pending transactional offsets, the request first waits for markers that are on their way."""
     if pending_producers(broker, call):
@@ -251,14 +253,14 @@ def fetch(broker: Broker, call: Call, now: Now, out: Out) -> None:
         fetch_at_once(broker, call, now, out)
 
 
-def pending_producers(broker: Broker, call: Call) -> dict[tuple[Shard, int], None]:
+def pending_producers(broker: Broker, call: Call[OffsetFetchRequest]) -> dict[tuple[Shard, int], None]:
     """Return the producers whose open transactions have offsets in the groups of an OffsetFetch request, as (group
     shard, producer id) pairs. The request waits for their markers.
 
     A shard whose partition is under its minimum ISR is left out, because no marker can be written there now.
     """
     producers: dict[tuple[Shard, int], None] = {}
-    body: OffsetFetchRequest = call.body
+    body = call.body
     for group_id in {group.group_id: None for group in body.groups} or (body.group_id,):
         with suppress(Refused):
             host = GROUPS.of(broker).host_of(group_id)
@@ -269,10 +271,9 @@ def pending_producers(broker: Broker, call: Call) -> dict[tuple[Shard, int], Non
     return producers
 
 
-def fetch_at_once(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def fetch_at_once(broker: Broker, call: Call[OffsetFetchRequest], now: Now, out: Out) -> None:
     """Handle an OffsetFetch request that has no markers to wait for, or has waited for them."""
-    body: OffsetFetchRequest = call.body
-    groups = list({group.group_id: group for group in requested_groups(body, call.version)}.values())
+    groups = list({group.group_id: group for group in requested_groups(call.body, call.version)}.values())
     gathering = GatheredCall(broker, call, len(groups), _fetched)
     parts = [OffsetFetchCall(gathering, index, requested).read for index, requested in enumerate(groups)]
     ShardRequests(call, parts).begin(broker, now, out)
@@ -290,7 +291,9 @@ class OffsetFetchCall:
 
     __slots__ = ("_applied", "_deadline", "_gathering", "_index", "_read_at", "_requested", "_unknown")
 
-    def __init__(self, gathering: GatheredCall, index: int, requested: OffsetFetchRequestGroup) -> None:
+    def __init__(
+        self, gathering: GatheredCall[OffsetFetchRequest], index: int, requested: OffsetFetchRequestGroup
+    ) -> None:
         self._gathering = gathering
         self._index = index
         """The position of the group in the response."""
@@ -372,13 +375,13 @@ def _unknown_id(topic: OffsetFetchRequestTopics) -> OffsetFetchResponseTopics:
     )
 
 
-def _fetched(call: Call, parts: list[Any]) -> OffsetFetchResponse:
+def _fetched(call: Call[OffsetFetchRequest], parts: list[Any]) -> OffsetFetchResponse:
     return fetch_response(call.body, call.version, tuple(parts))
 
 
-def delete(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def delete(broker: Broker, call: Call[OffsetDeleteRequest], now: Now, out: Out) -> None:
     """Handle an OffsetDelete request (key 47, KIP-496)."""
-    body: OffsetDeleteRequest = call.body
+    body = call.body
     ticket = PartitionOutcomes(broker, call)
     topic_responses = []
     for requested in body.topics:

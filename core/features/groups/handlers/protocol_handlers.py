@@ -5,10 +5,12 @@ It checks whether a group protocol is enabled, and whether a client has rights o
 Invariant: no record of such a group is written before every node can read it.
 """
 
+from __future__ import annotations
+
 from collections.abc import Callable, Iterable
 from functools import partial
 from hashlib import blake2b
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
@@ -23,6 +25,11 @@ from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.security.rights import Need
 from odradek.core.types import Now
 from odradek.core.wire.refusal import refusal
+
+if TYPE_CHECKING:
+    from odradek.core.wire.consumer_groups import ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest
+    from odradek.core.wire.share import ShareGroupDescribeRequest, ShareGroupHeartbeatRequest
+    from odradek.core.wire.streams import StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest
 
 
 class DescribeApi(NamedTuple):
@@ -60,7 +67,11 @@ def check_enabled(protocol: str, feature: str, broker: Broker) -> None:
         raise Refused(ErrorCode.UNSUPPORTED_VERSION, why)
 
 
-def drops_delayed(broker: Broker, call: Call, out: Out) -> bool:
+def drops_delayed(
+    broker: Broker,
+    call: Call[ConsumerGroupHeartbeatRequest | ShareGroupHeartbeatRequest | StreamsGroupHeartbeatRequest],
+    out: Out,
+) -> bool:
     """Close the connection of a group heartbeat that may have been delayed in the network, and return whether it was
     closed.
 
@@ -77,7 +88,10 @@ def drops_delayed(broker: Broker, call: Call, out: Out) -> bool:
     return True
 
 
-def _has_returned(broker: Broker, call: Call) -> bool:
+def _has_returned(
+    broker: Broker,
+    call: Call[ConsumerGroupHeartbeatRequest | ShareGroupHeartbeatRequest | StreamsGroupHeartbeatRequest],
+) -> bool:
     """Return whether the coordination of the request's group may have moved to another node and back since the
     connection was opened.
 
@@ -99,7 +113,13 @@ def check_may_describe(broker: Broker, call: Call, topics: Iterable[str], out: O
             raise Refused(need.error, need.error_message)
 
 
-def describe_groups(api: DescribeApi, broker: Broker, call: Call, now: Now, out: Out) -> None:
+def describe_groups(
+    api: DescribeApi,
+    broker: Broker,
+    call: Call[ConsumerGroupDescribeRequest | ShareGroupDescribeRequest | StreamsGroupDescribeRequest],
+    now: Now,
+    out: Out,
+) -> None:
     """Handle a request of the describe API that `api` defines."""
     try:
         api.check(broker)

@@ -8,14 +8,20 @@ forwards. Those commits are not logged, except for the first.
 The functions that take a response are hooks of their call (`Call.response_hooks`), so only what succeeded is logged.
 """
 
+from __future__ import annotations
+
 from functools import partial
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from odradek.core.base.client_notes import MAY_BE_COMMIT, ClientEvent, ClientNotes, NoteKind, OffsetChange
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.types import NO_OFFSET
+
+if TYPE_CHECKING:
+    from odradek.core.wire.commits import OffsetCommitRequest, OffsetDeleteRequest
+    from odradek.core.wire.share_offsets import AlterShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequest
 
 OFFSETS_RESET: Final = "offsets of a group reset"
 OFFSETS_DELETED: Final = "offsets of a group deleted"
@@ -25,7 +31,7 @@ Moves = dict[int, tuple[int, int]]
 """The old and the new offset of some partitions of one topic, by partition index."""
 
 
-def watch_commit(notes: ClientNotes, shard: Shard, call: Call) -> None:
+def watch_commit(notes: ClientNotes, shard: Shard, call: Call[OffsetCommitRequest]) -> None:
     """Arrange for an OffsetCommit from outside the group to be logged if it is a reset. Call this before the shard
     applies the commit."""
     group = shard.groups.get(call.body.group_id)
@@ -45,7 +51,9 @@ def watch_commit(notes: ClientNotes, shard: Shard, call: Call) -> None:
         call.response_hooks += (partial(_log_moves, notes, moves, reason),)
 
 
-def _log_moves(notes: ClientNotes, moves: dict[str, Moves], reason: str, call: Call, response: Any, out: Out) -> None:
+def _log_moves(
+    notes: ClientNotes, moves: dict[str, Moves], reason: str, call: Call[OffsetCommitRequest], response: Any, out: Out
+) -> None:
     names = {topic.topic_id: topic.name for topic in call.body.topics}
     for topic in response.topics:
         name = topic.name or names.get(topic.topic_id, "")
@@ -58,7 +66,7 @@ def _log_moves(notes: ClientNotes, moves: dict[str, Moves], reason: str, call: C
             _note(notes, NoteKind.OFFSETS_RESET, call, name, [OffsetChange(*move) for move in moved], reason)
 
 
-def log_share_reset(notes: ClientNotes, call: Call, response: Any, out: Out) -> None:
+def log_share_reset(notes: ClientNotes, call: Call[AlterShareGroupOffsetsRequest], response: Any, out: Out) -> None:
     """Log an AlterShareGroupOffsets request. Only the share coordinator knows the old offsets."""
     starts = {
         (topic.topic_name, partition.partition_index): partition.start_offset
@@ -73,7 +81,7 @@ def log_share_reset(notes: ClientNotes, call: Call, response: Any, out: Out) -> 
             _note(notes, NoteKind.OFFSETS_RESET, call, topic.topic_name, changes)
 
 
-def watch_deletion(notes: ClientNotes, shard: Shard, call: Call) -> None:
+def watch_deletion(notes: ClientNotes, shard: Shard, call: Call[OffsetDeleteRequest]) -> None:
     """Arrange for an OffsetDelete to be logged. Call this before the shard applies it."""
     committed = shard.committed_offsets(call.body.group_id)
     requested = [(topic.name, part.partition_index) for topic in call.body.topics for part in topic.partitions]
@@ -82,7 +90,7 @@ def watch_deletion(notes: ClientNotes, shard: Shard, call: Call) -> None:
 
 
 def _log_deleted_offsets(
-    notes: ClientNotes, former: dict[tuple[str, int], int], call: Call, response: Any, out: Out
+    notes: ClientNotes, former: dict[tuple[str, int], int], call: Call[OffsetDeleteRequest], response: Any, out: Out
 ) -> None:
     for topic in response.topics:
         if partitions := _succeeded(topic):
@@ -94,7 +102,9 @@ def _log_deleted_offsets(
             _note(notes, NoteKind.OFFSETS_DELETED, call, topic.name, changes)
 
 
-def log_deleted_share_offsets(notes: ClientNotes, call: Call, response: Any, out: Out) -> None:
+def log_deleted_share_offsets(
+    notes: ClientNotes, call: Call[DeleteShareGroupOffsetsRequest], response: Any, out: Out
+) -> None:
     """Log a DeleteShareGroupOffsets request."""
     for topic in response.responses:
         if not topic.error_code and not response.error_code:
@@ -116,7 +126,14 @@ def _succeeded(topic: Any) -> list[int]:
 
 
 def _note(
-    notes: ClientNotes, kind: NoteKind, call: Call, topic: str, changes: list[OffsetChange], reason: str = ""
+    notes: ClientNotes,
+    kind: NoteKind,
+    call: Call[
+        OffsetCommitRequest | OffsetDeleteRequest | AlterShareGroupOffsetsRequest | DeleteShareGroupOffsetsRequest
+    ],
+    topic: str,
+    changes: list[OffsetChange],
+    reason: str = "",
 ) -> None:
     event = ClientEvent(kind, call.identity, topic, group=call.body.group_id, reason=reason, offsets=tuple(changes))
     notes.add(event, call.received)

@@ -4,6 +4,8 @@ A handler gives the shard a ticket with the request. The shard may respond much 
 the ticket's method `on_shard_response`.
 """
 
+from __future__ import annotations
+
 from collections import deque
 from collections.abc import Callable, Iterable
 from functools import partial
@@ -22,6 +24,7 @@ from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.kernel.broker import Broker
 from odradek.core.requests.gathering import Combine, GatheredCall, GatheredPart
 from odradek.core.types import Now
+from odradek.core.wire.schema import Body
 
 
 class ShardCall:
@@ -110,9 +113,9 @@ def run_in_shard(
 
 def run_for_each_group(
     broker: Broker,
-    call: Call,
+    call: Call[Body],
     groups: Iterable[str],
-    combine: Combine,
+    combine: Combine[Body],
     failure: Callable[..., Any],
     operation: Callable[[Shard, str, GatheredPart, ShardOut], None],
     now: Now,

@@ -5,6 +5,8 @@ The handlers check the client's rights on topics.  The rules of share groups are
 Invariant: a client can neither subscribe to a topic that it may not describe, nor see such a topic assigned.
 """
 
+from __future__ import annotations
+
 from functools import partial
 
 from odradek.core.base.machine import Out
@@ -31,7 +33,13 @@ from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.kernel.broker import Broker
 from odradek.core.types import Now
 from odradek.core.wire.groups import DeletableGroupResult
-from odradek.core.wire.share import DescribedGroup, ShareGroupDescribeResponse, ShareGroupHeartbeatResponse
+from odradek.core.wire.share import (
+    DescribedGroup,
+    ShareGroupDescribeRequest,
+    ShareGroupDescribeResponse,
+    ShareGroupHeartbeatRequest,
+    ShareGroupHeartbeatResponse,
+)
 
 
 def check_shares(broker: Broker) -> None:
@@ -43,7 +51,7 @@ def _refusal(code: ErrorCode, message: str | None = None) -> ShareGroupHeartbeat
     return ShareGroupHeartbeatResponse(error_code=code, error_message=message)
 
 
-def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def heartbeat(broker: Broker, call: Call[ShareGroupHeartbeatRequest], now: Now, out: Out) -> None:
     """Handle a ShareGroupHeartbeat request (key 76). Partitions without share state are initialized in the background,
     and a later heartbeat gets them assigned."""
     body = call.body
@@ -76,7 +84,7 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
             ShareStateChange(broker, group.id, None).complete(now, out)
 
 
-def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def describe(broker: Broker, call: Call[ShareGroupDescribeRequest], now: Now, out: Out) -> None:
     """Handle a ShareGroupDescribe request (key 77)."""
     describe_groups(_DESCRIBE, broker, call, now, out)
 

@@ -7,6 +7,8 @@ Invariant: a client neither joins with a topology, nor sees one, that has a topi
 topics are created only with the rights and the quota of a member.
 """
 
+from __future__ import annotations
+
 from functools import cache, partial
 
 from odradek.core.base.machine import Out
@@ -37,6 +39,7 @@ from odradek.core.security.quota import MUTATION_RATE
 from odradek.core.types import Now
 from odradek.core.wire.streams import (
     DescribedGroup,
+    StreamsGroupDescribeRequest,
     StreamsGroupDescribeResponse,
     StreamsGroupHeartbeatRequest,
     StreamsGroupHeartbeatResponse,
@@ -50,9 +53,9 @@ def _refusal(code: ErrorCode, message: str | None = None) -> StreamsGroupHeartbe
     return StreamsGroupHeartbeatResponse(error_code=code, error_message=message, status=())
 
 
-def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def heartbeat(broker: Broker, call: Call[StreamsGroupHeartbeatRequest], now: Now, out: Out) -> None:
     """Handle a StreamsGroupHeartbeat request (key 88)."""
-    body: StreamsGroupHeartbeatRequest = call.body
+    body = call.body
     if drops_delayed(broker, call, out):
         return
     try:
@@ -112,7 +115,7 @@ def _create_internal_topics(broker: Broker, call: Call, group: StreamsGroup, now
     out.note("internal topics of a streams group requested", group=group.id, count=len(topics))
 
 
-def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def describe(broker: Broker, call: Call[StreamsGroupDescribeRequest], now: Now, out: Out) -> None:
     """Handle a StreamsGroupDescribe request (key 89)."""
     described = partial(viewing.described, with_description=call.body.include_topology_description)
     describe_groups(_DESCRIBE._replace(described=described), broker, call, now, out)

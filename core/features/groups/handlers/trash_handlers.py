@@ -7,6 +7,8 @@ restore must wait until the consumer is stopped. Share groups are safe, because 
 topic id.
 """
 
+from __future__ import annotations
+
 from typing import Final
 
 from odradek.core.base.machine import Out
@@ -29,8 +31,8 @@ SEARCHES_MAX: Final = 16
 class ReaderSearch:
     """One visit of all groups that this node coordinates. The response is sent at its end."""
 
-    def __init__(self, broker: Broker, call: Call) -> None:
-        request: DescribeTrashRequest = call.body
+    def __init__(self, broker: Broker, call: Call[DescribeTrashRequest]) -> None:
+        request = call.body
         self._broker = broker
         self._call = call
         self._name = request.readers_of
@@ -78,7 +80,7 @@ def _has_offsets(shard: Shard, group_id: str, topics: list[str]) -> bool:
     return any(group_id in shard.stored_groups.by_topic.get(topic, ()) for topic in topics)
 
 
-def describe_readers(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def describe_readers(broker: Broker, call: Call[DescribeTrashRequest], now: Now, out: Out) -> None:
     """Handle a DescribeTrash request (key 20040) that has `readers_of`."""
     shards = [host.shard for host in GROUPS.of(broker).hosts.values()]
     scheduler = broker.scheduler

@@ -6,6 +6,8 @@
 Invariant: an append succeeds only when the log is committed up to the end offset in its result.
 """
 
+from __future__ import annotations
+
 from bisect import bisect_left
 from collections import deque
 from functools import partial
@@ -31,17 +33,17 @@ from odradek.core.wire.refusal import refusal
 BACKOFF: Final = ExponentialBackoff(first_ms=2, max_ms=100)
 
 
-def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def alter(broker: Broker, call: Call[w.AlterMirrorsRequest], now: Now, out: Out) -> None:
     """Handle an AlterMirrors request."""
     respond(broker, call, lambda controller: controller.decide(mirrors.alter, call.body), now, out, SPREAD_MS)
 
 
-def checkpoint(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def checkpoint(broker: Broker, call: Call[w.CheckpointMirrorsRequest], now: Now, out: Out) -> None:
     """Handle a CheckpointMirrors request."""
     respond(broker, call, lambda controller: controller.decide(mirrors.checkpoint, call.body), now, out)
 
 
-def append(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def append(broker: Broker, call: Call[w.AppendMirrorsRequest], now: Now, out: Out) -> None:
     """Handle an AppendMirrors request."""
     topics = call.body.topics
     if len(topics) > w.PARTITIONS_MAX or sum(len(topic.partitions) for topic in topics) > w.PARTITIONS_MAX:
@@ -72,7 +74,7 @@ class MirrorAppendCall:
 
     __slots__ = ("awaited", "blocked", "broker", "call", "partial", "pause_ms", "ready", "response", "until", "waits")
 
-    def __init__(self, broker: Broker, call: Call, now: Now) -> None:
+    def __init__(self, broker: Broker, call: Call[w.AppendMirrorsRequest], now: Now) -> None:
         self.broker = broker
         self.call = call
         self.until = now.mono + max(0, call.body.timeout_ms) * MS
@@ -161,9 +163,9 @@ class MirrorAppendCall:
         self.broker.reply(self.call, self.response, out)
 
 
-def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def describe(broker: Broker, call: Call[w.DescribeMirrorsRequest], now: Now, out: Out) -> None:
     """Handle a DescribeMirrors request."""
-    body: w.DescribeMirrorsRequest = call.body
+    body = call.body
     image, response = broker.metadata.image, w.DescribeMirrorsResponse(now_ms=now.wall)
     named = None if body.topics is None else set(body.topics)
     mirrored = (broker.topics_by_id.get(topic_id) for topic_id in image.mirrors.topics)
