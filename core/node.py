@@ -402,7 +402,7 @@ class Node:
             for feature in self.broker.features.hooks:
                 feature.disk_full(self.broker, out)
 
-    def _quorum_fact(self, fact: Any, now: Now, out: Out) -> None:
+    def _quorum_fact(self, fact: object, now: Now, out: Out) -> None:
         self.broker.metadata.on_fact(fact, now, out)
 
     def _soon(self, fact: CallSoon, now: Now, out: Out) -> None:

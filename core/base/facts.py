@@ -7,8 +7,9 @@ Invariant: a fact states what is already true for the machine that emits it.
 """
 
 from collections.abc import Callable
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Protocol
 
+from odradek.core.base.machine import Out
 from odradek.core.types import NodeId, Now, Offset, TopicPartition
 
 
@@ -65,9 +66,16 @@ class CallSoon(NamedTuple):
     """This fact asks the node to call `action` later in the same step (the handling of one event), after the code that
     is running now has returned."""
 
-    action: Callable[[Now, Any], None]
+    action: Callable[[Now, Out], None]
     """The function to call. Its arguments are the current time and the `Out` that collects the effects and facts of the
     step."""
+
+
+class ResultReceiver(Protocol):
+    """A machine that waits for a result, which it gets through `LocalResponse`."""
+
+    def on_response(self, body: Any, now: Now, out: Out) -> None:
+        """Receive the result. Each machine names the class of the results that it waits for."""
 
 
 class LocalResponse(NamedTuple):
@@ -76,5 +84,5 @@ class LocalResponse(NamedTuple):
 
     requester: Any
     """The machine that sent the request. Its method `on_response` or `on_no_response` is called."""
-    body: Any
+    body: object
     """The response, or a `links.RequestFailure` if there is none."""

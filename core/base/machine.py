@@ -30,7 +30,7 @@ class Out:
         self.labels = labels
         """The list to which labels are appended; None unless a checker has given the node one."""
 
-    def label(self, subject: str, action: str, *witnesses: Any) -> None:
+    def label(self, subject: str, action: str, *witnesses: object) -> None:
         """Report an action of a specification, if a checker collects them. A label changes nothing else. Where a step
         is frequent, or a witness must be computed, the caller tests `labels` first."""
         if self.labels is not None:
@@ -41,12 +41,12 @@ class Out:
         current event."""
         self.effects.append(effect)
 
-    def emit(self, fact: Any) -> None:
+    def emit(self, fact: object) -> None:
         """Emit a fact, which is a notification inside the node. Before the current event is fully handled, the node
         routes the fact to the state machines that it concerns."""
         self.facts.append(fact)
 
-    def note(self, text: str, **fields: Any) -> None:
+    def note(self, text: str, **fields: object) -> None:
         """Emit a `Note` about a noteworthy event. It serves as a log line, as a metric, and as a coverage mark for the
         simulator."""
         self.effects.append(made(Note, (text, fields)))

@@ -73,7 +73,7 @@ class Advice:
         self._logged = warnings
 
 
-def _warning(text: str, **fields: Any) -> LoggedWarning:
+def _warning(text: str, **fields: object) -> LoggedWarning:
     return text, tuple(fields.items())
 
 

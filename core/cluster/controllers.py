@@ -42,7 +42,7 @@ class InternalSession(Session):
         self,
         requester: Requester,
         broker: PeerServices,
-        deliver_response: Callable[[Any, Any, Out], None] | None = None,
+        deliver_response: Callable[[Requester, object, Out], None] | None = None,
     ) -> None:
         super().__init__(INTERNAL_CONN, ("", 0), ("", 0), in_flight_max=1, backlog=broker.backlog)
         self.requester = requester

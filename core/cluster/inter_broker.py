@@ -5,7 +5,7 @@ Invariant: every request ends exactly once, and never inside `send_request`, as 
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Final
 
 from odradek.core.base.facts import LocalResponse
 from odradek.core.base.machine import Out
@@ -42,7 +42,7 @@ class InterBrokerClient:
                 return endpoint
         return None
 
-    def send_request(self, body: Any, timeout_ms: int, requester: Requester, now: Now, out: Out) -> None:
+    def send_request(self, body: object, timeout_ms: int, requester: Requester, now: Now, out: Out) -> None:
         """Send a request to the broker, and report the result to `requester` within `timeout_ms`.
 
         A broker without an address counts as unreachable.

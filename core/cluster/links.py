@@ -16,6 +16,8 @@ Invariant: every request ends exactly once, with its response or with the reason
 `send_request`.
 """
 
+from __future__ import annotations
+
 import re
 from collections import deque
 from collections.abc import Callable, Mapping
@@ -42,6 +44,7 @@ from odradek.core.wire.versions import ApiVersionsRequest
 
 if TYPE_CHECKING:
     from odradek.core.security.sasl.proving import LoginAttempt, OwnCredentials
+    from odradek.core.wire.sasl import SaslAuthenticateResponse, SaslHandshakeResponse
 
 API_VERSIONS_VERSION: Final = 4
 """The version of ApiVersions that a node sends first to another node. Every release of Odradek serves it, and later
@@ -105,10 +108,10 @@ class Greeter(Protocol):
     generation: int
     """This number grows when the introduction changes."""
 
-    def introduction(self, link: "LinkKey") -> bytes:
+    def introduction(self, link: LinkKey) -> bytes:
         """Return the encoded introduction for a connection of this link."""
 
-    def accepts(self, link: "LinkKey", response: bytes, out: Out) -> bool:
+    def accepts(self, link: LinkKey, response: bytes, out: Out) -> bool:
         """Return whether requests may be sent to the node that has responded with this introduction."""
 
 
@@ -150,7 +153,7 @@ class LinkRequest:
         "why",
     )
 
-    def __init__(self, key: int, body: Any, requester: Requester, timeout_ms: int = 0) -> None:
+    def __init__(self, key: int, body: object, requester: Requester, timeout_ms: int = 0) -> None:
         self.body = body
         """The request message. It is dropped after it was sent."""
         self.requester = requester
@@ -173,7 +176,7 @@ class LinkRequest:
 class FormerRequester:
     """This `Requester` takes the place of one whose request has timed out, while the response may still arrive."""
 
-    def on_response(self, body: Any, now: Now, out: Out) -> None:
+    def on_response(self, body: object, now: Now, out: Out) -> None:
         """Drop the response."""
 
     def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
@@ -241,11 +244,11 @@ class Link:
 class LinkLogin(NamedTuple):
     """This `Requester` receives the responses to the SASL requests of one login."""
 
-    links: "Links"
+    links: Links
     link: Link
-    attempt: "LoginAttempt"
+    attempt: LoginAttempt
 
-    def on_response(self, body: Any, now: Now, out: Out) -> None:
+    def on_response(self, body: SaslHandshakeResponse | SaslAuthenticateResponse, now: Now, out: Out) -> None:
         self.links.on_login_response(self, body, now, out)
 
     def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
@@ -276,7 +279,7 @@ class Links:
         self.moved_bytes = 0
         """The bytes that all connections of the node have moved, including those of clients."""
 
-    def secure(self, config: BrokerConfig, credentials: Mapping[str, "OwnCredentials"]) -> None:
+    def secure(self, config: BrokerConfig, credentials: Mapping[str, OwnCredentials]) -> None:
         """Configure the security protocol of each listener, and the credentials for logging in to SASL listeners."""
         self._secured, self._credentials = config.secured, credentials
         self._controller_listener = next(iter(config.controller_listener_names), "")
@@ -455,7 +458,9 @@ class Links:
         self._wake_at(request, now.mono + self.limits.dial_ms_max * MS)
         self._transmit(login.link, deque((request,)), now, out)
 
-    def on_login_response(self, login: LinkLogin, body: Any, now: Now, out: Out) -> None:
+    def on_login_response(
+        self, login: LinkLogin, body: SaslHandshakeResponse | SaslAuthenticateResponse, now: Now, out: Out
+    ) -> None:
         """Handle a response of a SASL login: continue the login or, if it is complete, send the queued requests."""
         _, link, attempt = login
         try:

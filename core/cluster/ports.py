@@ -1,6 +1,6 @@
 """These protocols are the views of the node for the machines that talk to other nodes (see `services.py`)."""
 
-from typing import Any, Protocol
+from typing import Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Links, Requester
@@ -27,7 +27,7 @@ class PeerServices(ImageServices, Protocol):
 class ControllerClient(Protocol):
     """Sends requests to the active controller (see `Controllers`)."""
 
-    def send_request(self, body: Any, timeout_ms: int, requester: Requester, now: Now, out: Out) -> None:
+    def send_request(self, body: object, timeout_ms: int, requester: Requester, now: Now, out: Out) -> None:
         """Send a request, and report the result to `requester` within `timeout_ms`."""
 
 

@@ -249,7 +249,7 @@ class BrokerRegistration:
         if self.state is not RegistrationState.STOPPED:
             self._schedule(RETRY_MS, now)
 
-    def on_response(self, body: Any, now: Now, out: Out) -> None:
+    def on_response(self, body: BrokerRegistrationResponse | BrokerHeartbeatResponse, now: Now, out: Out) -> None:
         """Handle the controller's response to a registration or a heartbeat."""
         self._in_flight = False
         if self.state is RegistrationState.STOPPED:

@@ -183,7 +183,14 @@ class Login:
         out.note(LOGGED_IN if self._logins == 1 else LOGGED_IN_AGAIN, level="debug", **about)
         return lifetime_ms
 
-    def _refuse(self, call: Call | None, response: Any, failure: LoginFailed, now: Now, out: Out) -> None:
+    def _refuse(
+        self,
+        call: Call | None,
+        response: SaslHandshakeResponse | SaslAuthenticateResponse | None,
+        failure: LoginFailed,
+        now: Now,
+        out: Out,
+    ) -> None:
         """Fail the login. Both the error response and the closing of the connection are delayed, so that guessing
         passwords is slow (KAFKA-10798)."""
         self.stage, self._session.pending_login = LoginStage.REFUSED, self

@@ -17,6 +17,7 @@ from odradek.core.wire.keys import ApiKey
 
 if TYPE_CHECKING:
     from odradek.core.connections.session import Call
+    from odradek.core.wire.fetch import FetchResponse
     from odradek.core.wire.produce import ProduceRequest
 
 
@@ -40,7 +41,7 @@ class ThrottleNotes(NamedTuple):
         """Note the delay of any request but a fetch."""
         self._note(call, delay, self._written(call) if call.api_key == ApiKey.PRODUCE else iter(()))
 
-    def note_fetch(self, call: Call, delay: QuotaDelay, response: Any) -> None:
+    def note_fetch(self, call: Call, delay: QuotaDelay, response: FetchResponse) -> None:
         """Note the delay of a Fetch or a ShareFetch. In a session, only its response names the topics."""
         self._note(call, delay, self._read(response))
 
@@ -49,7 +50,7 @@ class ThrottleNotes(NamedTuple):
             partition = data.partition_data[0].index if data.partition_data else NO_PARTITION
             yield data.name or self._name_of(data.topic_id), partition
 
-    def _read(self, response: Any) -> Iterator[tuple[str, int]]:
+    def _read(self, response: FetchResponse) -> Iterator[tuple[str, int]]:
         for topic in response.responses:
             partition = next((part.partition_index for part in topic.partitions if part.records), None)
             if partition is not None:

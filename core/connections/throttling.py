@@ -22,12 +22,12 @@ from odradek.core.effects import FileSlice
 from odradek.core.limits import Limits
 from odradek.core.security import quota
 from odradek.core.security.access import AccessRules
-from odradek.core.types import MS, Instant, Now
+from odradek.core.types import MS, ConnId, Instant, Now
 from odradek.core.wire.keys import ApiKey
 
 if TYPE_CHECKING:
     from odradek.core.connections.session import Call, Session
-    from odradek.core.wire.fetch import FetchRequest
+    from odradek.core.wire.fetch import FetchRequest, FetchResponse
 
 SECOND: Final = 1000 * MS
 DEBT_NS_MAX: Final = 60 * SECOND
@@ -146,7 +146,7 @@ class Throttler:
         limits: Limits,
         rules: AccessRules,
         timers: Timers,
-        sessions: dict[Any, Session],
+        sessions: dict[ConnId, Session],
         notes: ThrottleNotes,
     ) -> None:
         self._config = config
@@ -276,19 +276,22 @@ class Throttler:
     def _quota_of(self, key: str, session: Session, client_id: str | None) -> tuple[quota.Entity, float] | None:
         return quota.of_client(self._rules.quotas, key, session.principal.partition(":")[2], client_id or "")
 
-    def _note_fetch_delay(self, call: Call, response: Any, out: Out) -> None:
+    def _note_fetch_delay(self, call: Call, response: FetchResponse, out: Out) -> None:
         quota_state = call.session.quota_state
         if quota_state is not None and quota_state.fetch_delay is not None:
             self._notes.note_fetch(call, quota_state.fetch_delay, response)
             quota_state.fetch_delay = None
 
-    def _charge_fetched(self, call: Call, response: Any, out: Out) -> None:
+    def _charge_fetched(self, call: Call, response: FetchResponse, out: Out) -> None:
         quota_state = call.session.quota_state
         allowance = (
             quota_state.allowances[1] if quota_state is not None and quota_state.client_id == call.client_id else None
         )
         allowance = allowance or self.allowance_of(quota.FETCH_RATE, call.session, call.client_id, call.received)
-        chunks = [chunk for topic in response.responses for part in topic.partitions for chunk in part.records or ()]
+        # The field `records` can also hold plain bytes, but the handlers of Fetch always fill it with chunks.
+        chunks: list[Any] = [
+            chunk for topic in response.responses for part in topic.partitions for chunk in part.records or ()
+        ]
         size = sum(chunk.size if isinstance(chunk, FileSlice) else len(chunk) for chunk in chunks)
         if allowance is not None and allowance.charge(size, call.received) > call.received:
             if delay := self._mute(call, quota.FETCH_RATE, allowance.paid_until, out):
@@ -357,6 +360,6 @@ def delay_ms(until: Instant, now: Instant) -> int:
     return min(max(0, -((now - until) // MS)), DELAY_MS_MAX)
 
 
-def _set_throttle_time(call: Call, response: Any, out: Out) -> None:
+def _set_throttle_time(call: Call, response: object, out: Out) -> None:
     if hasattr(response, "throttle_time_ms"):
         response.throttle_time_ms = max(response.throttle_time_ms, delay_ms(call.session.muted_until, call.received))

@@ -142,7 +142,7 @@ class UnconfirmedResponse:
 
     __slots__ = ("body", "requester", "shard")
 
-    def __init__(self, shard: HostedShard, requester: ShardRequester, body: Any) -> None:
+    def __init__(self, shard: HostedShard, requester: ShardRequester, body: object) -> None:
         self.shard = shard
         self.requester = requester
         self.body = body
@@ -432,7 +432,7 @@ class ShardHost(Generic[S]):
         else:
             self._send_response(held.ticket, held.body, out)
 
-    def _send_response(self, ticket: Ticket, body: Any, out: Out) -> None:
+    def _send_response(self, ticket: Ticket, body: object, out: Out) -> None:
         requester: ShardRequester = ticket  # type: ignore[assignment]
         requester.on_shard_response(body, out)
 

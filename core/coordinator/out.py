@@ -80,12 +80,12 @@ class ShardOut:
         self.refusal: tuple[Ticket, Refused] | None = None
         """A request that this step has refused, in whole or in part. The host reports it (`report_refusal`)."""
 
-    def reply(self, ticket: Ticket, body: Any, after_commit: bool = False, confirm_leadership: bool = False) -> None:
+    def reply(self, ticket: Ticket, body: object, after_commit: bool = False, confirm_leadership: bool = False) -> None:
         """Send a response (see `Reply`)."""
         self.actions.append(Reply(ticket, body, after_commit, confirm_leadership))
 
     def reply_to_read(
-        self, ticket: Ticket, body: Any, from_committed_state: Callable[[], Any], confirm_leadership: bool = True
+        self, ticket: Ticket, body: object, from_committed_state: Callable[[], object], confirm_leadership: bool = True
     ) -> None:
         """Send the response to a request that only reads (see `Reply.from_committed_state`)."""
         self.actions.append(
@@ -102,7 +102,7 @@ class ShardOut:
         self,
         records: tuple[Record, ...],
         timestamp: WallMs,
-        replies: tuple[tuple[Ticket, Any], ...],
+        replies: tuple[tuple[Ticket, object], ...],
         undo: tuple[tuple[Any, Any], ...],
         producer: ProducerIdAndEpoch | None = None,
     ) -> None:
@@ -110,7 +110,7 @@ class ShardOut:
         assert records
         self.actions.append(ShardAppend(records, timestamp, replies, undo, producer))
 
-    def note(self, text: str, **fields: Any) -> None:
+    def note(self, text: str, **fields: object) -> None:
         """Emit a `Note`, which serves as a log line, as a metric, and as a coverage mark for the simulator."""
         self.notes.append(Note(text, fields))
 

@@ -15,7 +15,7 @@ from random import Random
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from odradek.core.base.client_notes import ClientNotes
-from odradek.core.base.facts import CallSoon, LocalResponse
+from odradek.core.base.facts import CallSoon, LocalResponse, ResultReceiver
 from odradek.core.base.machine import FileReader, FileToken, FileWriter, Out
 from odradek.core.base.observations import Observations
 from odradek.core.base.timers import Timers
@@ -429,7 +429,7 @@ class Broker:
             self.timers.cancel(call)
             call.session.waited = True
 
-    def deliver_response(self, requester: Any, body: Any, out: Out) -> None:
+    def deliver_response(self, requester: ResultReceiver, body: object, out: Out) -> None:
         """Pass the result `body` to `requester.on_response`, after the caller has returned.
 
         Normally that happens while the node still handles the current event, through the internal message (fact)
@@ -493,8 +493,9 @@ class Broker:
 
 
 Handler = Callable[[Broker, Call[Any], Now, Out], None]
-"""A function that serves calls. The key of an API chooses it, so only the handler itself knows its request's class."""
-"""A request handler from `requests`. It responds to a call at once, or parks it and responds later."""
+"""A request handler from `requests`. It responds to a call at once, or parks it and responds later.
+
+The key of an API chooses the handler, so only the handler itself names the class of its request."""
 
 
 def _fetch_sessions(limits: Limits, randomness: Random, timers: Timers) -> tuple[FetchSessions, FetchSessions]:

@@ -290,7 +290,7 @@ class Store:
         self._script_out.effects.clear()
         self._script_out.facts.clear()
 
-    def _boot_value(self, token: BootStep, value: Any, now: Now, out: Out) -> None:
+    def _boot_value(self, token: BootStep, value: object, now: Now, out: Out) -> None:
         if token.step != self._step or self._script is None:
             return
         self._values[token.position] = value
@@ -369,7 +369,7 @@ class Store:
         """
         self.committer.close(now, out, has_all_acknowledged)
 
-    def done(self, token: Any, value: Any, now: Now, out: Out) -> None:
+    def done(self, token: object, value: Any, now: Now, out: Out) -> None:
         """Handle the completion of a disk operation in this data directory. `token` identifies the operation, and
         `value` is its result."""
         committer = self.committer
@@ -410,7 +410,7 @@ class Store:
         else:
             assert type(token) in (Stored, Dropped, Vouched), token
 
-    def failed(self, token: Any, why: str, now: Now, out: Out) -> None:
+    def failed(self, token: object, why: str, now: Now, out: Out) -> None:
         """An effect of this directory failed.  The node survives a full disk, and a read that fails; after any other
         failure the directory is never written again."""
         committer = self.committer

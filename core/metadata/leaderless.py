@@ -8,13 +8,16 @@ Invariant: each problem is reported once when it begins and once when it ends, h
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Final
+from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
 from odradek.core.metadata.ports import MetadataServices
 from odradek.core.raft.voters import Endpoint
 from odradek.core.types import MS, Instant, Now
+
+if TYPE_CHECKING:
+    from odradek.core.raft.messages import QuorumResponse
 
 WARN_AFTER_MS: Final = 5_000
 """How long the quorum may be without a leader before the warning. Elections take much less time."""
@@ -55,7 +58,7 @@ class LeaderlessWarning:
         self._foreign: dict[str, None] = {}
         """The addresses whose last response was INCONSISTENT_CLUSTER_ID."""
 
-    def on_response(self, endpoint: Endpoint, body: Any, now: Now, out: Out) -> None:
+    def on_response(self, endpoint: Endpoint, body: QuorumResponse, now: Now, out: Out) -> None:
         """Record a response from the node at `endpoint`. Raft has already processed the response."""
         address = f"{endpoint.host}:{endpoint.port}"
         self._silent.pop(address, None)

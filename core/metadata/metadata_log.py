@@ -56,7 +56,7 @@ from odradek.core.raft.election_store import ELECTION_FILE, ElectionStored
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.labels import QUORUM
 from odradek.core.raft.leader import RaftLeader
-from odradek.core.raft.messages import PARTITION, TOPIC_ID
+from odradek.core.raft.messages import PARTITION, TOPIC_ID, QuorumResponse
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.raft import Raft
 from odradek.core.raft.roles import RaftFollower
@@ -136,7 +136,7 @@ class QuorumRequest:
         self._to = to
         self._leaderless = leaderless
 
-    def on_response(self, body: Any, now: Now, out: Out) -> None:
+    def on_response(self, body: QuorumResponse, now: Now, out: Out) -> None:
         """Pass the response to Raft, and to the `LeaderlessWarning`."""
         self._raft.on_response(self._token, body, now, out)
         self._leaderless.on_response(self._to, body, now, out)
@@ -392,7 +392,7 @@ class MetadataLog:
         self.tail.cut(to)
         self.raft.undone(to, now, out)
 
-    def done(self, token: Any, now: Now, out: Out) -> None:
+    def done(self, token: object, now: Now, out: Out) -> None:
         """Handle the completion of a write of the election state or of a snapshot."""
         assert self.raft is not None
         if type(token) is ElectionStored:
@@ -405,7 +405,7 @@ class MetadataLog:
             else:
                 self._drop_covered(token.id, now, out)
 
-    def failed(self, token: Any, now: Now, out: Out) -> None:
+    def failed(self, token: object, now: Now, out: Out) -> None:
         """Handle a write of the election state or of a snapshot for which the disk was too full."""
         assert self.raft is not None
         if type(token) is ElectionStored:
@@ -416,7 +416,7 @@ class MetadataLog:
             if token.fetched:
                 self.raft.not_installed(token.id, "the disk is full", now, out)
 
-    def on_fact(self, fact: Any, now: Now, out: Out) -> None:
+    def on_fact(self, fact: object, now: Now, out: Out) -> None:
         """Handle an internal message (a fact) from Raft, such as a request to send, a commit, or a change of the
         leader."""
         self._fact_handlers[type(fact)](fact, now, out)

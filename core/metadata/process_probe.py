@@ -15,7 +15,7 @@ address has refused `REFUSALS_REQUIRED` attempts to connect, with no sign of lif
 
 from __future__ import annotations
 
-from typing import Any, Final, Protocol
+from typing import Final, Protocol
 
 from odradek.core.base.backoff import ExponentialBackoff
 from odradek.core.base.machine import Out
@@ -75,7 +75,7 @@ class ProcessProbe:
             timeout_ms = self._broker.config.broker_heartbeat_interval_ms
             self._broker.links.try_connect(address.host, address.port, timeout_ms, self, now, out)
 
-    def on_response(self, body: Any, now: Now, out: Out) -> None:
+    def on_response(self, body: object, now: Now, out: Out) -> None:
         """Discard the refusals so far, because the address has accepted a connection."""
         if not self._is_cancelled:
             self._begin_again(now)

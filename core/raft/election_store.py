@@ -20,7 +20,7 @@ from odradek.core.base.machine import Out
 from odradek.core.effects import Replace
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.raft.labels import QUORUM
-from odradek.core.raft.ports import ResponseDropped, SendResponse
+from odradek.core.raft.ports import ResponseDropped, SendRequest, SendResponse
 from odradek.core.raft.voters import NO_NODE, ReplicaKey
 from odradek.core.types import FileName, NodeId
 
@@ -114,7 +114,7 @@ class ElectionStore:
         self.retry = False
         out.do(Replace(ELECTION_FILE, encode_election(self.election), ElectionStored(self.number)))
 
-    def send(self, message: Any, out: Out) -> None:
+    def send(self, message: SendRequest | SendResponse, out: Out) -> None:
         """Send `message` as soon as every election state that it may depend on is durable.
 
         If `held_max` messages are already waiting, the message is dropped and this is logged. A dropped request is

@@ -8,7 +8,7 @@ Invariant: `majority_end` counts each voter in force once, with what survives a 
 
 from __future__ import annotations
 
-from typing import Any, ClassVar, NamedTuple
+from typing import ClassVar, NamedTuple
 
 from odradek.core.raft.voters import NO_DIRECTORY, Endpoints, ReplicaKey, Voter, VoterSet, matches
 from odradek.core.types import NO_OFFSET, NO_TIMESTAMP, Instant, NodeId, Now, Offset, WallMs
@@ -66,7 +66,7 @@ class ReplicaProgress:
 class ParkedFetch(NamedTuple):
     """A parked fetch waits at the leader for new records, a higher high watermark, or its timeout."""
 
-    ticket: Any
+    ticket: object
     """The opaque handle of the Fetch request. It is passed back with the response, so that the response reaches the
     right requester."""
     part: FetchPartition
@@ -86,7 +86,7 @@ class VoterChange:
         self,
         key: ReplicaKey,
         endpoints: Endpoints,
-        ticket: Any,
+        ticket: object,
         expires: Instant,
         adds: bool,
         responds_before_commit: bool,

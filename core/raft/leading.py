@@ -10,7 +10,7 @@ epoch (Raft §5.4.2; figure 8).
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
@@ -132,7 +132,7 @@ def close(raft: Raft, leader: RaftLeader, out: Out) -> None:
 # Fetch ----------------------------------------------------------------------------------------------------------------
 
 
-def fetch(raft: Raft, request: f.FetchRequest, ticket: Any, now: Now, out: Out) -> None:
+def fetch(raft: Raft, request: f.FetchRequest, ticket: object, now: Now, out: Out) -> None:
     """Respond to a Fetch request, or park it.
 
     The errors are INCONSISTENT_CLUSTER_ID, INVALID_REQUEST, and those of `Raft.leadership_error`.
@@ -253,7 +253,7 @@ def _respond_empty(raft: Raft, parked: ParkedFetch, out: Out) -> None:
 # FetchSnapshot --------------------------------------------------------------------------------------------------------
 
 
-def fetch_snapshot(raft: Raft, request: s.FetchSnapshotRequest, ticket: Any, now: Now, out: Out) -> None:
+def fetch_snapshot(raft: Raft, request: s.FetchSnapshotRequest, ticket: object, now: Now, out: Out) -> None:
     """Respond to a FetchSnapshot request with the next bytes of the snapshot.
 
     The errors are SNAPSHOT_NOT_FOUND, POSITION_OUT_OF_RANGE, and those of `Raft.leadership_error`.

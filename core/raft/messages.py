@@ -5,7 +5,8 @@ Invariant: every message is about the one partition of the metadata log.
 
 from __future__ import annotations
 
-from typing import Any, Final, NamedTuple
+from collections.abc import Callable
+from typing import Any, Final, NamedTuple, TypeVar
 
 from odradek.core.errors import ErrorCode
 from odradek.core.raft.ports import SnapshotId
@@ -15,6 +16,22 @@ from odradek.core.wire import fetch as f
 from odradek.core.wire import quorum as q
 from odradek.core.wire import snapshots as s
 from odradek.core.wire.schema import maker
+from odradek.core.wire.versions import ApiVersionsResponse
+
+QuorumResponse = (
+    f.FetchResponse
+    | s.FetchSnapshotResponse
+    | q.VoteResponse
+    | q.BeginQuorumEpochResponse
+    | q.EndQuorumEpochResponse
+    | q.AddRaftVoterResponse
+    | q.RemoveRaftVoterResponse
+    | q.UpdateRaftVoterResponse
+    | ApiVersionsResponse
+)
+"""The responses to the requests that a replica of the metadata log sends."""
+
+NodeEntry = TypeVar("NodeEntry")
 
 TOPIC: Final = "__cluster_metadata"
 TOPIC_ID: Final = bytes(15) + b"\x01"
@@ -232,7 +249,7 @@ def change_response(adds: bool, code: ErrorCode, why: str | None) -> q.AddRaftVo
     return kind(error_code=code, error_message=why)
 
 
-def _nodes(kind: type[Any], known_leader: KnownLeader) -> tuple[Any, ...]:
+def _nodes(kind: Callable[..., NodeEntry], known_leader: KnownLeader) -> tuple[NodeEntry, ...]:
     """Return the node endpoints for a response, as structs of the class `kind`.
 
     The result holds the leader's first listener, which is the quorum's listener. It is empty if the leader or its

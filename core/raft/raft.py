@@ -15,7 +15,7 @@ message is sent before the state that it depends on is durable (`election_store`
 from __future__ import annotations
 
 from random import Random
-from typing import Any, Final
+from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import QUORUM_ROLE
@@ -27,7 +27,7 @@ from odradek.core.raft.election_store import ElectionState, ElectionStore, Elect
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.labels import QUORUM
 from odradek.core.raft.leader import RaftLeader
-from odradek.core.raft.messages import KnownLeader
+from odradek.core.raft.messages import KnownLeader, QuorumResponse
 from odradek.core.raft.peers import Peers, earliest_after
 from odradek.core.raft.ports import (
     Committed,
@@ -306,45 +306,45 @@ class Raft:
 
     # Requests: each gets one response, by `SendResponse(ticket, …)` -------------------------------------------------
 
-    def vote(self, request: q.VoteRequest, ticket: Any, now: Now, out: Out) -> None:
+    def vote(self, request: q.VoteRequest, ticket: object, now: Now, out: Out) -> None:
         out.label(QUORUM, "Receive", request)
         voting.vote(self, request, ticket, now, out)
         self._drive(now, out)
 
-    def begin_epoch(self, request: q.BeginQuorumEpochRequest, ticket: Any, now: Now, out: Out) -> None:
+    def begin_epoch(self, request: q.BeginQuorumEpochRequest, ticket: object, now: Now, out: Out) -> None:
         out.label(QUORUM, "Receive", request)
         voting.begin_epoch(self, request, ticket, now, out)
         self._drive(now, out)
 
-    def end_epoch(self, request: q.EndQuorumEpochRequest, ticket: Any, now: Now, out: Out) -> None:
+    def end_epoch(self, request: q.EndQuorumEpochRequest, ticket: object, now: Now, out: Out) -> None:
         out.label(QUORUM, "Receive", request)
         voting.end_epoch(self, request, ticket, now, out)
         self._drive(now, out)
 
-    def fetch(self, request: f.FetchRequest, ticket: Any, now: Now, out: Out) -> None:
+    def fetch(self, request: f.FetchRequest, ticket: object, now: Now, out: Out) -> None:
         out.label(QUORUM, "Receive", request)
         leading.fetch(self, request, ticket, now, out)
         self._drive(now, out)
 
-    def fetch_snapshot(self, request: s.FetchSnapshotRequest, ticket: Any, now: Now, out: Out) -> None:
+    def fetch_snapshot(self, request: s.FetchSnapshotRequest, ticket: object, now: Now, out: Out) -> None:
         leading.fetch_snapshot(self, request, ticket, now, out)
         self._drive(now, out)
 
-    def add_voter(self, request: q.AddRaftVoterRequest, ticket: Any, now: Now, out: Out) -> None:
+    def add_voter(self, request: q.AddRaftVoterRequest, ticket: object, now: Now, out: Out) -> None:
         reconfig.add(self, request, ticket, now, out)
         self._drive(now, out)
 
-    def remove_voter(self, request: q.RemoveRaftVoterRequest, ticket: Any, now: Now, out: Out) -> None:
+    def remove_voter(self, request: q.RemoveRaftVoterRequest, ticket: object, now: Now, out: Out) -> None:
         reconfig.remove(self, request, ticket, now, out)
         self._drive(now, out)
 
-    def update_voter(self, request: q.UpdateRaftVoterRequest, ticket: Any, now: Now, out: Out) -> None:
+    def update_voter(self, request: q.UpdateRaftVoterRequest, ticket: object, now: Now, out: Out) -> None:
         reconfig.update(self, request, ticket, now, out)
         self._drive(now, out)
 
     # Responses ---------------------------------------------------------------------------------------------------
 
-    def on_response(self, token: RequestToken, body: Any, now: Now, out: Out) -> None:
+    def on_response(self, token: RequestToken, body: QuorumResponse, now: Now, out: Out) -> None:
         """Handle the response to a `SendRequest`. It is ignored if it is no longer awaited."""
         if self.peers.expects(token):
             self.peers.settle(token)
@@ -547,7 +547,7 @@ class Raft:
 
     # Doing what is due -------------------------------------------------------------------------------------------
 
-    def send_request(self, to: NodeId, endpoints: Endpoints, body: Any, now: Now, out: Out) -> RequestToken:
+    def send_request(self, to: NodeId, endpoints: Endpoints, body: object, now: Now, out: Out) -> RequestToken:
         """Send a request to a peer, and return the token that identifies it. No other request to that peer may be in
         flight."""
         token = self.peers.record_request(to, now.mono + self.config.request_timeout_ms * MS)

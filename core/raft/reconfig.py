@@ -11,7 +11,7 @@ always overlap.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode, Refused
@@ -84,7 +84,7 @@ def append_control(raft: Raft, leader: RaftLeader, bodies: tuple[Control, ...], 
 # AddRaftVoter ---------------------------------------------------------------------------------------------------------
 
 
-def add(raft: Raft, request: q.AddRaftVoterRequest, ticket: Any, now: Now, out: Out) -> None:
+def add(raft: Raft, request: q.AddRaftVoterRequest, ticket: object, now: Now, out: Out) -> None:
     """Begin to add a voter, with a probe of its address.
 
     The response is sent when the change ends, or at once if the request is rejected.
@@ -178,7 +178,7 @@ def unreachable(raft: Raft, token: RequestToken, out: Out) -> None:
 # RemoveRaftVoter, UpdateRaftVoter -------------------------------------------------------------------------------------
 
 
-def remove(raft: Raft, request: q.RemoveRaftVoterRequest, ticket: Any, now: Now, out: Out) -> None:
+def remove(raft: Raft, request: q.RemoveRaftVoterRequest, ticket: object, now: Now, out: Out) -> None:
     """Remove a voter, and respond when that is committed. A leader that removes itself leads until then."""
     key = ReplicaKey(NodeId(request.voter_id), bytes(request.voter_directory_id))
     try:
@@ -200,7 +200,7 @@ def remove(raft: Raft, request: q.RemoveRaftVoterRequest, ticket: Any, now: Now,
     leader.change.upto = upto
 
 
-def update(raft: Raft, request: q.UpdateRaftVoterRequest, ticket: Any, now: Now, out: Out) -> None:
+def update(raft: Raft, request: q.UpdateRaftVoterRequest, ticket: object, now: Now, out: Out) -> None:
     """Handle UpdateRaftVoter, in which a voter reports its current addresses and versions. Responds at once.
 
     A new address is only probed, and the response is REQUEST_TIMED_OUT (see `addresses`).
@@ -306,5 +306,5 @@ def finish(raft: Raft, leader: RaftLeader, code: ErrorCode, why: str | None, out
     _respond(raft, change.ticket, code, why, out, adds=change.adds)
 
 
-def _respond(raft: Raft, ticket: Any, code: ErrorCode, why: str | None, out: Out, adds: bool) -> None:
+def _respond(raft: Raft, ticket: object, code: ErrorCode, why: str | None, out: Out, adds: bool) -> None:
     raft.election_store.send(SendResponse(ticket, change_response(adds, code, why)), out)

@@ -11,7 +11,7 @@ responds (KIP-996).
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
@@ -165,7 +165,7 @@ def _request_votes(raft: Raft, tally: VoteTally, now: Now, out: Out, is_pre_vote
 # Requests -------------------------------------------------------------------------------------------------------------
 
 
-def vote(raft: Raft, request: q.VoteRequest, ticket: Any, now: Now, out: Out) -> None:
+def vote(raft: Raft, request: q.VoteRequest, ticket: object, now: Now, out: Out) -> None:
     """Respond to a Vote request by granting or rejecting the vote.
 
     The errors are INCONSISTENT_CLUSTER_ID, INVALID_REQUEST, FENCED_LEADER_EPOCH and INVALID_VOTER_KEY.
@@ -239,7 +239,7 @@ def grants_pre_vote(raft: Raft) -> bool:
     return not (isinstance(raft.role, RaftFollower) and raft.role.leader_responded)
 
 
-def begin_epoch(raft: Raft, request: q.BeginQuorumEpochRequest, ticket: Any, now: Now, out: Out) -> None:
+def begin_epoch(raft: Raft, request: q.BeginQuorumEpochRequest, ticket: object, now: Now, out: Out) -> None:
     """Handle a BeginQuorumEpoch request, with which a leader announces its epoch."""
     part = m.only_partition(request)
     if is_other_cluster(raft, request.cluster_id) or part is None:
@@ -269,7 +269,7 @@ def _leader_announced(raft: Raft, leader: NodeId, epoch: int, endpoints: Endpoin
         raft.observe_leader(leader, epoch, endpoints, now, out)
 
 
-def end_epoch(raft: Raft, request: q.EndQuorumEpochRequest, ticket: Any, now: Now, out: Out) -> None:
+def end_epoch(raft: Raft, request: q.EndQuorumEpochRequest, ticket: object, now: Now, out: Out) -> None:
     """Handle an EndQuorumEpoch request, with which a leader resigns and names its successors, the best first."""
     part = m.only_partition(request)
     if is_other_cluster(raft, request.cluster_id) or part is None:

@@ -213,7 +213,7 @@ class _GzipMember:
         return self._deflater.flush() + self._checksum.to_bytes(4, "little") + self._size.to_bytes(4, "little")
 
 
-def _stream(codec: int, level: int | None, size: int) -> tuple[bytes, Callable[[Any], bytes], Callable[[], bytes]]:
+def _stream(codec: int, level: int | None, size: int) -> tuple[bytes, Callable[[Buffer], bytes], Callable[[], bytes]]:
     """Start a streaming compressor for `size` uncompressed bytes. Returns the first bytes of the stream, a function
     that compresses the next chunk, and a function that ends the stream."""
     if codec == GZIP:

@@ -49,7 +49,7 @@ class ReplicaRequester(Protocol):
 class NodeLink(Protocol):
     """Sends requests to one node."""
 
-    def send_request(self, body: Any, timeout_ms: int, requester: ReplicaRequester, now: Now, out: Out) -> None:
+    def send_request(self, body: object, timeout_ms: int, requester: ReplicaRequester, now: Now, out: Out) -> None:
         """Send a request. Exactly one of the two methods of `requester` is called, once, and never before this
         returns."""
 

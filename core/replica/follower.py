@@ -9,10 +9,10 @@ replica knows as committed are truncated only after an unclean election or a new
 """
 
 from collections.abc import Callable
-from typing import Any, Final, Protocol
+from typing import Final, Protocol
 
 from odradek.core.base.facts import LeaderDisputed, ReplicaDamaged
-from odradek.core.base.machine import FileReader, Out
+from odradek.core.base.machine import FileReader, FileToken, Out
 from odradek.core.base.notes import REPLICA_COPIED_AGAIN, REPLICA_CUT, REPLICA_FETCH_REFUSED, REPLICA_MISSED_TOMBSTONES
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused, received_code
@@ -43,7 +43,7 @@ FetchResult = PartitionData | PlainResult
 class Reads(Protocol):
     """This protocol routes the result of a `Read` to its reader."""
 
-    def expect_read(self, reader: FileReader) -> Any:
+    def expect_read(self, reader: FileReader) -> FileToken:
         """Return the token for a `Read` effect whose result is to be delivered to `reader`."""
 
 

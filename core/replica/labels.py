@@ -6,7 +6,7 @@ labels, because they follow from these offsets. A label for a truncation is repo
 Invariant: a label changes no state and no effect.
 """
 
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.log.partition.log import Log
@@ -28,7 +28,7 @@ class LogOffsets(NamedTuple):
     end: Offset
 
 
-def label(log: Log, out: Out, action: str, *witnesses: Any) -> None:
+def label(log: Log, out: Out, action: str, *witnesses: object) -> None:
     """Report an action of the replica of this log, if a checker collects labels. Callers on the path of every record
     test `out.labels` themselves, to save the call."""
     if out.labels is not None:

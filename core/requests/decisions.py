@@ -48,7 +48,7 @@ class DecisionCall(Generic[Body]):
     __slots__ = ("broker", "call", "reply", "responder", "spread_ms")
 
     def __init__(
-        self, broker: Broker, call: Call[Body], responder: Responder[Body], reply: Any, spread_ms: int = 0
+        self, broker: Broker, call: Call[Body], responder: Responder[Body], reply: object, spread_ms: int = 0
     ) -> None:
         self.broker = broker
         self.call = call
@@ -81,7 +81,7 @@ def decide_and_respond(
     broker: Broker,
     call: Call[Body],
     decide: Decide,
-    placeholder: Any,
+    placeholder: object,
     responder: Responder[Body],
     now: Now,
     out: Out,
@@ -135,7 +135,7 @@ def _decide(broker: Broker, call: Call, decide: Decide, out: Out) -> Decision[An
     return decision
 
 
-def _log_refused_entry(call: Call, response: Any, out: Out) -> None:
+def _log_refused_entry(call: Call, response: object, out: Out) -> None:
     for list_pair in LISTS[call.api_key]:
         for entry in getattr(response, list_pair.response_list, None) or ():
             if getattr(entry, "error_code", None) == ErrorCode.POLICY_VIOLATION:
@@ -155,11 +155,11 @@ def _propose(deciding: DecisionCall, decision: Decision[Any], now: Now, out: Out
         deciding.failed(refused.code, now, out)
 
 
-def _respond_with_reply(broker: Broker, call: Call, reply: Any, code: ErrorCode | None, out: Out) -> None:
+def _respond_with_reply(broker: Broker, call: Call, reply: object, code: ErrorCode | None, out: Out) -> None:
     broker.reply(call, reply if code is None else _failure(call, code, None), out)
 
 
-def _failure(call: Call, code: ErrorCode, message: str | None) -> Any:
+def _failure(call: Call, code: ErrorCode, message: str | None) -> object:
     if call.api_key in LISTS and not hasattr(APIS[call.api_key].response, "error_code"):
         return refusal(call.body, call.version, code, message)
     response = APIS[call.api_key].response(error_code=code)

@@ -10,7 +10,7 @@ no active controller, its call waits at most `FORWARD_MS`.
 from __future__ import annotations
 
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
 from odradek.core.base.backoff import ExponentialBackoff
 from odradek.core.base.machine import Out
@@ -295,7 +295,7 @@ def _address(packed: bytes) -> str:
     return str(ip_address(bytes(packed)))
 
 
-def _contains_error(value: Any, code: ErrorCode) -> bool:
+def _contains_error(value: object, code: ErrorCode) -> bool:
     """Whether a response contains this error code anywhere."""
     if isinstance(value, tuple):
         return any(_contains_error(item, code) for item in value)

@@ -27,13 +27,14 @@ from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
 from odradek.core.security.rights import IfDenied, Need
 from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_TOPIC_ID, Now
 from odradek.core.wire.keys import ApiKey
-from odradek.core.wire.produce import ProduceRequest
+from odradek.core.wire.produce import ProduceRequest, TopicProduceData
 from odradek.core.wire.refusal import ListPair, add_refused, entries, lists_of, refusal
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.schema import shape
+from odradek.core.wire.topics import CreateTopicsResponse
 
 if TYPE_CHECKING:
-    from odradek.core.wire.commits import OffsetFetchRequest
+    from odradek.core.wire.commits import OffsetFetchRequest, OffsetFetchResponse
 
 PRODUCE: Final = int(ApiKey.PRODUCE)
 CLUSTER: Final = ResourceType.CLUSTER
@@ -89,7 +90,7 @@ def _producing(needs: tuple[Need, ...], handler: Handler) -> Handler:
     return serve
 
 
-def _check(needs: tuple[Need, ...], broker: Broker, call: Call, out: Out) -> Any:
+def _check(needs: tuple[Need, ...], broker: Broker, call: Call, out: Out) -> object:
     """Check each ACL right in `needs` for a request, and remove the entries that are denied. Returns the finished
     response if the whole request or all of its entries are denied, and None if the handler must still run."""
     is_node_right_enough = call.is_node_traffic and call.api_key != PRODUCE  # `_producing` admits dead letters.
@@ -106,7 +107,7 @@ def _check(needs: tuple[Need, ...], broker: Broker, call: Call, out: Out) -> Any
     return None
 
 
-def _name(need: Need, broker: Broker, entry: Any) -> str | None:
+def _name(need: Need, broker: Broker, entry: object) -> str | None:
     """The name of the resource of an entry; None for a topic id that this node does not know."""
     if need.resource is CLUSTER:
         return CLUSTER_NAME
@@ -122,7 +123,7 @@ def _name(need: Need, broker: Broker, entry: Any) -> str | None:
 # Checks of the request -----------------------------------------------------------------------------------------------
 
 
-def _request(need: Need, broker: Broker, call: Call, out: Out) -> Any:
+def _request(need: Need, broker: Broker, call: Call, out: Out) -> object:
     body = call.body
     if need.when is not None and not need.when.holds(body, None):
         return None
@@ -133,7 +134,7 @@ def _request(need: Need, broker: Broker, call: Call, out: Out) -> Any:
     return refusal(body, call.version, need.error, need.error_message)
 
 
-def _entries(need: Need, broker: Broker, call: Call, out: Out) -> Any:
+def _entries(need: Need, broker: Broker, call: Call, out: Out) -> object:
     """Remove the denied entries from the request, and arrange for their errors to be added to the response. An unknown
     topic id is rejected here, because the handler may run later, when the topic is known."""
     body = call.body
@@ -170,7 +171,7 @@ def _entries(need: Need, broker: Broker, call: Call, out: Out) -> Any:
     return None if allowed else APIS[call.api_key].response()
 
 
-def _drop_records(denied: dict[int, list[Any]]) -> None:
+def _drop_records(denied: dict[int, list[TopicProduceData]]) -> None:
     """Remove the records of denied topics. They are slices of the frame, and would keep it while the request waits."""
     for topics in denied.values():
         for topic in topics:
@@ -189,7 +190,7 @@ def _list_of(call: Call) -> ListPair:
 
 
 def _add_denied(
-    need: Need, list_fields: ListPair, denied: dict[int, list[Any]], call: Call, response: Any, out: Out
+    need: Need, list_fields: ListPair, denied: dict[int, list[Any]], call: Call, response: object, out: Out
 ) -> None:
     for code, denied_entries in denied.items():
         add_refused(
@@ -209,7 +210,7 @@ def _later(amend: Callable[..., None], need: Need, broker: Broker, call: Call, o
     call.response_hooks += (partial(amend, need, broker),)
 
 
-def _refuse_if_revoked(need: Need, broker: Broker, call: Call, response: Any, out: Out) -> None:
+def _refuse_if_revoked(need: Need, broker: Broker, call: Call, response: object, out: Out) -> None:
     """Turn the response into a refusal if the client has lost the right while its request waited."""
     if not broker.authorizer.admits(call, need.operation, need.resource, _name(need, broker, call.body), out):
         refused = refusal(call.body, call.version, need.error, need.error_message)
@@ -217,27 +218,29 @@ def _refuse_if_revoked(need: Need, broker: Broker, call: Call, response: Any, ou
             setattr(response, field.name, getattr(refused, field.name))
 
 
-def _hide(need: Need, broker: Broker, call: Call, response: Any, out: Out) -> None:
+def _hide(need: Need, broker: Broker, call: Call, response: object, out: Out) -> None:
     *path, listed, name = (need.field or "").split(".")
     allows = partial(broker.authorizer.allows, call.session, need.operation, need.resource)
     for holder in entries(response, ".".join(path)):
         setattr(holder, listed, tuple(entry for entry in getattr(holder, listed) if allows(getattr(entry, name))))
 
 
-def _hide_settings(need: Need, broker: Broker, call: Call, response: Any, out: Out) -> None:
+def _hide_settings(need: Need, broker: Broker, call: Call, response: CreateTopicsResponse, out: Out) -> None:
     for topic in response.topics:
         if not topic.error_code and not broker.authorizer.allows(call.session, *need[:2], topic.name):
             topic.topic_config_error_code = need.error
             topic.num_partitions, topic.replication_factor, topic.configs = -1, -1, ()
 
 
-def _hide_offsets(need: Need, broker: Broker, call: Call[OffsetFetchRequest], response: Any, out: Out) -> None:
+def _hide_offsets(
+    need: Need, broker: Broker, call: Call[OffsetFetchRequest], response: OffsetFetchResponse, out: Out
+) -> None:
     """Hide the offsets of topics that the client may not see: a topic that the request named gets an error, and any
     other is left out. Before version 8 the request and the response have the fields of their only group (KIP-163,
     KIP-709)."""
     named = {requested.group_id: requested.topics is not None for requested in call.body.groups or (call.body,)}
     for group in response.groups or (response,):
-        shown = []
+        shown: list[Any] = []  # The class of a topic depends on the version.
         for topic in group.topics:
             name = topic.name or _name(need, broker, topic)
             if name is None or broker.authorizer.allows(call.session, need.operation, need.resource, name):
@@ -251,7 +254,7 @@ def _hide_offsets(need: Need, broker: Broker, call: Call[OffsetFetchRequest], re
         group.topics = tuple(shown)
 
 
-_CHECKS: Final[dict[IfDenied, Callable[[Need, Broker, Call, Out], Any]]] = {
+_CHECKS: Final[dict[IfDenied, Callable[[Need, Broker, Call, Out], object]]] = {
     IfDenied.REFUSE_REQUEST: _request,
     IfDenied.REFUSE_ENTRY: _entries,
     IfDenied.REFUSE_ALL_ENTRIES: _entries,

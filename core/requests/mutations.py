@@ -6,9 +6,11 @@ fail are refunded when the response is sent.
 Invariant: only partitions that were changed stay charged; one topic may overdraw the allowance.
 """
 
+from __future__ import annotations
+
 from copy import copy
 from functools import partial
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
@@ -20,6 +22,17 @@ from odradek.core.requests.forward import DecidedSession, EnvelopeSession
 from odradek.core.security.quota import MUTATION_RATE
 from odradek.core.types import Now
 from odradek.core.wire.refusal import ListPair, add_refused, lists_of
+from odradek.core.wire.topics import (
+    CreatableTopic,
+    CreatePartitionsResponse,
+    CreatePartitionsTopic,
+    CreateTopicsResponse,
+    DeleteTopicsResponse,
+    DeleteTopicState,
+)
+
+if TYPE_CHECKING:
+    from odradek.core.wire.trash import RestorableTopic, RestoreTopicsResponse
 
 EXCEEDED: Final = f"The quota {MUTATION_RATE} is used up: try again after the throttle time."
 
@@ -65,17 +78,17 @@ def changed_partitions(broker: Broker, quota: PartitionQuota, entry: Any) -> tup
     return topic.name, quota.partitions(broker, entry, len(topic.partitions))
 
 
-def created_by_topic(broker: Broker, entry: Any, existing: int | None) -> int:
+def created_by_topic(broker: Broker, entry: CreatableTopic, existing: int | None) -> int:
     """The partitions that an entry of CreateTopics creates."""
     return 0 if existing is not None else of_new_topic(broker, len(entry.assignments) or entry.num_partitions)
 
 
-def deleted_with_topic(broker: Broker, entry: Any, existing: int | None) -> int:
+def deleted_with_topic(broker: Broker, entry: DeleteTopicState | str, existing: int | None) -> int:
     """The partitions that an entry of DeleteTopics deletes."""
     return existing or 0
 
 
-def restored_with_topic(broker: Broker, entry: Any, existing: int | None) -> int:
+def restored_with_topic(broker: Broker, entry: RestorableTopic, existing: int | None) -> int:
     """The partitions that an entry of RestoreTopics brings back."""
     deleted = broker.metadata.image.trash.get(bytes(entry.deleted_id))
     if deleted is not None:
@@ -84,7 +97,7 @@ def restored_with_topic(broker: Broker, entry: Any, existing: int | None) -> int
     return _if_valid(broker, 1 + max(numbers, default=0))
 
 
-def added_to_topic(broker: Broker, entry: Any, existing: int | None) -> int:
+def added_to_topic(broker: Broker, entry: CreatePartitionsTopic, existing: int | None) -> int:
     """The partitions that an entry of CreatePartitions creates."""
     return 0 if existing is None else _if_valid(broker, entry.count - existing)
 
@@ -103,9 +116,9 @@ def _settle(
     allowance: Allowance,
     list_fields: ListPair,
     charged: dict[str, int],
-    refused: list[Any],
+    refused: list[object],
     call: Call,
-    response: Any,
+    response: CreateTopicsResponse | CreatePartitionsResponse | DeleteTopicsResponse | RestoreTopicsResponse,
     out: Out,
 ) -> None:
     """Refund the topics that failed, and add the throttled topics and the throttle time to the response."""

@@ -5,21 +5,23 @@ Invariant: a leader is named only with an address that this client can reach.
 """
 
 from collections.abc import Callable, Iterable
-from typing import Any
+from typing import Any, TypeVar
 
 from odradek.core.connections.session import Session
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
 from odradek.core.replica.topic import Topic
 
+NodeEntry = TypeVar("NodeEntry")
+
 
 def name_leaders(
     broker: Broker,
     session: Session,
     refused: Iterable[tuple[Topic | None, int, Any]],
-    leader: Callable[..., Any],
-    endpoint: Callable[..., Any],
-) -> tuple[Any, ...]:
+    leader: Callable[..., object],
+    endpoint: Callable[..., NodeEntry],
+) -> tuple[NodeEntry, ...]:
     """Put the current leader into the result of each partition that was rejected with NOT_LEADER_OR_FOLLOWER or
     FENCED_LEADER_EPOCH, and return the endpoints of those leaders.
 

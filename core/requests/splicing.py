@@ -44,7 +44,7 @@ class SplicedResponse:
         self._parts: list[bytes] = []
         self._count = self._tail = self.size = 0
 
-    def add(self, response: Any, encoded: bytes | None = None) -> None:
+    def add(self, response: object, encoded: bytes | None = None) -> None:
         """Move the list entries of a partial response into this spliced response. `encoded` is the partial response's
         frame, if the caller has already encoded it."""
         (holder,) = entries(response, self._path)
@@ -66,7 +66,7 @@ class SplicedResponse:
         self._call.size += len(part)
         self._call.session.backlog.add(self._call.pool, len(part))
 
-    def send(self, response: Any, out: Out) -> None:
+    def send(self, response: object, out: Out) -> None:
         """Send the whole response: all collected entries, and the other fields of `response`."""
         call = self._call
         for hook in call.response_hooks:
@@ -81,7 +81,7 @@ class SplicedResponse:
         size = sum(map(len, chunks)).to_bytes(4, "big")
         call.session.finish(call, (size + chunks[0], *filter(None, chunks[1:])), out)
 
-    def _encoded(self, response: Any) -> bytes:
+    def _encoded(self, response: object) -> bytes:
         call = self._call
         return payload(encode_response(call.api_key, call.version, call.correlation_id, response))
 

@@ -9,12 +9,14 @@ Invariant: a handler, and the authorization before it, sees one sub-request at a
 responded.  Entries that name the same resource are in the same sub-request.
 """
 
+from __future__ import annotations
+
 from collections import deque
 from collections.abc import Callable, Hashable, Sequence
 from copy import copy
 from functools import partial
 from operator import attrgetter
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Sliced
@@ -31,6 +33,9 @@ from odradek.core.types import Now
 from odradek.core.wire.frames import payload
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.refusal import ListPair, lists_of, refusal
+
+if TYPE_CHECKING:
+    from odradek.core.wire.quotas import AlterClientQuotasRequestEntryData
 
 SUB_REQUEST_WORK: Final = 7_500
 """The most work that one sub-request may take, in units of
@@ -181,7 +186,7 @@ class SplitCall:
             taken += entries.popleft()
         return tuple(taken)
 
-    def _weight(self, entry: Any) -> int:
+    def _weight(self, entry: object) -> int:
         if self.list_fields.inner is not None:
             return 1 + len(getattr(entry, self.list_fields.inner.request_list))
         quota = self.api.quota
@@ -189,7 +194,7 @@ class SplitCall:
             return 1
         return 1 + changed_partitions(self.broker, quota, entry)[1] // PARTITIONS_PER_ENTRY
 
-    def _keep_response(self, sub_request: Call, response: Any, out: Out) -> None:
+    def _keep_response(self, sub_request: Call, response: object, out: Out) -> None:
         """Keep the response to a sub-request, so that it need not be decoded again. Further hooks may still change
         it."""
         self.last_response = response
@@ -276,5 +281,5 @@ def _grouped(entries: Sequence[Any], list_fields: ListPair, key: int, entry_work
     return deque(groups.values())
 
 
-def _entity(entry: Any) -> Hashable:
+def _entity(entry: AlterClientQuotasRequestEntryData) -> Hashable:
     return entity_of(entry.entity)

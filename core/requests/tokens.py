@@ -110,7 +110,7 @@ def _may_see(broker: Broker, session: Session, token: DelegationTokenRecord) -> 
     )
 
 
-def _principals(named: tuple[Any, ...]) -> tuple[str, ...]:
+def _principals(named: tuple[w.CreatableRenewers | w.DescribeDelegationTokenOwner, ...]) -> tuple[str, ...]:
     return tuple(f"{principal.principal_type}:{principal.principal_name}" for principal in named)
 
 

@@ -210,12 +210,12 @@ FILTER: Final = (*(f"{name}_filter" for name in ENTRY[:5]), *ENTRY[5:])
 CreateAcls, and `FILTER` those for the fields of an `AclFilter`."""
 
 
-def of_fields(message: Any, names: Sequence[str]) -> list[Any]:
+def of_fields(message: object, names: Sequence[str]) -> list[Any]:
     """Return the values of the fields `names` of a message."""
     return [getattr(message, name) for name in names]
 
 
-def as_fields(values: Sequence[Any], names: Sequence[str]) -> dict[str, Any]:
+def as_fields(values: Sequence[object], names: Sequence[str]) -> dict[str, Any]:
     """Pair `values` with the field names `names`, as keyword arguments for a message or a record."""
     return dict(zip(names, values, strict=True))
 

@@ -5,11 +5,16 @@ What clients have used is tracked in `connections/throttling.py`.
 Invariant: each key is resolved on its own, and the most specific entity that has it wins.
 """
 
+from __future__ import annotations
+
 from collections.abc import Iterable, Mapping
-from typing import Any, Final
+from typing import TYPE_CHECKING, Final, Protocol
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.security.acl import TEXT_BYTES_MAX, address
+
+if TYPE_CHECKING:
+    pass
 
 USER: Final = "user"
 CLIENT_ID: Final = "client-id"
@@ -32,7 +37,14 @@ type."""
 Quotas = Mapping[Entity, Mapping[str, float]]
 
 
-def entity_of(parts: Iterable[Any]) -> Entity:
+class EntityPart(Protocol):
+    """One part of an entity, as requests, responses and metadata records have it."""
+
+    entity_type: str
+    entity_name: str | None
+
+
+def entity_of(parts: Iterable[EntityPart]) -> Entity:
     """Build an `Entity` from the entity parts of a request, a response or a record. An IP address is normalized to its
     canonical form."""
     pairs = [

@@ -4,13 +4,18 @@
 Rights are checked before existence; `requests/precedence.py` has the few errors that come before a denial.
 """
 
+from __future__ import annotations
+
 from collections.abc import Callable
 from enum import Enum
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from odradek.core.errors import ErrorCode
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.security.authorizer import right
+
+if TYPE_CHECKING:
+    from odradek.core.wire.fetch import FetchRequest
 
 _VERSIONS_END: Final = 2**15
 
@@ -140,6 +145,6 @@ def checked_by_handler(
     return Need(operation, resource, "", IfDenied.BY_HANDLER, or_on_cluster, when)
 
 
-def is_from_replica(request: Any) -> bool:
+def is_from_replica(request: FetchRequest) -> bool:
     """Whether a Fetch comes from a follower.  From version 15 on its id is in `replica_state`."""
     return bool((request.replica_state or request).replica_id >= 0)

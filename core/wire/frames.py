@@ -162,14 +162,14 @@ def decode_request(frame: memoryview, limits: Limits = DEFAULT_LIMITS, decoded_b
     return made(Request, (key, version, correlation_id, client_id, body, end + granted - budget.left))
 
 
-def _skip_header_tags(frame: memoryview, pos: int, end: int, budget: Any) -> int:
+def _skip_header_tags(frame: memoryview, pos: int, end: int, budget: Budget) -> int:
     try:
         return skip_tags(frame, pos, end, budget)
     except IndexError:
         raise WireError("header is cut short") from None
 
 
-def encode_response(key: int, version: int, correlation_id: int, body: Any) -> Chunks:
+def encode_response(key: int, version: int, correlation_id: int, body: object) -> Chunks:
     """A whole response frame in chunks, the four bytes of its size first.
 
     Raises `EncodeError` when the version cannot carry the body, `UnsupportedApi` when it is not declared.
@@ -187,7 +187,7 @@ def encode_response(key: int, version: int, correlation_id: int, body: Any) -> C
     return _framed(head, chunks)
 
 
-def encode_request(key: int, version: int, correlation_id: int, client_id: str | None, body: Any) -> Chunks:
+def encode_request(key: int, version: int, correlation_id: int, client_id: str | None, body: object) -> Chunks:
     """A whole request frame in chunks, the four bytes of its size first; errors as in `encode_response`."""
     encode, flexible = _request_encoder(key, version)
     chunks, body_bytes = encode(body)

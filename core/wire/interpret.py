@@ -46,7 +46,7 @@ class Reader:
             raise WireError("message is cut short") from None
         return value
 
-    def struct(self, cls: Any) -> Any:
+    def struct(self, cls: type) -> object:
         """The next struct, with its tag section when the version has one."""
         instance = cls()
         for field in shape(cls).fields:
@@ -58,7 +58,7 @@ class Reader:
             self.tags(instance)
         return instance
 
-    def tags(self, instance: Any) -> None:
+    def tags(self, instance: object) -> None:
         """Read a section of tagged fields into `instance`. Tags that are not declared are skipped."""
         known = {f.tag: f for f in shape(instance).fields if f.carried(self.version) and f.is_tagged(self.version)}
         last = -1
@@ -75,7 +75,7 @@ class Reader:
             if content.pos != len(content.buf):
                 raise WireError("tagged field has another size than announced")
 
-    def value(self, field: Field) -> Any:
+    def value(self, field: Field) -> object:
         """The next value of a field."""
         kind = field.kind
         if kind in _NUMBERS:
@@ -111,7 +111,7 @@ class Reader:
             raise WireError(f"{field.name} has length {size}")
         return size
 
-    def array(self, field: Field, size: int) -> tuple[Any, ...]:
+    def array(self, field: Field, size: int) -> tuple[object, ...]:
         """Read the `size` elements of an array."""
         if isinstance(field.of, type):
             return tuple(self.struct(field.of) for _ in range(size))
@@ -126,7 +126,7 @@ class Writer:
         self.version = version
         self.flexible = flexible
 
-    def struct(self, value: Any) -> bytes:
+    def struct(self, value: object) -> bytes:
         """Encode a struct, including its tagged fields if the version is flexible."""
         out = b""
         tagged = {}
@@ -202,6 +202,6 @@ def read(cls: type, version: int, buf: bytes) -> tuple[Any, int]:
     return reader.struct(cls), reader.pos
 
 
-def write(value: Any, version: int) -> bytes:
+def write(value: object, version: int) -> bytes:
     """Encode an instance of a declared class. Its records fields must hold plain bytes. Raises `EncodeError`."""
     return Writer(version, shape(value).is_flexible(version)).struct(value)

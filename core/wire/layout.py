@@ -4,7 +4,7 @@ Invariant: `wire_bytes_min` is never more than a valid encoding takes, so that i
 allocation.
 """
 
-from typing import Any, Final
+from typing import Final
 
 from odradek.core.wire.schema import Field, shape
 
@@ -53,12 +53,12 @@ OBJECT_COST: Final = 32
 bytes."""
 
 
-def carried(cls: Any, version: int) -> list[Field]:
+def carried(cls: type, version: int) -> list[Field]:
     """The untagged fields of this version, in wire order."""
     return [f for f in shape(cls).fields if f.carried(version) and not f.is_tagged(version)]
 
 
-def tagged(cls: Any, version: int) -> list[Field]:
+def tagged(cls: type, version: int) -> list[Field]:
     """The tagged fields of this version, by tag."""
     fields = [f for f in shape(cls).fields if f.carried(version) and f.is_tagged(version)]
     return sorted(fields, key=lambda f: f.tag or 0)
@@ -86,7 +86,7 @@ def field_bytes_min(field: Field, version: int, flexible: bool) -> int:
     return 2 if field.kind == "string" else 4
 
 
-def wire_bytes_min(cls: Any, version: int, flexible: bool) -> int:
+def wire_bytes_min(cls: type, version: int, flexible: bool) -> int:
     """Fewest bytes one struct can take."""
     return sum(field_bytes_min(f, version, flexible) for f in carried(cls, version)) + (1 if flexible else 0)
 
@@ -99,7 +99,7 @@ def element_bytes_min(field: Field, version: int, flexible: bool) -> int:
     return field_bytes_min(of, version, flexible)
 
 
-def struct_cost(cls: Any, version: int) -> int:
+def struct_cost(cls: type, version: int) -> int:
     """Return the bytes of memory charged to the decoding budget for one struct and its values, not counting the
     elements of its arrays."""
     cost = OBJECT_COST + 8 * len(shape(cls).fields)

@@ -5,7 +5,7 @@ The caller must decide whether the client can do without those fields.
 Invariant: the result can be encoded in that version.
 """
 
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from odradek.core.wire.schema import shape
 
@@ -20,7 +20,7 @@ def narrowed(response: T, version: int) -> T:
     return response
 
 
-def _narrow(value: Any, version: int) -> None:
+def _narrow(value: object, version: int) -> None:
     cls = type(value)
     for field in shape(cls).fields:
         if not field.carried(version):

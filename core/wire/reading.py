@@ -113,7 +113,7 @@ class DecoderSource:
         self.helpers: list[str] = []
         self.names = 0
 
-    def text(self, cls: Any) -> str:
+    def text(self, cls: type) -> str:
         """Return the source of the generated module: the helper functions for tagged fields, followed by `decode`."""
         self._struct(cls, "o0", 2, 0)
         self._flush(2)
@@ -155,7 +155,7 @@ class DecoderSource:
             self._line(indent, f"pos += {sum(size for _, size, _ in self.run)}")
         self.run = []
 
-    def _struct(self, cls: Any, target: str, indent: int, depth: int) -> None:
+    def _struct(self, cls: type, target: str, indent: int, depth: int) -> None:
         """Emit code that creates an instance of `cls` in the variable `target` and reads its fields."""
         made = f"class_{cls.__name__}"
         self.scope[made] = cls
@@ -167,7 +167,7 @@ class DecoderSource:
         if self.flexible:
             self._tags(cls, target, indent)
 
-    def _defaults(self, cls: Any, target: str, indent: int) -> None:
+    def _defaults(self, cls: type, target: str, indent: int) -> None:
         """Emit code that sets the defaults of the fields that this version does not carry, or may leave out."""
         read = {field.name for field in carried(cls, self.version)}
         alike: dict[str, list[str]] = {}
@@ -182,7 +182,7 @@ class DecoderSource:
         for value, names in alike.items():
             self._line(indent, f"{' = '.join(names)} = {value}")
 
-    def _tags(self, cls: Any, target: str, indent: int) -> None:
+    def _tags(self, cls: type, target: str, indent: int) -> None:
         known = tagged(cls, self.version)
         count = self._name("t")
         self.run.append(("B", 1, count))
@@ -193,7 +193,7 @@ class DecoderSource:
         else:
             self._line(indent, f"if {count}: pos = skip_tags(buf, pos - 1, end, budget)")
 
-    def _tag_function(self, cls: Any, known: list[Field]) -> str:
+    def _tag_function(self, cls: type, known: list[Field]) -> str:
         """Generate a function that reads the tagged fields of one struct, and return its name. Tagged fields are rare,
         so the cost of a call is acceptable."""
         name = self._name("tags")

@@ -129,7 +129,7 @@ def lists_of(request: Any, version: int) -> list[ListPair]:
     ]
 
 
-def entries(message: Any, path: str) -> list[Any]:
+def entries(message: object, path: str) -> list[Any]:
     """All entries of the lists at a dotted path; the message itself for an empty path."""
     current = [message]
     for name in filter(None, path.split(".")):
@@ -138,14 +138,21 @@ def entries(message: Any, path: str) -> list[Any]:
 
 
 def add_refused(
-    response: Any, list_pair: ListPair, request_entries: Iterable[Any], version: int, code: int, message: str | None
+    response: object,
+    list_pair: ListPair,
+    request_entries: Iterable[object],
+    version: int,
+    code: int,
+    message: str | None,
 ) -> None:
     """Append to a response an error result for each of the given entries of the request."""
     refusals = map(_refuser(response, list_pair, version, code, message), request_entries)
     setattr(response, list_pair.response_list, (*getattr(response, list_pair.response_list), *refusals))
 
 
-def _refuser(holder: Any, mapping: ListPair, version: int, code: int, message: str | None) -> Callable[[Any], Any]:
+def _refuser(
+    holder: object, mapping: ListPair, version: int, code: int, message: str | None
+) -> Callable[[object], object]:
     """Return a function that builds the error entry of the response for an entry of the request. The schema is read
     once, however long the lists are."""
     kind, inner = _field(holder, mapping.response_list).of, mapping.inner
@@ -154,7 +161,7 @@ def _refuser(holder: Any, mapping: ListPair, version: int, code: int, message: s
     values = _blank_values(kind, version, code, message)
     nested = None if inner is None else (inner, _refuser(kind, inner, version, code, message))
 
-    def refuse(entry: Any) -> Any:
+    def refuse(entry: object) -> object:
         result = kind(**values)
         for source, name, nullable in keys:
             value = entry if type(entry) in (int, str) else getattr(entry, source)
@@ -169,7 +176,7 @@ def _refuser(holder: Any, mapping: ListPair, version: int, code: int, message: s
     return refuse
 
 
-def _blank_values(kind: Any, version: int, code: int, message: str | None) -> dict[str, Any]:
+def _blank_values(kind: type, version: int, code: int, message: str | None) -> dict[str, object]:
     values = _UNKNOWN | {"error_code": code, "partition_error_code": code, "error_message": message}
     return {
         field.name: values[field.name]
@@ -178,5 +185,5 @@ def _blank_values(kind: Any, version: int, code: int, message: str | None) -> di
     }
 
 
-def _field(declared: Any, name: str) -> Field:
+def _field(declared: object, name: str) -> Field:
     return next(field for field in shape(declared).fields if field.name == name)

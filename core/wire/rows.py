@@ -7,7 +7,7 @@ Invariant: the frame has the same bytes as if the response were encoded at once.
 """
 
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Final
 
 from odradek.core.effects import Chunks
 from odradek.core.wire.primitives import uvarint
@@ -20,7 +20,7 @@ _END: Final = uvarint(1) + _NO_TAGS
 fields."""
 
 
-def encode_rows(response: type, entries: Sequence[Any], version: int) -> bytes:
+def encode_rows(response: type, entries: Sequence[object], version: int) -> bytes:
     """Encode some elements of the array that is the last field of the class `response`, without the rest of the
     message."""
     empty = encode_struct(response(), version)

@@ -137,7 +137,7 @@ def _specifier(kind: str) -> Callable[..., Any]:
         *,
         since: int = 0,
         until: int | None = None,
-        default: Any = _ABSENT,
+        default: object = _ABSENT,
         nullable: bool | int | tuple[int, int] = False,
         ignorable: bool = False,
         tag: int | None = None,
@@ -165,11 +165,11 @@ uuid = _specifier("uuid")
 
 
 def array(
-    of: Any,
+    of: type | Callable[..., object],
     *,
     since: int = 0,
     until: int | None = None,
-    default: Any = _ABSENT,
+    default: object = _ABSENT,
     nullable: bool | int | tuple[int, int] = False,
     ignorable: bool = False,
     tag: int | None = None,
@@ -185,7 +185,7 @@ def nested(
     *,
     since: int = 0,
     until: int | None = None,
-    default: Any = _ABSENT,
+    default: object = _ABSENT,
     nullable: bool | int | tuple[int, int] = False,
     ignorable: bool = False,
     tag: int | None = None,
@@ -282,7 +282,7 @@ def fresh_default(field: Field) -> Any:
     return field.default
 
 
-def _init(self: Any, **values: Any) -> None:
+def _init(self: Any, **values: object) -> None:
     """Stand in for `__init__` until the first construction, which compiles the real one."""
     cls = type(self)
     cls.__init__ = make_init(cls)
@@ -303,7 +303,7 @@ def _maker(cls: Any) -> Callable[..., Any]:
     return _compiled(cls, "def make(", " self = new(cls)", " return self")
 
 
-def make_init(cls: Any) -> Callable[..., None]:
+def make_init(cls: type) -> Callable[..., None]:
     """A keyword constructor for a declared class."""
     return _compiled(cls, "def __init__(self, *, " if shape(cls).fields else "def __init__(self", "", "")
 
@@ -344,7 +344,7 @@ def _eq(self: Any, other: Any) -> Any:
     return cls.__eq__(self, other)
 
 
-def _same(left: Any, right: Any) -> bool:
+def _same(left: object, right: object) -> bool:
     """Compare two values, treating a list as equal to a tuple with the same elements, because both are encoded
     alike."""
     if isinstance(left, list | tuple) and isinstance(right, list | tuple):

@@ -284,3 +284,6 @@ class ShareAcknowledgeResponse:
     acquisition_lock_timeout_ms: int = int32(since=2, ignorable=True)
     responses: tuple[ShareAcknowledgeTopicResponse, ...] = array(ShareAcknowledgeTopicResponse)
     node_endpoints: tuple[ShareAcknowledgeResponseNodeEndpoint, ...] = array(ShareAcknowledgeResponseNodeEndpoint)
+
+
+AcknowledgementBatch = ShareFetchRequestAcknowledgementBatch | ShareAcknowledgeRequestAcknowledgementBatch

@@ -7,7 +7,7 @@ above the highest declared one.
 """
 
 from struct import Struct
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from odradek.core.limits import Limits
 from odradek.core.types import Buffer
@@ -21,7 +21,7 @@ _DEFAULT_LIMITS = Limits()
 _pack_version = Struct(">h").pack
 
 
-def encode_struct(value: Any, version: int) -> bytes:
+def encode_struct(value: object, version: int) -> bytes:
     """Encode an instance of a declared class in `version`. Raises `EncodeError` if the version is not declared, or
     cannot represent one of the fields."""
     cls = type(value)
@@ -37,7 +37,7 @@ def decode_struct(cls: type[T], version: int, buf: Buffer, limits: Limits | None
     return _decode(cls, version, memoryview(buf), 0, limits)
 
 
-def encode_versioned(value: Any, version: int) -> bytes:
+def encode_versioned(value: object, version: int) -> bytes:
     """Encode an instance of a declared class, preceded by its version as an int16."""
     return _pack_version(version) + encode_struct(value, version)
 

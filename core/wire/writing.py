@@ -65,7 +65,7 @@ HELPERS: dict[str, Any] = {
 }
 
 
-def holds_records(cls: Any) -> bool:
+def holds_records(cls: type) -> bool:
     """Whether the class, or a struct in it, has a records field."""
     for field in shape(cls).fields:
         if field.kind == "records" or (isinstance(field.of, type) and holds_records(field.of)):
@@ -89,7 +89,7 @@ class EncoderSource:
         self.helpers: list[str] = []
         self.names = 0
 
-    def text(self, cls: Any) -> str:
+    def text(self, cls: type) -> str:
         """Return the source of the generated module: the helper functions for tagged fields, followed by `encode`."""
         in_chunks = holds_records(cls)
         self._struct(cls, "o0", 2, 0)
@@ -141,7 +141,7 @@ class EncoderSource:
         self._line(indent + 1, f"out.append({long}({size}))")
         self.run = []
 
-    def _struct(self, cls: Any, source: str, indent: int, depth: int) -> None:
+    def _struct(self, cls: type, source: str, indent: int, depth: int) -> None:
         """Emit code that writes the fields of the instance in the variable `source`."""
         for field in shape(cls).fields:
             if not field.carried(self.version) and not field.ignorable:

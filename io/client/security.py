@@ -9,7 +9,7 @@ import socket
 import ssl
 from collections.abc import Callable, Mapping
 from time import time
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from odradek.core.config.authentication import (
     AUTHENTICATION,
@@ -138,7 +138,7 @@ class ClientSecurity:
             return None
         return NotAuthenticated(f"TLS with {address} failed: {reason(error)}")
 
-    def log_in(self, ask: Callable[[object], object], address: Address) -> float:
+    def log_in(self, ask: Callable[[object], Any], address: Address) -> float:
         """Authenticate with SASL, if it is configured, and return the number of seconds after which to re-authenticate.
         Raises `ClientError`."""
         if self._credentials is None:

@@ -3,6 +3,8 @@
 Invariant: a part that is rejected is not served.
 """
 
+from __future__ import annotations
+
 from copy import copy
 from functools import partial
 from typing import Any
@@ -44,7 +46,7 @@ def concerns(broker: Broker, call: Call, fault: Fault) -> bool:
     return any(_split_entries(broker, call.body, layout, fault)[0] for layout in lists_of(call.body, call.version))
 
 
-def reject(broker: Broker, call: Call, fault: Fault, out: Out) -> bool:
+def reject(broker: Broker, call: Call[Any], fault: Fault, out: Out) -> bool:
     """Reject those topics and partitions of the request that the injected fault applies to. Returns whether the request
     has others left that must still be served."""
     assert fault.error is not None
@@ -66,7 +68,7 @@ def reject(broker: Broker, call: Call, fault: Fault, out: Out) -> bool:
     return True
 
 
-def _refusal(call: Call, code: ErrorCode) -> Any:
+def _refusal(call: Call[Any], code: ErrorCode) -> Any:
     """The response that rejects a whole request. A coordinator reports an error of the group once, with no partitions,
     and an error of partitions only on the partitions. A client that reads the wrong field must fail here as it would
     with a real coordinator."""

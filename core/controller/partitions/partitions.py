@@ -18,7 +18,7 @@ Invariants:
 from collections.abc import Callable, Container, Mapping, Sequence
 from enum import Enum
 from functools import partial
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from odradek.core.config.values import BrokerConfig, topic_config, with_dynamic
 from odradek.core.controller.partitions.gate import holds_reassignment
@@ -106,7 +106,7 @@ class PartitionChanges:
             )
         return settings
 
-    def label(self, topic: TopicImage, number: int, action: str, *witnesses: Any) -> None:
+    def label(self, topic: TopicImage, number: int, action: str, *witnesses: object) -> None:
         """Record which action of the TLA+ specification the next change of this partition corresponds to, so that a
         checker can compare the two. `witnesses` are the action's arguments (see `view.DecisionAction`)."""
         self._view.label(TopicPartition(topic.topic_id, number), action, *witnesses)

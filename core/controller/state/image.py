@@ -6,9 +6,11 @@ Invariant: only `apply` changes the image, and `records()` applied to an empty i
 an era without an id is left out, because earlier releases could not read it; `metadata.snapshots` restores it.
 """
 
+from __future__ import annotations
+
 from collections.abc import Iterable, Iterator, Mapping
 from operator import attrgetter
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from odradek.core.config.tiering import ENABLE
 from odradek.core.controller.state import level
@@ -36,6 +38,9 @@ from odradek.core.security.access import AccessRules
 from odradek.core.security.records import AccessRecord
 from odradek.core.security.sasl.records import CredentialRecord, Credentials
 from odradek.core.types import NO_TOPIC_ID, NodeId, TopicId, TopicPartition, WallMs, replication_factor
+
+if TYPE_CHECKING:
+    from odradek.core.wire.brokers import BrokerRegistrationRequestFeature, ControllerRegistrationRequestFeature
 
 TOPIC_RESOURCE = 2
 BROKER_RESOURCE = 4
@@ -250,7 +255,7 @@ class Image:
         """Counts the changes to topics, replicas and registrations that were applied to this object. It is not
         metadata, so it is ignored when two images are compared."""
 
-    def copy(self) -> "Image":
+    def copy(self) -> Image:
         """An independent copy.  It shares all immutable parts: with 10,000 partitions in 1,000 topics a copy takes
         about a millisecond."""
         image = Image(self.cluster_id, self.access.copy())
@@ -731,7 +736,9 @@ def _endpoints(ends: Iterable[r.BrokerEndpoint]) -> tuple[ListenerAddress, ...]:
     return tuple(ListenerAddress(end.name, end.host, end.port, end.security_protocol) for end in ends)
 
 
-def feature_ranges(features: Iterable[Any]) -> tuple[tuple[str, int, int], ...]:
+def feature_ranges(
+    features: Iterable[r.BrokerFeature | BrokerRegistrationRequestFeature | ControllerRegistrationRequestFeature],
+) -> tuple[tuple[str, int, int], ...]:
     """The feature levels that a node supports, from its registration: name, lowest and highest level of each
     feature."""
     return tuple((feature.name, feature.min_supported_version, feature.max_supported_version) for feature in features)

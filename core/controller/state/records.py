@@ -7,8 +7,10 @@ applies the records.
 Invariant: `decode(encode(x)) == x`.
 """
 
+from __future__ import annotations
+
 from collections.abc import Iterable
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from odradek.core.controller.state import level
 from odradek.core.controller.state.era import EraRecord
@@ -38,6 +40,15 @@ from odradek.core.wire.schema import (
 )
 from odradek.core.wire.schema import uuid as uuid_
 from odradek.core.wire.structs import decode_struct, encode_struct
+
+if TYPE_CHECKING:
+    from odradek.core.controller.state.image import ListenerAddress
+    from odradek.core.wire.brokers import (
+        BrokerRegistrationRequestFeature,
+        BrokerRegistrationRequestListener,
+        ControllerRegistrationRequestFeature,
+        ControllerRegistrationRequestListener,
+    )
 
 LEADER_UNCHANGED: Final = -2
 """The value of `PartitionChangeRecord.leader` when no election took place."""
@@ -229,7 +240,9 @@ class UnregisterControllerRecord:
     controller_id: int = int32()
 
 
-def endpoints(listeners: Iterable[Any]) -> tuple[BrokerEndpoint, ...]:
+def endpoints(
+    listeners: Iterable[ListenerAddress | BrokerRegistrationRequestListener | ControllerRegistrationRequestListener],
+) -> tuple[BrokerEndpoint, ...]:
     """Convert the listeners of a node, from a request or from the image, to the endpoints of a registration record."""
     return tuple(
         BrokerEndpoint(
@@ -239,7 +252,9 @@ def endpoints(listeners: Iterable[Any]) -> tuple[BrokerEndpoint, ...]:
     )
 
 
-def features(supported: Iterable[Any]) -> tuple[BrokerFeature, ...]:
+def features(
+    supported: Iterable[BrokerRegistrationRequestFeature | ControllerRegistrationRequestFeature],
+) -> tuple[BrokerFeature, ...]:
     """Convert the supported feature levels in a node's registration request to the features of a registration
     record."""
     return tuple(

@@ -66,7 +66,7 @@ def tier_record(partition: TopicPartition, tier: Tier) -> TierRecord:
     return TierRecord(topic_id=partition.topic_id, partition_id=partition.partition, **tier._asdict())
 
 
-def tier_in(struct: Any) -> Tier:
+def tier_in(struct: object) -> Tier:
     """Build a `Tier`, the tiered storage state of a partition, from the fields of the same names in `struct`. That is a
     metadata record, or a proposal to change the state."""
     return Tier._make([getattr(struct, field) for field in Tier._fields])

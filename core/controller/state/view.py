@@ -57,7 +57,7 @@ class View(NamedTuple):
     withdrawn_brokers: frozenset[NodeId] = frozenset()
     """The brokers that are being taken out of their partitions (see `withdrawal`). They may join no ISR."""
 
-    def label(self, partition: TopicPartition | None, action: str, *witnesses: Any) -> None:
+    def label(self, partition: TopicPartition | None, action: str, *witnesses: object) -> None:
         """Record which action of `specs/Controller.tla` is being decided. Does nothing if `labels` is None."""
         if self.labels is not None:
             self.labels.append(DecisionAction(partition, action, witnesses))

@@ -44,7 +44,7 @@ Results = Iterable[tuple[Hashable, Any]]
 """Results, each with the key of its change.  A result is a part of a response that has an `error_code`."""
 
 
-def response_as_result(response: Any) -> Results:
+def response_as_result(response: object) -> Results:
     """Return the response itself as the result of all changes, for an API that succeeds or fails as a whole."""
     return [(None, response)]
 
@@ -68,7 +68,7 @@ class ChangeReader(NamedTuple):
     """Returns what a successful change has done, where only its result shows that."""
 
 
-def with_results(reader: ChangeReader, changes: Sequence[Change], response: Any) -> Iterator[tuple[Change, Any]]:
+def with_results(reader: ChangeReader, changes: Sequence[Change], response: object) -> Iterator[tuple[Change, Any]]:
     """Pair each change with its result.
 
     Changes with the same key get the results of that key in order.  If there are fewer results, the last one holds for

@@ -3,8 +3,10 @@
 The resource of a change is the group.  Its values map a partition, such as `orders-0`, to an offset.
 """
 
+from __future__ import annotations
+
 from collections.abc import Iterator, Mapping
-from typing import Any, Final
+from typing import TYPE_CHECKING, Final
 
 from odradek.core.errors import Refused
 from odradek.core.features.audit.changes import Change, ChangeReader, Results, by_partition, partition_name
@@ -14,6 +16,16 @@ from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.groups.stored.schema import OffsetCommitValue
 from odradek.core.types import batched
 from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.membership import LeaveGroupRequest, LeaveGroupResponse
+
+if TYPE_CHECKING:
+    from odradek.core.wire.commits import OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest
+    from odradek.core.wire.groups import DeleteGroupsRequest, DeleteGroupsResponse
+    from odradek.core.wire.share_offsets import (
+        AlterShareGroupOffsetsRequest,
+        DeleteShareGroupOffsetsRequest,
+        DeleteShareGroupOffsetsResponse,
+    )
 
 
 def _committed(node: AuditServices, group: str) -> Mapping[tuple[str, int], OffsetCommitValue]:
@@ -31,7 +43,7 @@ def _offset_change(group: str, topic: str, number: int, old: OffsetCommitValue |
     )
 
 
-def _commit_offsets(node: AuditServices, request: Any) -> Iterator[Change]:
+def _commit_offsets(node: AuditServices, request: OffsetCommitRequest) -> Iterator[Change]:
     """Describe a commit from outside the group.  A reset of offsets is such a commit, but so is every commit of a
     consumer that assigns its partitions itself.  So a commit is routine unless it moves an offset back."""
     committed = _committed(node, request.group_id)
@@ -44,17 +56,17 @@ def _commit_offsets(node: AuditServices, request: Any) -> Iterator[Change]:
             yield change._replace(key=None, routine=old is None or entry.committed_offset >= old.offset)
 
 
-def _commit_results(response: Any) -> Results:
+def _commit_results(response: OffsetCommitResponse) -> Results:
     """The response has a result for each entry of the request, in the same order."""
     return [(None, result) for topic in response.topics for result in topic.partitions]
 
 
-def _unless_unchanged(change: Change, result: Any) -> Iterator[Change]:
+def _unless_unchanged(change: Change, result: object) -> Iterator[Change]:
     if change.old != change.new:
         yield change
 
 
-def _delete_offsets(node: AuditServices, request: Any) -> Iterator[Change]:
+def _delete_offsets(node: AuditServices, request: OffsetDeleteRequest) -> Iterator[Change]:
     committed = _committed(node, request.group_id)
     for topic in request.topics:
         for entry in topic.partitions:
@@ -62,7 +74,7 @@ def _delete_offsets(node: AuditServices, request: Any) -> Iterator[Change]:
             yield _offset_change(request.group_id, topic.name, entry.partition_index, old, None)
 
 
-def _delete_groups(node: AuditServices, request: Any) -> Iterator[Change]:
+def _delete_groups(node: AuditServices, request: DeleteGroupsRequest) -> Iterator[Change]:
     for group in dict.fromkeys(request.groups_names):
         # A line holds a limited number of offsets, and all are needed to undo the deletion.
         for offsets in list(batched(list(_committed(node, group).items()), ITEMS_MAX)) or [()]:
@@ -70,33 +82,33 @@ def _delete_groups(node: AuditServices, request: Any) -> Iterator[Change]:
             yield Change("group", group, old or None, None, key=group)
 
 
-def _group_results(response: Any) -> Results:
+def _group_results(response: DeleteGroupsResponse) -> Results:
     return [(result.group_id, result) for result in response.results]
 
 
-def _remove_members(node: AuditServices, request: Any) -> Iterator[Change]:
+def _remove_members(node: AuditServices, request: LeaveGroupRequest) -> Iterator[Change]:
     for member in request.members:
         old = {"member": member.group_instance_id or member.member_id}
         yield Change("group", request.group_id, old, None, key=member.group_instance_id)
 
 
-def _member_results(response: Any) -> Results:
+def _member_results(response: LeaveGroupResponse) -> Results:
     return [(result.group_instance_id, result) for result in response.members]
 
 
-def _alter_share_offsets(node: AuditServices, request: Any) -> Iterator[Change]:
+def _alter_share_offsets(node: AuditServices, request: AlterShareGroupOffsetsRequest) -> Iterator[Change]:
     """The old start offsets are not logged: the share coordinator has them, which may be another node."""
     for topic in request.topics:
         for entry in topic.partitions:
             yield _offset_change(request.group_id, topic.topic_name, entry.partition_index, None, entry.start_offset)
 
 
-def _delete_share_offsets(node: AuditServices, request: Any) -> Iterator[Change]:
+def _delete_share_offsets(node: AuditServices, request: DeleteShareGroupOffsetsRequest) -> Iterator[Change]:
     for topic in request.topics:
         yield Change("group", request.group_id, None, {topic.topic_name: None}, key=topic.topic_name)
 
 
-def _share_topic_results(response: Any) -> Results:
+def _share_topic_results(response: DeleteShareGroupOffsetsResponse) -> Results:
     return [(result.topic_name, result) for result in response.responses]
 
 

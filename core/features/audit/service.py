@@ -86,7 +86,7 @@ class AuditLog:
         call.response_hooks = (request.responded, *call.response_hooks)
         return request
 
-    def observe_own_request(self, body: Any, cause: Call | None, requester: Requester) -> Requester:
+    def observe_own_request(self, body: object, cause: Call | None, requester: Requester) -> Requester:
         """Return the receiver of the response to a request that this node sends to the controller: `requester`, which
         for CreateTopics is wrapped to log the topics.  `cause` is the client's request that led to it, if any."""
         return AutomaticCreation(self, body, cause, requester) if isinstance(body, CreateTopicsRequest) else requester
@@ -189,14 +189,14 @@ class AuditedRequest:
             self._in_handler = False
             self._decided = {change.read_new: change.read_new() for change in self._changes if change.read_new}
 
-    def responded(self, call: Call, response: Any, out: Out) -> None:
+    def responded(self, call: Call, response: object, out: Out) -> None:
         """Write the lines, now that the handler's response shows the outcomes."""
         at_once = self._in_handler
         self.handler_returned()
         if self._end():
             self._log.request_ended(self._outcomes(response, at_once), self._received, out)
 
-    def _outcomes(self, response: Any, at_once: bool) -> Iterator[tuple[AuditLine, Change]]:
+    def _outcomes(self, response: object, at_once: bool) -> Iterator[tuple[AuditLine, Change]]:
         for change, result in with_results(self._reader, self._changes, response):
             code = result.error_code
             # Only the handler of CreateDelegationToken checks a right itself, and that denial has its line already.

@@ -6,7 +6,7 @@ a password, for example under a misspelled name.
 
 from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
 from odradek.core.config.groups import GROUP
 from odradek.core.config.setting import Setting
@@ -18,7 +18,17 @@ from odradek.core.controller.topics.subscriptions import setting_definitions
 from odradek.core.features.audit.changes import Change, ChangeReader, Results, newest_image
 from odradek.core.features.audit.ports import AuditServices
 from odradek.core.requests.loggers import BROKER_LOGGER, ROOT
+from odradek.core.wire.configs import (
+    AlterConfigsRequest,
+    AlterConfigsRequestAlterConfigsResource,
+    AlterConfigsResponse,
+    IncrementalAlterConfigsRequest,
+    IncrementalAlterConfigsRequestAlterConfigsResource,
+    IncrementalAlterConfigsResponse,
+)
 from odradek.core.wire.keys import ApiKey
+
+ChangedResource = AlterConfigsRequestAlterConfigsResource | IncrementalAlterConfigsRequestAlterConfigsResource
 
 HIDDEN: Final = "[hidden]"
 DEFAULT_ENTITY: Final = "<default>"
@@ -55,20 +65,20 @@ def _is_public(resource_type: int, name: str) -> bool:
     return name in definitions and not definitions[name].sensitive
 
 
-def _stored(node: AuditServices, resource: Any) -> Settings:
+def _stored(node: AuditServices, resource: ChangedResource) -> Settings:
     if resource.resource_type == BROKER_LOGGER:
         return {ROOT: node.log_level or None}
     return newest_image(node).settings(resource.resource_type, resource.resource_name)
 
 
-def _read(node: AuditServices, resource: Any, names: Iterable[str]) -> Settings:
+def _read(node: AuditServices, resource: ChangedResource, names: Iterable[str]) -> Settings:
     """Return the current values of these settings.  Those that are set come first, because a long line is cut."""
     stored = _stored(node, resource)
     ordered = sorted(names, key=lambda name: name not in stored)
     return without_secrets(resource.resource_type, {name: stored.get(name) for name in ordered})
 
 
-def _change(node: AuditServices, resource: Any, requested: Settings) -> Change:
+def _change(node: AuditServices, resource: ChangedResource, requested: Settings) -> Change:
     return Change(
         RESOURCE_TYPES.get(resource.resource_type, str(resource.resource_type)),
         resource.resource_name or DEFAULT_ENTITY,
@@ -79,19 +89,19 @@ def _change(node: AuditServices, resource: Any, requested: Settings) -> Change:
     )
 
 
-def _alter_configs(node: AuditServices, request: Any) -> Iterator[Change]:
+def _alter_configs(node: AuditServices, request: AlterConfigsRequest) -> Iterator[Change]:
     for resource in request.resources:
         removed = dict.fromkeys(_stored(node, resource))
         yield _change(node, resource, removed | {entry.name: entry.value for entry in resource.configs})
 
 
-def _incremental_alter_configs(node: AuditServices, request: Any) -> Iterator[Change]:
+def _incremental_alter_configs(node: AuditServices, request: IncrementalAlterConfigsRequest) -> Iterator[Change]:
     for resource in request.resources:
         values = {entry.name: None if entry.config_operation == DELETE else entry.value for entry in resource.configs}
         yield _change(node, resource, values)
 
 
-def _by_resource(response: Any) -> Results:
+def _by_resource(response: AlterConfigsResponse | IncrementalAlterConfigsResponse) -> Results:
     return [((result.resource_type, result.resource_name), result) for result in response.responses]
 
 

@@ -1,8 +1,10 @@
 """This module describes changes of topics and of their partitions to the audit log (see `changes.ChangeReader`)."""
 
+from __future__ import annotations
+
 from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from odradek.core.controller.partitions.leaders import UNCLEAN
 from odradek.core.controller.state.identity import id_text
@@ -21,7 +23,20 @@ from odradek.core.features.audit.ports import AuditServices
 from odradek.core.features.audit.setting_changes import Settings, without_secrets
 from odradek.core.types import NO_TOPIC_ID
 from odradek.core.wire.keys import ApiKey
-from odradek.core.wire.mirrors import ATTACH, PROMOTE, RESET
+from odradek.core.wire.mirrors import ATTACH, PROMOTE, RESET, AlterMirrorsRequest, MirrorChange
+from odradek.core.wire.offsets import DeleteRecordsPartitionResult, DeleteRecordsRequest
+from odradek.core.wire.placement import AlterPartitionReassignmentsRequest, ElectLeadersRequest, ElectLeadersResponse
+from odradek.core.wire.topics import (
+    CreatableTopic,
+    CreatableTopicResult,
+    CreatePartitionsRequest,
+    CreateTopicsRequest,
+    DeleteTopicsRequest,
+    DeleteTopicsResponse,
+)
+
+if TYPE_CHECKING:
+    from odradek.core.wire.transactions import WriteTxnMarkersRequest, WriteTxnMarkersResponse
 
 MIRROR_OPERATIONS: Final = {ATTACH: "attach", RESET: "reset", PROMOTE: "promote"}
 
@@ -44,7 +59,7 @@ def _existing_topic(image: Image, topic: TopicImage | None) -> Value:
     return _topic_value(len(topic.partitions), topic.partitions[0].replication_factor, settings)
 
 
-def _requested_topic(entry: Any) -> dict[str, Value]:
+def _requested_topic(entry: CreatableTopic | MirrorChange) -> dict[str, Value]:
     settings = {setting.name: setting.value for setting in entry.configs}
     return _topic_value(entry.num_partitions, entry.replication_factor, settings)
 
@@ -53,7 +68,7 @@ def _by_name(results: Iterable[Any]) -> Results:
     return [(result.name, result) for result in results]
 
 
-def _create_topics(node: AuditServices, request: Any) -> Iterator[Change]:
+def _create_topics(node: AuditServices, request: CreateTopicsRequest) -> Iterator[Change]:
     """A creation that a broker forwards a second time succeeds again. Its old value shows that it creates nothing."""
     image = newest_image(node)
     for entry in request.topics:
@@ -61,14 +76,14 @@ def _create_topics(node: AuditServices, request: Any) -> Iterator[Change]:
         yield Change("topic", entry.name, old, _requested_topic(entry), key=entry.name)
 
 
-def _topic_created(change: Change, result: Any) -> Iterator[Change]:
+def _topic_created(change: Change, result: CreatableTopicResult) -> Iterator[Change]:
     """Replace the requested numbers, which are -1 for a default, with those that the topic has got."""
     assert isinstance(change.new, Mapping)
     numbers = {"partitions": result.num_partitions, "replication_factor": result.replication_factor}
     yield change._replace(new={**change.new, **numbers})
 
 
-def _delete_topics(node: AuditServices, request: Any) -> Iterator[Change]:
+def _delete_topics(node: AuditServices, request: DeleteTopicsRequest) -> Iterator[Change]:
     image = newest_image(node)
     entries = [(entry.name, bytes(entry.topic_id)) for entry in request.topics]
     entries += [(name, NO_TOPIC_ID) for name in request.topic_names]
@@ -78,7 +93,7 @@ def _delete_topics(node: AuditServices, request: Any) -> Iterator[Change]:
         yield Change("topic", resource, _existing_topic(image, topic), None, key=(name, topic_id))
 
 
-def _deletion_results(response: Any) -> Results:
+def _deletion_results(response: DeleteTopicsResponse) -> Results:
     """An error repeats the name or the id that the request had.  A success has both, so it is yielded under each.  The
     errors come first, so that an entry which has one does not get the success of another."""
     for result in response.responses:
@@ -90,14 +105,14 @@ def _deletion_results(response: Any) -> Results:
             yield (None, bytes(result.topic_id)), result
 
 
-def _create_partitions(node: AuditServices, request: Any) -> Iterator[Change]:
+def _create_partitions(node: AuditServices, request: CreatePartitionsRequest) -> Iterator[Change]:
     for entry in request.topics:
         topic = newest_image(node).topics.get(entry.name)
         old = None if topic is None else {"partitions": len(topic.partitions)}
         yield Change("topic", entry.name, old, {"partitions": entry.count}, key=entry.name)
 
 
-def _alter_mirrors(node: AuditServices, request: Any) -> Iterator[Change]:
+def _alter_mirrors(node: AuditServices, request: AlterMirrorsRequest) -> Iterator[Change]:
     for entry in request.topics:
         new: dict[str, Value] = {"mirror": MIRROR_OPERATIONS.get(entry.operation, entry.operation)}
         if entry.operation == RESET:
@@ -139,7 +154,7 @@ def _replicas(image: Image, name: str, number: int) -> Value:
     return {"replicas": [replica for replica in partition.replicas if replica not in partition.removing]}
 
 
-def _alter_reassignments(node: AuditServices, request: Any) -> Iterator[Change]:
+def _alter_reassignments(node: AuditServices, request: AlterPartitionReassignmentsRequest) -> Iterator[Change]:
     for topic in request.topics:
         for entry in topic.partitions:
             read = partial(_replicas, newest_image(node), topic.name, entry.partition_index)
@@ -159,7 +174,7 @@ def _preferred_leader(image: Image, name: str, number: int, **more: Value) -> Va
     return None if partition is None else {"leader": partition.replicas[0], **more}
 
 
-def _elect_leaders(node: AuditServices, request: Any) -> Iterator[Change]:
+def _elect_leaders(node: AuditServices, request: ElectLeadersRequest) -> Iterator[Change]:
     image = newest_image(node)
     unclean = request.election_type == UNCLEAN
     if request.topic_partitions is None:
@@ -177,14 +192,14 @@ def _elect_leaders(node: AuditServices, request: Any) -> Iterator[Change]:
         yield change._replace(read_new=partial(new_leader, image, name, number, election=election))
 
 
-def _election_results(response: Any) -> Results:
+def _election_results(response: ElectLeadersResponse) -> Results:
     for topic in response.replica_election_results:
         for result in topic.partition_result:
             if result.error_code != ErrorCode.ELECTION_NOT_NEEDED:
                 yield (topic.topic, result.partition_id), result
 
 
-def _delete_records(node: AuditServices, request: Any) -> Iterator[Change]:
+def _delete_records(node: AuditServices, request: DeleteRecordsRequest) -> Iterator[Change]:
     for topic in request.topics:
         for entry in topic.partitions:
             leader = node.local_leader(topic.name, entry.partition_index)
@@ -192,14 +207,14 @@ def _delete_records(node: AuditServices, request: Any) -> Iterator[Change]:
             yield _of_partition(topic.name, entry.partition_index, old, {"log_start_offset": entry.offset})
 
 
-def _records_deleted(change: Change, result: Any) -> Iterator[Change]:
+def _records_deleted(change: Change, result: DeleteRecordsPartitionResult) -> Iterator[Change]:
     """Leave out a request that deleted nothing.  Kafka Streams repeats such requests for its repartition topics."""
     new = {"log_start_offset": result.low_watermark}
     if new != change.old:
         yield change._replace(new=new)
 
 
-def _write_markers(node: AuditServices, request: Any) -> Iterator[Change]:
+def _write_markers(node: AuditServices, request: WriteTxnMarkersRequest) -> Iterator[Change]:
     for marker in request.markers:
         new = {"producer_id": marker.producer_id, "transaction": "commit" if marker.transaction_result else "abort"}
         partitions = [(topic.name, number) for topic in marker.topics for number in topic.partition_indexes]
@@ -207,7 +222,7 @@ def _write_markers(node: AuditServices, request: Any) -> Iterator[Change]:
             yield _of_partition(name, number, None, new)
 
 
-def _marker_results(response: Any) -> Results:
+def _marker_results(response: WriteTxnMarkersResponse) -> Results:
     return by_partition(topic for marker in response.markers for topic in marker.topics)
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import islice
-from typing import Any, Final
+from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import CallbackTask, Sweep
@@ -159,7 +159,7 @@ class EvidenceExchange:
         self._in_flight = True
         self._broker.controllers.send_request(request, REQUEST_TIMEOUT_MS, self, now, out)
 
-    def on_response(self, body: Any, now: Now, out: Out) -> None:
+    def on_response(self, body: object, now: Now, out: Out) -> None:
         """Send the next reports after the response, or the failure of the request. Only the metadata shows what the
         controller has accepted."""
         self._in_flight = False

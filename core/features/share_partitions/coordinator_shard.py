@@ -8,8 +8,10 @@ Invariant: a write is accepted only in the current state epoch, from a leader wh
 write moves the start offset back, or lowers a delivery count. Every response waits until what it shows is committed.
 """
 
+from __future__ import annotations
+
 from collections.abc import Callable
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from odradek.core.base.notes import REFUSED_FOR_BOUND
 from odradek.core.coordinator.error_codes import coordinator_error
@@ -21,6 +23,15 @@ from odradek.core.features.share_partitions.states import ShareKey, StoredShare
 from odradek.core.records.batch import Header
 from odradek.core.records.read import Record as LogRecord
 from odradek.core.types import MS, NO_EPOCH, NO_OFFSET, NO_TOPIC_ID, Instant, Now, Offset, TopicId
+
+if TYPE_CHECKING:
+    from odradek.core.wire.share_state import (
+        DeleteShareGroupStateRequestPartitionData,
+        InitializeShareGroupStateRequestPartitionData,
+        ReadShareGroupStateRequestPartitionData,
+        ReadShareGroupStateSummaryRequestPartitionData,
+        WriteShareGroupStateRequestPartitionData,
+    )
 
 CHECKPOINT_KEY: Final = states.state_record(ShareKey("", NO_TOPIC_ID, 0), None)[0]
 
@@ -56,7 +67,9 @@ StateRule = Callable[[StoredShare | None, Any, Now], StoredShare | None]
 """Maps a state and an entry of a request to the next state: the same object if unchanged. Raises `Refused`."""
 
 
-def initialize(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare | None:
+def initialize(
+    stored: StoredShare | None, entry: InitializeShareGroupStateRequestPartitionData, now: Now
+) -> StoredShare | None:
     """Create or reset the state.
 
     Without a start offset, existing state is kept, so a request that is retried or delayed loses no progress.
@@ -68,7 +81,11 @@ def initialize(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare 
     return StoredShare(entry.state_epoch, now.wall, max(entry.start_offset, NO_OFFSET))
 
 
-def read(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare | None:
+def read(
+    stored: StoredShare | None,
+    entry: ReadShareGroupStateRequestPartitionData | WriteShareGroupStateRequestPartitionData,
+    now: Now,
+) -> StoredShare | None:
     """Record the reader's leader epoch, which fences the leaders of earlier epochs."""
     if stored is None:
         raise Refused(ErrorCode.INVALID_REQUEST, NOT_INITIALIZED)
@@ -79,7 +96,9 @@ def read(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare | None
     return stored._replace(leader_epoch=entry.leader_epoch) if entry.leader_epoch > stored.leader_epoch else stored
 
 
-def write(stored: StoredShare | None, entry: Any, now: Now, page_ranges: int = RANGES_MAX) -> StoredShare | None:
+def write(
+    stored: StoredShare | None, entry: WriteShareGroupStateRequestPartitionData, now: Now, page_ranges: int = RANGES_MAX
+) -> StoredShare | None:
     """Return the share state after a WriteShareGroupState entry: the ranges that the partition's leader sent are merged
     into `stored`. `page_ranges` is the size of a page; by default, a state must fit into its snapshot.
 
@@ -104,12 +123,16 @@ def write(stored: StoredShare | None, entry: Any, now: Now, page_ranges: int = R
     return written
 
 
-def delete(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare | None:
+def delete(
+    stored: StoredShare | None, entry: DeleteShareGroupStateRequestPartitionData, now: Now
+) -> StoredShare | None:
     """Delete the state. It is no error if there is none."""
     return None
 
 
-def summarize(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare | None:
+def summarize(
+    stored: StoredShare | None, entry: ReadShareGroupStateSummaryRequestPartitionData, now: Now
+) -> StoredShare | None:
     """Return the share state unchanged, for ReadShareGroupStateSummary. Unlike ReadShareGroupState, that request
     records no leader epoch, and so fences no earlier leader."""
     return stored
@@ -149,7 +172,7 @@ class ShareShard:
         """The keys that the current search for deleted topics has still to examine."""
 
     def handle_request(
-        self, rule: StateRule, key: ShareKey, entry: Any, ticket: Ticket, now: Now, out: ShardOut
+        self, rule: StateRule, key: ShareKey, entry: object, ticket: Ticket, now: Now, out: ShardOut
     ) -> None:
         """Apply a rule to one entry of a request, and respond with a `StateResult`."""
         if not self.serving:
@@ -251,7 +274,7 @@ class ShareShard:
         self._arm(now)
         return True
 
-    def committed(self, continuations: list[Any], now: Now, out: ShardOut) -> None:
+    def committed(self, continuations: list[object], now: Now, out: ShardOut) -> None:
         """Do nothing: this shard defers no work until a commit."""
 
     def refused(self, appended: ShardAppend, code: ErrorCode, now: Now, out: ShardOut) -> None:
@@ -261,7 +284,7 @@ class ShareShard:
         for ticket, body in appended.replies:
             out.reply(ticket, self.failed(body, code))
 
-    def failed(self, body: Any, code: ErrorCode) -> StateResult:
+    def failed(self, body: object, code: ErrorCode) -> StateResult:
         """Return the error result that replaces `body` (see `HostedShard`)."""
         return StateResult(coordinator_error(code))
 

@@ -34,7 +34,7 @@ from odradek.core.features.groups.modern.epochs import STRING_BYTES_MAX
 from odradek.core.features.groups.modern.share.heartbeats import MEMBER_ID_CHARS_MAX
 from odradek.core.features.share_partitions.in_flight import GAP, REJECT, RENEW
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
-from odradek.core.features.share_partitions.partition import ShareFetchBudget, SharePartition
+from odradek.core.features.share_partitions.partition import ShareDelivery, ShareFetchBudget, SharePartition
 from odradek.core.features.share_partitions.sessions import CLOSING, OPENING, ShareSession
 from odradek.core.kernel.broker import Broker
 from odradek.core.log.partition.log import Slice
@@ -134,7 +134,7 @@ class ShareCall:
         broker: Broker,
         call: Call[ShareRequest],
         session: ShareSession,
-        named: dict[TopicPartition, list[Any]],
+        named: dict[TopicPartition, list[wire.AcknowledgementBatch]],
         now: Now,
     ) -> None:
         body = call.body
@@ -224,7 +224,9 @@ class ShareCall:
             broker.scheduler.left -= CHANGE_WORK * (partition.in_flight_records is None)
         return partition, number
 
-    def _acknowledge(self, topic_partition: TopicPartition, batches: Sequence[Any], now: Now, out: Out) -> None:
+    def _acknowledge(
+        self, topic_partition: TopicPartition, batches: Sequence[wire.AcknowledgementBatch], now: Now, out: Out
+    ) -> None:
         result = self.result(topic_partition)
         self.broker.scheduler.left -= LOOK_WORK
         if not batches:
@@ -513,7 +515,7 @@ class ShareCall:
                 break
         return served
 
-    def _take(self, partition: SharePartition, delivery: Any) -> None:
+    def _take(self, partition: SharePartition, delivery: ShareDelivery) -> None:
         result = self.result(partition.key.topic_partition)
         result.records = delivery.slices
         result.acquired_records = tuple(
@@ -585,7 +587,7 @@ class LateRefusal:
 
     __slots__ = ("body", "broker", "call")
 
-    def __init__(self, broker: Broker, call: Call, body: Any) -> None:
+    def __init__(self, broker: Broker, call: Call, body: object) -> None:
         self.broker = broker
         self.call = call
         self.body = body
@@ -599,7 +601,7 @@ class LateRefusal:
         """Do nothing: the connection has closed."""
 
 
-def _check_batches(batches: Sequence[Any], may_renew: bool) -> None:
+def _check_batches(batches: Sequence[wire.AcknowledgementBatch], may_renew: bool) -> None:
     last, highest = -1, RENEW if may_renew else REJECT
     for batch in batches:
         types, count = batch.acknowledge_types, batch.last_offset - batch.first_offset + 1
@@ -614,7 +616,7 @@ def _check_batches(batches: Sequence[Any], may_renew: bool) -> None:
         last = batch.last_offset
 
 
-def _named(broker: Broker, body: Any) -> dict[TopicPartition, list[Any]]:
+def _named(broker: Broker, body: ShareRequest) -> dict[TopicPartition, list[wire.AcknowledgementBatch]]:
     """Return the partitions of a ShareFetch or ShareAcknowledge request, each with its acknowledgements. Raises
     `Refused` for a malformed request."""
     group, member = body.group_id, body.member_id
@@ -626,7 +628,7 @@ def _named(broker: Broker, body: Any) -> dict[TopicPartition, list[Any]]:
     if sum([1 + len(topic.partitions) for topic in lists]) > 2 * broker.limits.fetch_partitions_max:
         why = f"The request names more than {2 * broker.limits.fetch_partitions_max} topics and partitions."
         raise BoundExceeded(ErrorCode.INVALID_REQUEST, why)
-    named: dict[TopicPartition, list[Any]] = {}
+    named: dict[TopicPartition, list[wire.AcknowledgementBatch]] = {}
     count = 0
     for topic in body.topics:
         for partition in topic.partitions:
@@ -641,7 +643,7 @@ def _named(broker: Broker, body: Any) -> dict[TopicPartition, list[Any]]:
 def _session_of(
     broker: Broker,
     call: Call[ShareRequest],
-    named: dict[TopicPartition, list[Any]],
+    named: dict[TopicPartition, list[wire.AcknowledgementBatch]],
     now: Now,
     out: Out,
 ) -> ShareSession:

@@ -15,9 +15,11 @@ Invariant: only an available record is acquired, and only the member that holds 
 stays finished.
 """
 
+from __future__ import annotations
+
 from collections.abc import Iterable, Sequence
 from itertools import groupby, islice, takewhile
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.share_partitions.settings import ShareSettings
@@ -31,6 +33,9 @@ from odradek.core.features.share_partitions.states import (
     StateRange,
 )
 from odradek.core.types import MS, Instant, Offset
+
+if TYPE_CHECKING:
+    from odradek.core.wire.share import AcknowledgementBatch
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
 """The types of acknowledgement."""
@@ -177,7 +182,7 @@ class InFlightRecords(SpanTable):
 
     # Ending a delivery -------------------------------------------------------------------------------------------
 
-    def check(self, member: str, batches: Sequence[Any]) -> list[AckRun]:
+    def check(self, member: str, batches: Sequence[AcknowledgementBatch]) -> list[AckRun]:
         """Return acknowledgement batches as runs of equal type. The handler of the request has already checked their
         order, and the number and values of their types.
 

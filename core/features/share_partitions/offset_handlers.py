@@ -6,6 +6,7 @@ Invariant: only the coordinator of a group serves these requests. A client sees 
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
 from typing import Any, Final
 
@@ -30,7 +31,10 @@ from odradek.core.types import NO_OFFSET, NO_TOPIC_ID, NodeId, Now, TopicId, Top
 from odradek.core.wire import share_offsets as wire
 from odradek.core.wire.offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic
 from odradek.core.wire.refusal import refusal
-from odradek.core.wire.share_state import ReadShareGroupStateSummaryRequestPartitionData
+from odradek.core.wire.share_state import (
+    ReadShareGroupStateSummaryRequestPartitionData,
+    ReadShareGroupStateSummaryResponsePartitionResult,
+)
 
 LAG_SINCE: Final = 1
 """The first version of DescribeShareGroupOffsets that reports lag."""
@@ -84,7 +88,7 @@ class ShareOffsetsView:
         self.awaited = 0
         """The number of ListOffsets requests in flight."""
 
-    def begin(self, topics: Any, now: Now, out: Out) -> int:
+    def begin(self, topics: Sequence[wire.DescribeShareGroupOffsetsRequestTopic] | None, now: Now, out: Out) -> int:
         """Send the requests to the share coordinators. Returns the amount of work done (see `ShardRequests`)."""
         try:
             named = self._named(topics)
@@ -101,7 +105,7 @@ class ShareOffsetsView:
         SHARE_PARTITIONS.of(self.broker).persister.submit_all(self.entry.group_id, entries, self._summarized, now, out)
         return 1 + sum(map(len, named.values()))
 
-    def _named(self, topics: Any) -> dict[str, tuple[int, ...]]:
+    def _named(self, topics: Sequence[wire.DescribeShareGroupOffsetsRequestTopic] | None) -> dict[str, tuple[int, ...]]:
         broker, group_id = self.broker, self.entry.group_id
         _check(broker, group_id)
         shard = GROUPS.of(broker).host_of(group_id).shard
@@ -133,7 +137,9 @@ class ShareOffsetsView:
             topic_name=name, topic_id=topic_id, partitions=tuple(partitions)
         )
 
-    def _summarized(self, results: dict[TopicPartition, Any], now: Now, out: Out) -> None:
+    def _summarized(
+        self, results: dict[TopicPartition, ReadShareGroupStateSummaryResponsePartitionResult], now: Now, out: Out
+    ) -> None:
         by_leader: dict[NodeId, dict[str, list[ListOffsetsPartition]]] = {}
         for (topic_id, index), result in results.items():
             entry, topic = (
@@ -186,7 +192,9 @@ def describe(broker: Broker, call: Call[wire.DescribeShareGroupOffsetsRequest], 
         gathering.respond_empty(out)
 
 
-def _described(call: Call, parts: list[Any]) -> wire.DescribeShareGroupOffsetsResponse:
+def _described(
+    call: Call, parts: list[wire.DescribeShareGroupOffsetsResponseGroup]
+) -> wire.DescribeShareGroupOffsetsResponse:
     return wire.DescribeShareGroupOffsetsResponse(groups=tuple(parts))
 
 

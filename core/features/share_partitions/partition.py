@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from enum import Enum, auto
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from odradek.core.base.client_notes import ClientEvent, NoteKind
 from odradek.core.base.machine import Out
@@ -39,7 +39,9 @@ from odradek.core.wire import share_state as wire
 
 if TYPE_CHECKING:
     from odradek.core.features.share_partitions.dead_letters import DeadLetters
+    from odradek.core.features.share_partitions.persister import EntryResult, Then
     from odradek.core.features.share_partitions.service import Shares
+    from odradek.core.wire.share import AcknowledgementBatch
 
 RETRY_MS: Final = 200
 """The pause after a failed state request, or a failed lookup of the start offset."""
@@ -281,7 +283,7 @@ class SharePartition:
         event = ClientEvent(kind, topic=self.leader.name, partition=self.key.partition, group=self.key.group)
         self.shares.broker.client_notes.add(event._replace(reason=reason, numbers=numbers, amount=amount), now.mono)
 
-    def _log_fields(self) -> dict[str, Any]:
+    def _log_fields(self) -> dict[str, object]:
         return {"group": self.key.group[:255], "topic": self.leader.name, "partition": self.key.partition}
 
     def deliver(self, budget: ShareFetchBudget, now: Now, out: Out) -> ShareDelivery | None:
@@ -374,7 +376,7 @@ class SharePartition:
 
     # Ending deliveries -------------------------------------------------------------------------------------------
 
-    def acknowledge(self, member: str, batches: Sequence[Any], now: Now, out: Out) -> int:
+    def acknowledge(self, member: str, batches: Sequence[AcknowledgementBatch], now: Now, out: Out) -> int:
         """Apply all acknowledgement batches, or none of them and raise `Refused`.
 
         Returns the number of the state request that will store them, or 0 if they only renew locks.
@@ -508,12 +510,12 @@ class SharePartition:
         After a failed request it tries again only while a fetch is waiting."""
         return self.state is not SharePartitionState.ACTIVE and (self.last_error is None or bool(self.awaiting_records))
 
-    def _send_request(self, entry: Any, then: Any, now: Now, out: Out) -> None:
+    def _send_request(self, entry: object, then: Then, now: Now, out: Out) -> None:
         self.request_in_flight = True
         self.last_request_sent += 1
         self.shares.persister.submit(self.key, entry, then, now, out)
 
-    def _written(self, result: Any, now: Now, out: Out) -> None:
+    def _written(self, result: EntryResult, now: Now, out: Out) -> None:
         if result.error_code and self.in_flight_records is not None:
             self.dirty = True
             for part in self.write_parts:
@@ -528,7 +530,9 @@ class SharePartition:
         else:
             self._confirm_request(now, out)
 
-    def _compare_with_log(self, summary: Any, now: Now, out: Out) -> None:
+    def _compare_with_log(
+        self, summary: wire.ReadShareGroupStateSummaryResponsePartitionResult, now: Now, out: Out
+    ) -> None:
         """Detect whether the state at the share coordinator describes records that this log has lost, and set
         `lost_from` if so.
 
@@ -547,7 +551,7 @@ class SharePartition:
                 self.lost_from = epoch_end
         self.send_or_stop(now, out)
 
-    def _read(self, result: Any, now: Now, out: Out) -> None:
+    def _read(self, result: wire.ReadShareGroupStateResponsePartitionResult, now: Now, out: Out) -> None:
         if not self._succeeded(result, now, out):
             return
         start, log, in_flight = result.start_offset, self.leader.log, self.in_flight_records
@@ -649,11 +653,11 @@ class SharePartition:
         )
         self._send_request(entry, self._rewound, now, out)
 
-    def _rewound(self, result: Any, now: Now, out: Out) -> None:
+    def _rewound(self, result: EntryResult, now: Now, out: Out) -> None:
         if self._succeeded(result, now, out):
             self.send_or_stop(now, out)
 
-    def _succeeded(self, result: Any, now: Now, out: Out) -> bool:
+    def _succeeded(self, result: EntryResult, now: Now, out: Out) -> bool:
         """Return whether a request to the share coordinator succeeded and this share partition is still in use.
 
         An error that fences this leader or its state epoch stops the share partition. Any other error begins a pause

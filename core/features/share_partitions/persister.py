@@ -10,8 +10,8 @@ has returned.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from odradek.core.base.facts import CallSoon
 from odradek.core.base.machine import Out
@@ -64,6 +64,27 @@ _REQUESTS: Final[dict[type, tuple[Any, Any]]] = {
 
 _UNAVAILABLE: Final = StateResult(ErrorCode.COORDINATOR_NOT_AVAILABLE)
 
+StateResponse = (
+    wire.InitializeShareGroupStateResponse
+    | wire.ReadShareGroupStateResponse
+    | wire.WriteShareGroupStateResponse
+    | wire.DeleteShareGroupStateResponse
+    | wire.ReadShareGroupStateSummaryResponse
+)
+
+
+class EntryResult(Protocol):
+    """The result for one share partition: an entry of a `StateResponse`, or an error of the sender's own."""
+
+    @property
+    def error_code(self) -> int:
+        """The error code, or 0."""
+
+    @property
+    def error_message(self) -> str | None:
+        """The explanation of the error, if there is one."""
+
+
 Then = Callable[[Any, Now, Out], None]
 
 
@@ -108,7 +129,7 @@ class SharePersister:
         results: dict[TopicPartition, Any] = {}
 
         def taker(partition: TopicPartition) -> Then:
-            def take(result: Any, now: Now, out: Out) -> None:
+            def take(result: EntryResult, now: Now, out: Out) -> None:
                 results[partition] = result
                 if len(results) == len(entries):
                     then(results, now, out)
@@ -154,7 +175,7 @@ class SharePersister:
         self._send_queued(now, out)
 
     def deliver_results(
-        self, batch: list[PendingStateEntry], results: dict[TopicPartition, Any], now: Now, out: Out
+        self, batch: list[PendingStateEntry], results: Mapping[TopicPartition, EntryResult], now: Now, out: Out
     ) -> None:
         """Pass the results of one request to the callbacks of its entries. The scheduler does this when it has time,
         because one commit of a coordinator's log may complete any number of requests."""
@@ -166,7 +187,7 @@ class SharePersister:
         turns = self._peers.broker.scheduler
         turns.run(self, CallbackTask(turns, RESULT_WORK * len(batch), end), now, out)
 
-    def _ended(self, pending: PendingStateEntry, result: Any, now: Now, out: Out) -> None:
+    def _ended(self, pending: PendingStateEntry, result: EntryResult, now: Now, out: Out) -> None:
         if result.error_code not in RETRIABLE or now.mono >= pending.until:
             pending.then(result, now, out)
             return
@@ -184,7 +205,7 @@ class SentStateRequest:
         self.persister = persister
         self.entries = entries
 
-    def on_response(self, body: Any, now: Now, out: Out) -> None:
+    def on_response(self, body: StateResponse, now: Now, out: Out) -> None:
         results = {
             TopicPartition(bytes(topic.topic_id), result.partition): result
             for topic in body.results

@@ -2,8 +2,9 @@
 `core/services.py`)."""
 
 from collections.abc import Callable
-from typing import Any, Protocol
+from typing import Protocol
 
+from odradek.core.base.facts import ResultReceiver
 from odradek.core.base.machine import Out
 from odradek.core.cluster.ports import ClusterServices
 from odradek.core.connections.fetch_sessions import Key
@@ -26,7 +27,7 @@ class SharePartitionServices(CoordinatorServices, ClusterServices, FeatureServic
     def serve_own(self, call: Call, now: Now, out: Out) -> None:
         """Serve a request that this node sends to itself."""
 
-    def deliver_response(self, requester: Any, body: Any, out: Out) -> None:
+    def deliver_response(self, requester: ResultReceiver, body: object, out: Out) -> None:
         """Call `requester.on_response` with the result `body`. That happens while the node handles the current event
         or, if that event has caused much work already, later.
         """

@@ -124,7 +124,7 @@ def _check(broker: Broker, key: ShareKey) -> None:
         raise Refused(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 
 
-def _response(api: StateApi, call: Call[StateRequest], parts: list[StateResult]) -> Any:
+def _response(api: StateApi, call: Call[StateRequest], parts: list[StateResult]) -> object:
     results, topics = iter(parts), []
     for topic in call.body.topics:
         partitions = [_entry(api, call.api_key, entry, next(results)) for entry in topic.partitions]
@@ -132,7 +132,7 @@ def _response(api: StateApi, call: Call[StateRequest], parts: list[StateResult])
     return APIS[call.api_key].response(results=tuple(topics))
 
 
-def _entry(api: StateApi, key: int, requested: Any, result: StateResult) -> Any:
+def _entry(api: StateApi, key: int, requested: Any, result: StateResult) -> object:
     entry = api.partition(
         partition=requested.partition, error_code=result.error_code, error_message=result.error_message
     )

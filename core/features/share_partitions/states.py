@@ -7,17 +7,19 @@ Invariant: the ranges of a state ascend, do not overlap, and begin at its start 
 """
 
 from base64 import urlsafe_b64encode
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from heapq import heappop, heappush
 from itertools import pairwise
 from struct import Struct
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypeVar
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.types import NO_EPOCH, NO_OFFSET, Offset, TopicId, TopicPartition, WallMs, made
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.schema import array, int8, int16, int32, int64, record, struct
 from odradek.core.wire.structs import decode_versioned, encode_versioned
+
+Batch = TypeVar("Batch")
 
 AVAILABLE, ACQUIRED, ACKNOWLEDGED, ARCHIVING, ARCHIVED = range(5)
 """The states of a record, by Kafka's numbers.  ACQUIRED is never stored.  ARCHIVING: it waits for its dead letter."""
@@ -130,7 +132,7 @@ class ShareUpdateValue:
     delivery_complete_count: int = int32(default=-1, tag=0, tagged=0)
 
 
-def batches_of(ranges: Iterable[StateRange], kind: Any) -> tuple[Any, ...]:
+def batches_of(ranges: Iterable[StateRange], kind: Callable[..., Batch]) -> tuple[Batch, ...]:
     """Convert ranges to the state batches of a message or a record, which are structs of the class `kind`."""
     return tuple(
         [

@@ -31,7 +31,7 @@ REQUEST_TIMEOUT_MS: Final = 8_000
 class BatchOwner(Protocol[T]):
     """The user of a `Batcher`, which builds the requests and handles their responses."""
 
-    def request_for(self, items: list[T]) -> Any:
+    def request_for(self, items: list[T]) -> object:
         """The request that carries these items."""
 
     def ended(self, items: list[T], response: Any | None, now: Now, out: Out) -> None:
@@ -71,7 +71,7 @@ class Batcher(Generic[T]):
                     request, REQUEST_TIMEOUT_MS, sent, now, out
                 )
 
-    def ended(self, sent: RequestInFlight[T], response: Any | None, now: Now, out: Out) -> None:
+    def ended(self, sent: RequestInFlight[T], response: object, now: Now, out: Out) -> None:
         """Complete a request; `response` is None if it failed. The items queued for the same broker then fail too,
         because another broker may be responsible for them by now."""
         self._in_flight[sent.node] -= 1
@@ -90,7 +90,7 @@ class RequestInFlight(Generic[T]):
         self.node = node
         self.items = items
 
-    def on_response(self, body: Any, now: Now, out: Out) -> None:
+    def on_response(self, body: object, now: Now, out: Out) -> None:
         self.batcher.ended(self, body, now, out)
 
     def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:

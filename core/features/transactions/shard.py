@@ -258,7 +258,7 @@ class TxnShard:
         )
 
     @staticmethod
-    def failed(body: Any, code: ErrorCode) -> TxnResponse:
+    def failed(body: object, code: ErrorCode) -> TxnResponse:
         """Return the error that replaces any response whose records were not committed."""
         return TxnResponse(coordinator_error(code))
 

@@ -20,7 +20,12 @@ from odradek.core.security.sasl.entropy import Entropy
 from odradek.core.security.sasl.exchange import LoginFailed, MechanismDisabled, Prover
 from odradek.core.security.sasl.plain import PlainProver
 from odradek.core.security.sasl.scram import SCRAMS, ScramProver
-from odradek.core.wire.sasl import SaslAuthenticateRequest, SaslHandshakeRequest, SaslHandshakeResponse
+from odradek.core.wire.sasl import (
+    SaslAuthenticateRequest,
+    SaslAuthenticateResponse,
+    SaslHandshakeRequest,
+    SaslHandshakeResponse,
+)
 
 RENEW_PERCENT: Final = 80
 """A client re-authenticates after this percentage of its session lifetime has passed (KIP-368)."""
@@ -39,7 +44,7 @@ class LoginAttempt:
         self.renew_ms = 0
         """The time after a complete login at which the client must log in again, or 0 for never."""
 
-    def on_response(self, body: Any) -> None:
+    def on_response(self, body: SaslHandshakeResponse | SaslAuthenticateResponse) -> None:
         """Process the response to `request`, and set `request` to the next one. Raises `LoginFailed`."""
         if isinstance(body, SaslHandshakeResponse):
             if body.error_code == ErrorCode.UNSUPPORTED_SASL_MECHANISM:

@@ -28,7 +28,7 @@ class GroupAction(NamedTuple):
     witnesses: tuple[Any, ...]
 
 
-def refuse(out: ShardOut, ticket: Ticket, body: Any, refused: Refused) -> None:
+def refuse(out: ShardOut, ticket: Ticket, body: object, refused: Refused) -> None:
     """Send the response to a request that was rejected.
 
     An error in `FINAL_ERRORS` makes the client give up or join anew, so it is sent only after this node has confirmed

@@ -96,7 +96,7 @@ class ShardContext:
         self.cluster = cluster
         self.labels = labels
 
-    def label(self, group: str, action: str, *witnesses: Any) -> None:
+    def label(self, group: str, action: str, *witnesses: object) -> None:
         """Report which action of the TLA+ specification this step takes, if a checker is attached."""
         if self.labels is not None:
             self.labels.append(GroupAction(group, action, witnesses))
@@ -110,7 +110,7 @@ class ShardContext:
         """Cancel a timer, whether it is set or not."""
         self.timers.cancel(timer)
 
-    def report(self, group: AnyGroup, text: str, **fields: Any) -> None:
+    def report(self, group: AnyGroup, text: str, **fields: object) -> None:
         """Report an event (see `events`) to the group's history, and as a note. Texts from clients are cut to
         REPORTED_CHARS_MAX characters."""
         for name, value in fields.items():
@@ -147,7 +147,7 @@ class ShardContext:
     def write(
         self,
         changes: list[StoredChange],
-        replies: list[tuple[Ticket, Any]] | None = None,
+        replies: list[tuple[Ticket, object]] | None = None,
         producer: ProducerIdAndEpoch | None = None,
     ) -> None:
         """Apply the changes and append them as one batch; the replies wait until it is committed.  With a `producer`
@@ -187,7 +187,7 @@ class ShardContext:
         self.out.continuations.append(undo)
         return undo
 
-    def write_in_batches(self, changes: list[StoredChange], replies: list[tuple[Ticket, Any]] | None = None) -> None:
+    def write_in_batches(self, changes: list[StoredChange], replies: list[tuple[Ticket, object]] | None = None) -> None:
         """Apply and append changes that need not be atomic, in as many batches as they need. The replies wait until the
         last batch is committed."""
         batch: list[StoredChange] = []

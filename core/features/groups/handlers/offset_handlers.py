@@ -101,7 +101,7 @@ class PartitionOutcomes(Generic[Body]):
                 outcome.error_code = unknown_topic if topic is None else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         return exist
 
-    def on_shard_response(self, body: Any, out: Out) -> None:
+    def on_shard_response(self, body: OffsetCommitResponse | OffsetDeleteResponse, out: Out) -> None:
         """Copy the error codes from the shard's response, and respond to the client."""
         if isinstance(body, OffsetDeleteResponse) and body.error_code:
             self.broker.reply(self.call, body, out)
@@ -109,7 +109,7 @@ class PartitionOutcomes(Generic[Body]):
         self.copy_codes(body)
         self.broker.reply(self.call, self.response, out)
 
-    def copy_codes(self, body: Any) -> None:
+    def copy_codes(self, body: OffsetCommitResponse | OffsetDeleteResponse) -> None:
         """Give the entries of `open` the error codes of the shard's response."""
         codes = [part.error_code for topic in body.topics for part in topic.partitions]
         for outcome, code in zip(self.open, codes, strict=True):
@@ -153,7 +153,7 @@ class CommitByName(PartitionOutcomes[OffsetCommitRequest]):
                     return
         self._is_steady = True
 
-    def on_shard_response(self, body: Any, out: Out) -> None:
+    def on_shard_response(self, body: OffsetCommitResponse | OffsetDeleteResponse, out: Out) -> None:
         """Copy the error codes from the shard's response, and begin the check if an offset was stored."""
         self.copy_codes(body)
         if all(outcome.error_code for outcome in self.open):
@@ -375,7 +375,7 @@ def _unknown_id(topic: OffsetFetchRequestTopics) -> OffsetFetchResponseTopics:
     )
 
 
-def _fetched(call: Call[OffsetFetchRequest], parts: list[Any]) -> OffsetFetchResponse:
+def _fetched(call: Call[OffsetFetchRequest], parts: list[OffsetFetchResponseGroup]) -> OffsetFetchResponse:
     return fetch_response(call.body, call.version, tuple(parts))
 
 

@@ -134,7 +134,7 @@ def describe_groups(
     run_for_each_group(broker, call, call.body.group_ids, combine, api.entry, run_on_shard, now, out)
 
 
-def _with_rights(api: DescribeApi, broker: Broker, operations: bool, call: Call, groups: list[Any]) -> Any:
+def _with_rights(api: DescribeApi, broker: Broker, operations: bool, call: Call, groups: list[Any]) -> object:
     """Build the response, with an error for each group that shows a topic which the client may not describe. If
     `operations` is set, add the client's authorized operations to the other groups."""
     authorizer = broker.authorizer

@@ -11,7 +11,7 @@ The functions that take a response are hooks of their call (`Call.response_hooks
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.client_notes import MAY_BE_COMMIT, ClientEvent, ClientNotes, NoteKind, OffsetChange
 from odradek.core.base.machine import Out
@@ -20,8 +20,22 @@ from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.types import NO_OFFSET
 
 if TYPE_CHECKING:
-    from odradek.core.wire.commits import OffsetCommitRequest, OffsetDeleteRequest
-    from odradek.core.wire.share_offsets import AlterShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequest
+    from odradek.core.wire.commits import (
+        OffsetCommitRequest,
+        OffsetCommitResponse,
+        OffsetCommitResponseTopic,
+        OffsetDeleteRequest,
+        OffsetDeleteResponse,
+        OffsetDeleteResponseTopic,
+    )
+    from odradek.core.wire.groups import DeleteGroupsResponse
+    from odradek.core.wire.share_offsets import (
+        AlterShareGroupOffsetsRequest,
+        AlterShareGroupOffsetsResponse,
+        AlterShareGroupOffsetsResponseTopic,
+        DeleteShareGroupOffsetsRequest,
+        DeleteShareGroupOffsetsResponse,
+    )
 
 OFFSETS_RESET: Final = "offsets of a group reset"
 OFFSETS_DELETED: Final = "offsets of a group deleted"
@@ -52,7 +66,12 @@ def watch_commit(notes: ClientNotes, shard: Shard, call: Call[OffsetCommitReques
 
 
 def _log_moves(
-    notes: ClientNotes, moves: dict[str, Moves], reason: str, call: Call[OffsetCommitRequest], response: Any, out: Out
+    notes: ClientNotes,
+    moves: dict[str, Moves],
+    reason: str,
+    call: Call[OffsetCommitRequest],
+    response: OffsetCommitResponse,
+    out: Out,
 ) -> None:
     names = {topic.topic_id: topic.name for topic in call.body.topics}
     for topic in response.topics:
@@ -66,7 +85,9 @@ def _log_moves(
             _note(notes, NoteKind.OFFSETS_RESET, call, name, [OffsetChange(*move) for move in moved], reason)
 
 
-def log_share_reset(notes: ClientNotes, call: Call[AlterShareGroupOffsetsRequest], response: Any, out: Out) -> None:
+def log_share_reset(
+    notes: ClientNotes, call: Call[AlterShareGroupOffsetsRequest], response: AlterShareGroupOffsetsResponse, out: Out
+) -> None:
     """Log an AlterShareGroupOffsets request. Only the share coordinator knows the old offsets."""
     starts = {
         (topic.topic_name, partition.partition_index): partition.start_offset
@@ -90,7 +111,11 @@ def watch_deletion(notes: ClientNotes, shard: Shard, call: Call[OffsetDeleteRequ
 
 
 def _log_deleted_offsets(
-    notes: ClientNotes, former: dict[tuple[str, int], int], call: Call[OffsetDeleteRequest], response: Any, out: Out
+    notes: ClientNotes,
+    former: dict[tuple[str, int], int],
+    call: Call[OffsetDeleteRequest],
+    response: OffsetDeleteResponse,
+    out: Out,
 ) -> None:
     for topic in response.topics:
         if partitions := _succeeded(topic):
@@ -103,7 +128,7 @@ def _log_deleted_offsets(
 
 
 def log_deleted_share_offsets(
-    notes: ClientNotes, call: Call[DeleteShareGroupOffsetsRequest], response: Any, out: Out
+    notes: ClientNotes, call: Call[DeleteShareGroupOffsetsRequest], response: DeleteShareGroupOffsetsResponse, out: Out
 ) -> None:
     """Log a DeleteShareGroupOffsets request."""
     for topic in response.responses:
@@ -112,7 +137,7 @@ def log_deleted_share_offsets(
             _note(notes, NoteKind.OFFSETS_DELETED, call, topic.topic_name, [])
 
 
-def log_deleted_groups(notes: ClientNotes, call: Call, response: Any, out: Out) -> None:
+def log_deleted_groups(notes: ClientNotes, call: Call, response: DeleteGroupsResponse, out: Out) -> None:
     """Log a DeleteGroups request. The notes about the groups go with them, like their histories."""
     deleted = {result.group_id: None for result in response.results if not result.error_code}
     for group in deleted:
@@ -121,7 +146,9 @@ def log_deleted_groups(notes: ClientNotes, call: Call, response: Any, out: Out) 
         notes.remove_groups(deleted)
 
 
-def _succeeded(topic: Any) -> list[int]:
+def _succeeded(
+    topic: OffsetCommitResponseTopic | OffsetDeleteResponseTopic | AlterShareGroupOffsetsResponseTopic,
+) -> list[int]:
     return [partition.partition_index for partition in topic.partitions if not partition.error_code]
 
 

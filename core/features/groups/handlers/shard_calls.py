@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import Any
 
 from odradek.core.base.machine import Out
 from odradek.core.config.totals import NEARLY_FULL
@@ -36,7 +35,7 @@ class ShardCall:
         self.broker = broker
         self.call = call
 
-    def on_shard_response(self, body: Any, out: Out) -> None:
+    def on_shard_response(self, body: object, out: Out) -> None:
         """Send the shard's response to the client."""
         self.call.session.waited = True
         self.broker.reply(self.call, body, out)
@@ -79,7 +78,7 @@ def run_in_shard(
     broker: Broker,
     group: str,
     ticket: ShardRequester,
-    refusal: Callable[[ErrorCode], Any],
+    refusal: Callable[[ErrorCode], object],
     operation: Callable[[Shard, ShardOut], None],
     now: Now,
     out: Out,
@@ -116,7 +115,7 @@ def run_for_each_group(
     call: Call[Body],
     groups: Iterable[str],
     combine: Combine[Body],
-    failure: Callable[..., Any],
+    failure: Callable[..., object],
     operation: Callable[[Shard, str, GatheredPart, ShardOut], None],
     now: Now,
     out: Out,
@@ -145,5 +144,5 @@ def _run_for_group(
     operation(shard, group, ticket, step)
 
 
-def _failure(kind: Callable[..., Any], group: str, code: ErrorCode) -> Any:
+def _failure(kind: Callable[..., object], group: str, code: ErrorCode) -> object:
     return kind(group_id=group, error_code=code)

@@ -44,7 +44,7 @@ class Draft:
         self.client_events: list[ClientEvent] = []
         """What the node's notes about clients get together with these events."""
 
-    def report(self, event: str, **fields: Any) -> None:
+    def report(self, event: str, **fields: object) -> None:
         """Add an event (see `events`), which reaches the group's history and the log when the draft is written."""
         self.events.append((event, fields))
 
@@ -57,7 +57,7 @@ class Draft:
         self.events = []
         self.client_events = []
 
-    def put(self, kind: int, name: str, value: Any) -> None:
+    def put(self, kind: int, name: str, value: object) -> None:
         """Set the value of a record; None deletes it. The value must not be changed afterwards. Only the last value of
         a record is written."""
         key = RecordKey(self.group.id, kind, name)
@@ -89,7 +89,7 @@ class Draft:
         within = stored_groups.record_weights.get(self.group.id, 0) + more <= self.ctx.limits.group_bytes_max
         return more <= 0 or (within and stored_groups.memory_budget.has_space_for(more))
 
-    def write(self, replies: list[tuple[Ticket, Any]] | None = None) -> None:
+    def write(self, replies: list[tuple[Ticket, object]] | None = None) -> None:
         """Append the changes in the order in which they were made, in several batches if necessary. The replies wait
         for the commit of the last batch.
 
@@ -103,7 +103,7 @@ class Draft:
         self.ctx.write_in_batches(changes, replies)
         self.preceding_changes, self.changes = [], {}
 
-    def respond(self, ticket: Ticket, body: Any, *, after_commit: bool) -> None:
+    def respond(self, ticket: Ticket, body: object, *, after_commit: bool) -> None:
         """Write the draft's changes, and send the response `body` once they are committed. Raises `Refused` as `write`
         does.
 

@@ -8,9 +8,11 @@ Invariant: every member has a session timer.  A commit is accepted only from a m
 partitions that the member has held since that epoch.
 """
 
+from __future__ import annotations
+
 from collections.abc import Callable, Mapping, Sequence
 from copy import copy
-from typing import Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
 from odradek.core.features.groups.context.kinds import AnyGroup
@@ -22,6 +24,11 @@ from odradek.core.features.groups.modern.epoch_group import AnyEpochGroup, Epoch
 from odradek.core.features.groups.stored.state_records import new_record_value
 from odradek.core.types import WallMs
 from odradek.core.wire.commits import OffsetCommitRequest, OffsetFetchRequestGroup
+
+if TYPE_CHECKING:
+    from odradek.core.wire.consumer_groups import ConsumerGroupHeartbeatRequest
+    from odradek.core.wire.share import ShareGroupHeartbeatRequest
+    from odradek.core.wire.streams import StreamsGroupHeartbeatRequest
 
 LEAVING, PAUSED = -1, -2
 """Member epochs in heartbeats: it leaves; a static member stops, and will return."""
@@ -52,7 +59,10 @@ RecordValue = TypeVar("RecordValue")
 # Heartbeats ------------------------------------------------------------------------------------------------------
 
 
-def bad_ids(member_id: str | None, request: Any) -> str | None:
+def bad_ids(
+    member_id: str | None,
+    request: ConsumerGroupHeartbeatRequest | ShareGroupHeartbeatRequest | StreamsGroupHeartbeatRequest,
+) -> str | None:
     """Return an error message if an id in a heartbeat is empty, and otherwise None. Raises `BoundExceeded` if one
     is too long."""
     texts = (member_id, request.group_id, getattr(request, "instance_id", None), request.rack_id)
@@ -155,7 +165,7 @@ def check_other_epoch(
     )
 
 
-def updated(old: RecordValue, sent: Mapping[str, Any]) -> RecordValue:
+def updated(old: RecordValue, sent: Mapping[str, object]) -> RecordValue:
     """A copy of a member's record with the fields that a heartbeat has sent, where None means "unchanged".  Returns
     `old` itself if nothing has changed."""
     new = old

@@ -66,13 +66,13 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
             epochs.await_revocation(ctx, group, member)
         return member
 
-    def leave(self, draft: Draft, group: Group, member: Member, reply: tuple[Ticket, Any]) -> None:
+    def leave(self, draft: Draft, group: Group, member: Member, reply: tuple[Ticket, object]) -> None:
         """Handle the heartbeat of a member that leaves.  Raises `Refused`, after discarding the draft."""
         self.remove(draft, group, member, events.LEFT)
         self.write(draft, group, [reply])
 
     # Members -----------------------------------------------------------------------------------------------------
-    def update(self, draft: Draft, group: Group, member_id: str, metadata: Metadata, **fields: Any) -> Member:
+    def update(self, draft: Draft, group: Group, member_id: str, metadata: Metadata, **fields: object) -> Member:
         """Add a member, or update its metadata.  `fields` are added to the event of a join.
 
         If this raises `Refused` (GROUP_MAX_SIZE_REACHED or FENCED_INSTANCE_ID), the caller must discard the draft.
@@ -86,7 +86,7 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
         return updated
 
     def _put_metadata(
-        self, draft: Draft, group: Group, member_id: str, metadata: Metadata, fields: dict[str, Any]
+        self, draft: Draft, group: Group, member_id: str, metadata: Metadata, fields: dict[str, object]
     ) -> Metadata | None:
         """Put a member's metadata into the draft.  Returns its earlier metadata; None for a new member."""
         old_metadata = group.members[member_id].metadata if member_id in group.members else None
@@ -132,7 +132,7 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
             draft.put(kind, member_id, None)
 
     # Epochs ------------------------------------------------------------------------------------------------------
-    def begin_epoch(self, draft: Draft, group: Group, why: str, **fields: Any) -> None:
+    def begin_epoch(self, draft: Draft, group: Group, why: str, **fields: object) -> None:
         """Increase the group epoch.  The target assignment is then out of date."""
         self._label(draft.ctx, group, "BeginEpoch")
         draft.put(group.KINDS.group_epoch, "", self._epoch_record(draft.ctx, group, group.epoch + 1))
@@ -153,7 +153,7 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
         return self._assign_if_due(draft, group)
 
     # Drafts that fail --------------------------------------------------------------------------------------------
-    def write(self, draft: Draft, group: Group, replies: list[tuple[Ticket, Any]] | None = None) -> None:
+    def write(self, draft: Draft, group: Group, replies: list[tuple[Ticket, object]] | None = None) -> None:
         """Write a draft.  Raises `Refused`, after discarding it."""
         with self.discarding_if_refused(draft, group):
             draft.write(replies)
@@ -228,7 +228,7 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
     def _drop_caches(self, group: Group) -> None:
         """Drop what was derived from records that may have changed."""
 
-    def _label(self, ctx: ShardContext, group: Group, action: str, *witnesses: Any) -> None:
+    def _label(self, ctx: ShardContext, group: Group, action: str, *witnesses: object) -> None:
         """Report to the simulator's checker which action of the TLA+ specification the group has just taken, with the
         `witnesses` (arguments) of that action. It does nothing for a type of group without a specification."""
 
@@ -239,7 +239,7 @@ class ExclusiveMembership(Membership[Group, Member, Metadata]):
     Only these have static members, which keep their assignment over a restart.  Both refine `GroupConsumer.tla`.
     """
 
-    def pause(self, draft: Draft, group: Group, member: Member, reply: tuple[Ticket, Any]) -> None:
+    def pause(self, draft: Draft, group: Group, member: Member, reply: tuple[Ticket, object]) -> None:
         """Handle the heartbeat of a static member that leaves temporarily.  It keeps its assignment, and its session
         continues.  Raises `Refused`, after discarding the draft."""
         self._label(draft.ctx, group, "Pause", member.id)
@@ -249,7 +249,7 @@ class ExclusiveMembership(Membership[Group, Member, Metadata]):
         self.write(draft, group, [reply])
 
     def _put_metadata(
-        self, draft: Draft, group: Group, member_id: str, metadata: Metadata, fields: dict[str, Any]
+        self, draft: Draft, group: Group, member_id: str, metadata: Metadata, fields: dict[str, object]
     ) -> Metadata | None:
         """Put a member's metadata into the draft, and return its earlier metadata. If another member has the same
         instance id, this member replaces it and inherits from it, and the metadata returned is that of the replaced
@@ -278,7 +278,7 @@ class ExclusiveMembership(Membership[Group, Member, Metadata]):
     def _identity(self, member: Member) -> dict[str, str | None]:
         return {"member": member.id, "instance": member.instance_id}
 
-    def _label(self, ctx: ShardContext, group: Group, action: str, *witnesses: Any) -> None:
+    def _label(self, ctx: ShardContext, group: Group, action: str, *witnesses: object) -> None:
         ctx.label(group.id, "Consumer", action, *witnesses)
 
     @abstractmethod

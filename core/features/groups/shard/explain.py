@@ -8,9 +8,9 @@ only.
 """
 
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from itertools import islice
-from typing import Any, Protocol
+from typing import Protocol
 
 from odradek.core.base.client_notes import NAME_BYTES_MAX, NoteKind
 from odradek.core.errors import ErrorCode
@@ -124,7 +124,9 @@ def _visible_part(event: GroupEvent, may_describe: Callable[[str], bool], has_hi
     return event._replace(fields={name: value for name, value in event.fields.items() if name not in left_out})
 
 
-def _partitions(history: GroupHistory, may_describe: Callable[[str], bool], now: WallMs) -> list[tuple[Any, ...]]:
+def _partitions(
+    history: GroupHistory, may_describe: Callable[[str], bool], now: WallMs
+) -> Sequence[tuple[object, ...]]:
     entries = []
     for partition, standstill in history.standstills.partitions.items():
         if not may_describe(partition[0]):

@@ -440,7 +440,12 @@ class Shard:
             return DescribedGroup(group_id=group_id, error_code=refused.code)
 
     def describe_as(
-        self, entry: Any, described: Callable[..., Any], group_id: str, ticket: Ticket, ctx: ShardContext
+        self,
+        entry: Callable[..., object],
+        described: Callable[..., object],
+        group_id: str,
+        ticket: Ticket,
+        ctx: ShardContext,
     ) -> None:
         """Describe one group for the describe API of consumer, share or streams groups.
 
@@ -454,7 +459,9 @@ class Shard:
         body = described(ctx.cluster, group_id, self.groups.get(group_id))
         ctx.out.reply_to_read(ticket, body, partial(self._committed_as, entry, described, group_id, ctx))
 
-    def _committed_as(self, entry: Any, described: Callable[..., Any], group_id: str, ctx: ShardContext) -> Any:
+    def _committed_as(
+        self, entry: Callable[..., object], described: Callable[..., object], group_id: str, ctx: ShardContext
+    ) -> object:
         try:
             seen = self.committed_group(ctx, group_id)
         except Refused as refused:

@@ -82,7 +82,7 @@ def decode_record_key(kind: int, key: bytes) -> RecordKey | None:
     return RecordKey(texts[0], kind, *texts[1:]) if at == len(key) else None
 
 
-def encode_record_value(value: Any) -> bytes:
+def encode_record_value(value: object) -> bytes:
     """Encode the value of a record. All kinds have only version 0."""
     return encode_versioned(value, 0)
 
@@ -101,7 +101,7 @@ def _class_of(kind: int) -> Any:
     return getattr(import_module(f"odradek.core.features.groups.stored.{module}"), name)
 
 
-def new_record_value(kind: int, **fields: Any) -> Any:
+def new_record_value(kind: int, **fields: object) -> Any:
     """Create a value for a record of this kind."""
     return _class_of(kind)(**fields)
 

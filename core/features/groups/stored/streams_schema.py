@@ -134,7 +134,7 @@ def task_lists(role_tasks: Iterable[RoleTask], entry: Any, suffix: str = "") -> 
     }
 
 
-def lists_of(holder: Any, suffix: str = "") -> list[Any]:
+def lists_of(holder: object, suffix: str = "") -> list[Any]:
     """Return the lists of active, standby and warm-up tasks of a message or a record, indexed by role."""
     return [getattr(holder, f"{name}_tasks{suffix}") for name in ("active", "standby", "warmup")]
 

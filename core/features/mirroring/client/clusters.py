@@ -56,14 +56,14 @@ class ClusterMetadata:
         self.topics: dict[str, TopicMetadata] = {}
         self._failures = 0
 
-    def at(self, node: int, lane: str, body: Any, **options: Any) -> ScriptRequest:
+    def at(self, node: int, lane: str, body: object, **options: Any) -> ScriptRequest:
         """Build a request to the broker `node`, or to any bootstrap broker if the metadata does not list that node."""
         options.setdefault("timeout_ms", TIMEOUT_MS)
         return ScriptRequest(
             self.side, node if node in self.brokers else ANY, self.brokers.get(node), lane, body, **options
         )
 
-    def anywhere(self, lane: str, body: Any, **options: Any) -> ScriptRequest:
+    def anywhere(self, lane: str, body: object, **options: Any) -> ScriptRequest:
         """Build a request that any broker can serve. It goes to the broker that gave the last metadata."""
         nodes = [*sorted(self.brokers), ANY]
         return self.at(nodes[self._failures % len(nodes)], lane, body, **options)

@@ -77,7 +77,7 @@ def send_request(request: ScriptRequest) -> Script[Any]:
     return response
 
 
-def response_error(response: Any) -> str:
+def response_error(response: object) -> str:
     """The text of a failed request or of a top-level error code; empty if the response is usable."""
     if isinstance(response, NoResponse):
         return response.why
@@ -103,7 +103,7 @@ class _RunningScript:
         self.responses: dict[ScriptRequest, Any] = {}
         self.missing = 0
 
-    def take(self, request: ScriptRequest, response: Any) -> bool:
+    def take(self, request: ScriptRequest, response: object) -> bool:
         self.responses[request] = response
         self.missing -= 1
         return not self.missing
@@ -142,7 +142,7 @@ class ScriptMachine:
         """Do the work that is due in every call of `step` and belongs to none of the scripts (generators that yield
         requests). Subclasses override this."""
 
-    def on_response(self, request: ScriptRequest, response: Any, now: Now) -> None:
+    def on_response(self, request: ScriptRequest, response: object, now: Now) -> None:
         """Pass the response to the script or callback that waits for it. The machine keeps slices of the response's
         records."""
         self.now = now

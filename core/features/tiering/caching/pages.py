@@ -84,11 +84,13 @@ class TierPages:
         self._kept[name] = kept
         return kept[0]
 
-    def _take(self, decode: Callable[[bytes], Any], download: ChunkDownload, data: Buffer, now: Now, out: Out) -> None:
+    def _take(
+        self, decode: Callable[[bytes], object], download: ChunkDownload, data: Buffer, now: Now, out: Out
+    ) -> None:
         self.keep(download.key[0], decode(bytes(data)), len(data))
         download.finish(now, out)
 
-    def keep(self, name: str, content: Any, size: int) -> None:
+    def keep(self, name: str, content: object, size: int) -> None:
         """Cache the decoded content of an object of `size` bytes, and evict the oldest entries if the memory limit is
         exceeded."""
         self.forget(name)

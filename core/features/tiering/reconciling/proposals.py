@@ -9,7 +9,7 @@ Invariant: at most one AlterTiers request is in flight. A proposal is repeated u
 from __future__ import annotations
 
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.features.tiering.reconciling.reconciliation import Reconciliation
@@ -123,7 +123,7 @@ class TierProposals:
         elif self._waiting:
             self.schedule(now)
 
-    def on_response(self, body: Any, now: Now, out: Out) -> None:
+    def on_response(self, body: object, now: Now, out: Out) -> None:
         """Handle the response, or the failure of the request. Only the metadata shows what was decided."""
         self._in_flight = False
         timers = self._broker.timers

@@ -115,13 +115,17 @@ class ConsumerGroup(EpochGroup[ConsumerMember]):
     def _new_member(self, member_id: str) -> ConsumerMember:
         return ConsumerMember(member_id)
 
-    def _apply_other(self, key: RecordKey, value: Any) -> None:
-        if key.kind == schema.REGEX and value is None:
+    def _apply_other(self, key: RecordKey, value: schema.ConsumerGroupRegularExpressionValue | None) -> None:
+        if key.kind != schema.REGEX:
+            return
+        if value is None:
             self.resolved.pop(key.name, None)
-        elif key.kind == schema.REGEX:
+        else:
             self.resolved[key.name] = value.topics
 
-    def _apply_target(self, member: ConsumerMember, value: Any) -> None:
+    def _apply_target(
+        self, member: ConsumerMember, value: schema.ConsumerGroupTargetAssignmentMemberValue | None
+    ) -> None:
         member.target = {} if value is None else schema.partitions_in(value.topic_partitions)
 
     def _apply_metadata(self, member: ConsumerMember, value: ConsumerGroupMemberMetadataValue | None) -> None:

@@ -6,7 +6,6 @@ Invariant: a conversion is one batch. Every partition that a member may be readi
 
 from collections import Counter
 from collections.abc import Iterable
-from typing import Any
 
 from odradek.core.coordinator.out import Ticket
 from odradek.core.errors import ErrorCode, Refused
@@ -201,7 +200,7 @@ def _read(
     return member.id, metadata, held, resolve_partitions(ctx, subscription.owned_partitions)
 
 
-def write(draft: Draft, group: ConsumerGroup, replies: list[tuple[Ticket, Any]]) -> None:
+def write(draft: Draft, group: ConsumerGroup, replies: list[tuple[Ticket, object]]) -> None:
     """Write the records in `draft`. If `group` was newly built by `upgraded`, also add it to the shard's groups and
     start its members' timers. Raises `Refused`."""
     ctx = draft.ctx

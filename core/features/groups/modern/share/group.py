@@ -6,12 +6,12 @@ Invariant: only `apply` changes what is durable.
 
 from collections import Counter
 from enum import Enum
-from typing import Any, Final
+from typing import Final
 
 from odradek.core.features.groups.context.settings import SHARE_SETTINGS
 from odradek.core.features.groups.modern.epoch_group import EpochGroup, EpochMember, RecordKinds
 from odradek.core.features.groups.stored import share_schema as schema
-from odradek.core.features.groups.stored.consumer_schema import partitions_in
+from odradek.core.features.groups.stored.consumer_schema import ConsumerGroupTargetAssignmentMemberValue, partitions_in
 from odradek.core.features.groups.stored.state_records import RecordKey
 from odradek.core.types import TopicId, TopicPartition
 
@@ -99,7 +99,7 @@ class ShareGroup(EpochGroup[ShareMember]):
         self.names.update(member.metadata.subscribed_topic_names)
         self.checked_version = -1
 
-    def _apply_target(self, member: ShareMember, value: Any) -> None:
+    def _apply_target(self, member: ShareMember, value: ConsumerGroupTargetAssignmentMemberValue | None) -> None:
         member.target = {} if value is None else partitions_in(value.topic_partitions)
 
     def _apply_assignment(

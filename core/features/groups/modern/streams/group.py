@@ -7,7 +7,7 @@ revoking it.
 """
 
 from enum import Enum
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from odradek.core.base.work import Sliced
 from odradek.core.features.groups.context.settings import STREAMS_SETTINGS
@@ -148,7 +148,9 @@ class StreamsGroup(EpochGroup[StreamsMember]):
         if member.metadata.user_endpoint != old_endpoint:
             self.outdate_endpoints()
 
-    def _apply_target(self, member: StreamsMember, value: Any) -> None:
+    def _apply_target(
+        self, member: StreamsMember, value: schema.StreamsGroupTargetAssignmentMemberValue | None
+    ) -> None:
         member.target = {} if value is None else schema.role_tasks_in(schema.lists_of(value))
 
     def _apply_assignment(

@@ -5,7 +5,7 @@
 Invariant: only members have reported offsets, and these are charged to the node's memory budget.
 """
 
-from typing import Any, Final
+from typing import Final
 
 from odradek.core.features.groups.context.shard_context import ShardContext
 from odradek.core.features.groups.history import events
@@ -80,7 +80,7 @@ class StreamsMembership(ExclusiveMembership[StreamsGroup, StreamsMember, Streams
 MEMBERSHIP: Final = StreamsMembership()
 
 
-def _placement(metadata: StreamsGroupMemberMetadataValue) -> tuple[Any, ...]:
+def _placement(metadata: StreamsGroupMemberMetadataValue) -> tuple[object, ...]:
     return metadata.process_id, metadata.rack_id, metadata.client_tags, metadata.topology_epoch
 
 
