@@ -68,10 +68,10 @@ func main() {
 	}
 }
 
-func answer(program any, command Command) (result map[string]any) {
+func answer(program any, command Command) (response map[string]any) {
 	defer func() {
 		if failure := recover(); failure != nil {
-			result = map[string]any{"failed": fmt.Sprint(failure)}
+			response = map[string]any{"failed": fmt.Sprint(failure)}
 		}
 	}()
 	name := ""
