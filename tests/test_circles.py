@@ -1,6 +1,7 @@
-"""These tests check that the files of the core do not import each other in circles, so that each can be read alone.
+"""These tests check that the files of the source do not import each other in circles, so that each can be read alone.
 
-An import inside a function counts like any other. Imports for types may form a circle within one folder.
+An import inside a function counts like any other. Imports for types may form a circle, in the core only within one
+folder.
 """
 
 import ast
@@ -14,6 +15,7 @@ from typing import NamedTuple
 import pytest
 
 ROOT = Path(__file__).parent.parent
+SOURCE = ("core", "io", "sim", "specs")
 
 
 class Import(NamedTuple):
@@ -39,17 +41,22 @@ def imports_in(importer: str, node: ast.AST, is_for_types: bool = False) -> Iter
 
 
 def imports_among(sources: dict[str, str]) -> list[Import]:
-    """Return the imports among some modules, whose source is given by their names."""
+    """Return the imports among some modules, whose source is given by their names. A package that imports one of
+    its own modules does not thereby import itself."""
     found = (each for module, source in sources.items() for each in imports_in(module, ast.parse(source)))
-    return [each for each in found if each.imported in sources]
+    return [each for each in found if each.imported in sources and each.imported != each.importer]
 
 
 @cache
-def imports_of_the_core() -> list[Import]:
-    files = sorted((ROOT / "core").rglob("*.py"))
+def imports_of_the_source() -> list[Import]:
+    files = sorted(file for folder in SOURCE for file in (ROOT / folder).rglob("*.py"))
     names = [".".join(("odradek", *file.relative_to(ROOT).with_suffix("").parts)) for file in files]
     modules = [name.removesuffix(".__init__") for name in names]
     return imports_among({module: file.read_text("utf-8") for module, file in zip(modules, files, strict=True)})
+
+
+def imports_of_the_core() -> list[Import]:
+    return [each for each in imports_of_the_source() if each.importer.startswith("odradek.core")]
 
 
 def circle_at_run_time(imports: Iterable[Import]) -> list[str]:
@@ -93,8 +100,11 @@ def allowed_in_the_log() -> set[Import]:
     return {Import(*line.split(" -> "), is_for_types=True) for line in lines}
 
 
-def test_no_files_of_the_core_import_each_other_at_run_time():
-    assert circle_at_run_time(imports_of_the_core()) == []
+def test_no_files_of_the_source_import_each_other_at_run_time():
+    imports = imports_of_the_source()
+
+    assert {each.importer.split(".")[1] for each in imports} == set(SOURCE)
+    assert circle_at_run_time(imports) == []
 
 
 def test_no_circle_of_types_spans_two_folders_except_through_the_two_allowed_imports():

@@ -21,7 +21,7 @@ from odradek.io.client import tasks
 from odradek.io.client.coverage import UNKNOWN_TOPIC, Coverage, coverage_of, vanished_among
 from odradek.io.client.errors import ClientError, NoBroker, ServerError, TimedOut, Unreachable, check, error_of
 from odradek.io.client.known_brokers import KnownBrokers
-from odradek.io.client.link import Address, Link, addresses
+from odradek.io.client.link import ANONYMOUS, Address, Link, addresses
 from odradek.io.client.methods import AdminMethods
 from odradek.io.client.retries import Backoff, Deadline, Results
 from odradek.io.client.tasks import together
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
     from odradek.core.wire.membership import Coordinator, FindCoordinatorResponse
 
 ENDPOINT_CONTROLLERS = 2
-ANONYMOUS = "User:ANONYMOUS"
 PATIENCE_S = 30.0
 """How long a failing operation is retried, in seconds."""
 

@@ -40,6 +40,8 @@ if TYPE_CHECKING:
     from odradek.io.client.exchanges import Ask
     from odradek.io.client.security import ClientSecurity
 
+ANONYMOUS = "User:ANONYMOUS"
+"""The principal of a connection that has not authenticated."""
 DEFAULT_PORT = 9092
 FRAME_BYTES_MAX = 256 * 1024 * 1024
 """The maximum size of a response; fetches request far less."""

@@ -32,9 +32,8 @@ from odradek.io.base.oauth import ProviderUnavailable, TokenSource
 from odradek.io.base.reloading import Reloading
 from odradek.io.base.tls.contexts import client_context, reason
 from odradek.io.base.tls.stores import FILES, key_pair
-from odradek.io.client import ANONYMOUS
 from odradek.io.client.errors import ClientError, MechanismNotOffered, NotAuthenticated, Unreachable
-from odradek.io.client.link import Address
+from odradek.io.client.link import ANONYMOUS, Address
 from odradek.io.client.msk import MECHANISM, IamIdentity, as_oauthbearer, iam_identity
 
 if TYPE_CHECKING:

@@ -10,7 +10,8 @@ import shlex
 import sys
 from pathlib import Path
 
-from odradek.io.deploy import bitnami, image
+from odradek.io import deploy
+from odradek.io.deploy import bitnami
 
 WORKING_DIRECTORY = "home/appuser"
 """It is that of Confluent's image. The other two work in `/`, so it has links for their relative paths."""
@@ -34,9 +35,9 @@ BASH_CONFIG = '[ "${TRACE:-}" != true ] || set -x'
 def write_layout(root: Path) -> None:
     """Create all paths apart from the shims of Kafka's tools."""
     for directory in (
-        image.DATA,
+        deploy.DATA,
         "etc/kafka/secrets",
-        Path(image.MOUNTED).parent,
+        Path(deploy.MOUNTED).parent,
         bitnami.DATA,
         bitnami.MOUNTED_CONFIG,
     ):
@@ -55,24 +56,24 @@ def write_layout(root: Path) -> None:
 
 def _default_files(root: Path) -> dict[str, str]:
     """Bitnami's own server.properties is left out, because the image takes a file there for a mounted one."""
-    server = f"{image.SINGLE_NODE}log.dirs={root / image.KAFKAS_DATA[0]}\n"
+    server = f"{deploy.SINGLE_NODE}log.dirs={root / deploy.KAFKAS_DATA[0]}\n"
     client = "bootstrap.servers=localhost:9092\n"
-    files = {image.APACHES_DEFAULT: server, f"{bitnami.CONFIG}/kraft/server.properties": server}
+    files = {deploy.APACHES_DEFAULT: server, f"{bitnami.CONFIG}/kraft/server.properties": server}
     files[f"{bitnami.CONFIG}/server.properties.original"] = server
     for directory in CONFIG_DIRECTORIES:
         files[f"{directory}/server.properties"] = files[f"{directory}/kraft/server.properties"] = server
         files[f"{directory}/producer.properties"] = client
         files[f"{directory}/consumer.properties"] = f"{client}group.id=test-consumer-group\n"
     # This one has no log.dirs, because scripts that use it with earlier images have their data in ./odradek-data.
-    return files | {image.BUILT_IN: image.SINGLE_NODE}
+    return files | {deploy.BUILT_IN: deploy.SINGLE_NODE}
 
 
 def _apache(root: Path) -> dict[str, str]:
     run = f"exec {_python('image', 'run', root)}"
-    cluster_id = "${CLUSTER_ID:-${KAFKA_CLUSTER_ID:-" + image.CLUSTER_ID + "}}"
+    cluster_id = "${CLUSTER_ID:-${KAFKA_CLUSTER_ID:-" + deploy.CLUSTER_ID + "}}"
     return {
         "__cacert_entrypoint.sh": RUN_ARGUMENTS,
-        image.COMMAND: f'{run} "$@"',
+        deploy.COMMAND: f'{run} "$@"',
         "etc/kafka/docker/bash-config": BASH_CONFIG,
         "etc/kafka/docker/configureDefaults": f"export CLUSTER_ID={cluster_id}",
         "etc/kafka/docker/configure": "# launch reads the variables itself.",
@@ -81,7 +82,7 @@ def _apache(root: Path) -> dict[str, str]:
 
 
 def _confluent(root: Path) -> dict[str, str]:
-    home = image.CONFLUENT
+    home = deploy.CONFLUENT
     beside = shlex.quote(str(root / home))
     return {
         f"{home}/bash-config": BASH_CONFIG,
@@ -89,7 +90,7 @@ def _confluent(root: Path) -> dict[str, str]:
         f"{home}/ensure": "# A place for checks before the start.  launch formats the data directory if needed.",
         f"{home}/launch": f"exec {_python('confluent', 'launch', root)}",
         f"{home}/run": f"set -e\n{beside}/configure\n{beside}/ensure\nexec {beside}/launch",
-        **{f"{image.TOOLS}/{name}": f'exec {_python("waiting")} "$@"' for name in ("cub", "dub", "ub")},
+        **{f"{deploy.TOOLS}/{name}": f'exec {_python("waiting")} "$@"' for name in ("cub", "dub", "ub")},
     }
 
 
@@ -100,7 +101,7 @@ def _bitnami(root: Path) -> dict[str, str]:
         f"{home}/kafka/entrypoint.sh": RUN_ARGUMENTS,
         f"{home}/kafka/setup.sh": "# run.sh does all that is needed.",
         f"{home}/kafka/run.sh": f'exec {_python("image", "run", root)} "$@"',
-        f"{image.TOOLS}/wait-for-port": f'exec {_python("waiting", "wait-for-port")} "$@"',
+        f"{deploy.TOOLS}/wait-for-port": f'exec {_python("waiting", "wait-for-port")} "$@"',
         **{f"{home}/{name}.sh": _refusal(f"{name}.sh", NO_LIBRARY) for name in libraries},
     }
 
@@ -108,7 +109,7 @@ def _bitnami(root: Path) -> dict[str, str]:
 def _absent_programs() -> dict[str, str]:
     advice = dict.fromkeys(JAVA_PROGRAMS.split(), NO_JAVA)
     advice |= dict.fromkeys(("zookeeper-server-start", "zookeeper-shell"), NO_ZOOKEEPER)
-    return {f"{image.TOOLS}/{name}{ending}": _refusal(name, advice[name]) for name in advice for ending in ("", ".sh")}
+    return {f"{deploy.TOOLS}/{name}{ending}": _refusal(name, advice[name]) for name in advice for ending in ("", ".sh")}
 
 
 def _python(module: str, *arguments: object) -> str:

@@ -25,7 +25,7 @@ from odradek.core.wire.quorum import (
 )
 from odradek.core.wire.versions import ApiVersionsRequest
 from odradek.io.client import Client
-from odradek.io.client.admin.topics import TIMEOUT_MS, WAIT_S
+from odradek.io.client.admin import TIMEOUT_MS, WAIT_S
 from odradek.io.client.errors import ClientError, ServerError, check, is_denied
 from odradek.io.client.link import SOFTWARE, Address, Link
 

@@ -11,10 +11,10 @@ from odradek.core.errors import ErrorCode
 from odradek.core.wire.log_dirs import DescribableLogDirTopic, DescribeLogDirsRequest
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from odradek.io.client import Client, TopicPartition
+from odradek.io.client.admin import TIMEOUT_MS, WAIT_S
 from odradek.io.client.admin.configs import TOPIC, read_configs
 from odradek.io.client.admin.groups import by_topic
 from odradek.io.client.admin.offsets import LATEST, list_offsets
-from odradek.io.client.admin.topics import TIMEOUT_MS, WAIT_S
 from odradek.io.client.errors import ClientError, ServerError, check, error_of
 from odradek.io.client.link import Link
 from odradek.io.client.retries import Results

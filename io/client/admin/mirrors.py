@@ -26,8 +26,8 @@ from odradek.core.wire.mirrors import (
     MirrorStatus,
 )
 from odradek.io.client import Client, TopicPartition
+from odradek.io.client.admin import TIMEOUT_MS, WAIT_S
 from odradek.io.client.admin.groups import by_topic
-from odradek.io.client.admin.topics import TIMEOUT_MS, WAIT_S
 from odradek.io.client.errors import ADMIN_RETRIABLE, ClientError, ServerError, check, error_of
 from odradek.io.client.link import Link
 from odradek.io.client.retries import Results

@@ -18,8 +18,8 @@ from odradek.core.wire.placement import (
     TopicPartitions,
 )
 from odradek.io.client import Client, Cluster, TopicPartition
+from odradek.io.client.admin import TIMEOUT_MS, WAIT_S
 from odradek.io.client.admin.groups import by_topic
-from odradek.io.client.admin.topics import TIMEOUT_MS, WAIT_S
 from odradek.io.client.errors import ADMIN_RETRIABLE, ClientError, check, error_of
 from odradek.io.client.link import Address, Link
 from odradek.io.client.retries import Results

@@ -34,15 +34,12 @@ from odradek.core.wire.topics import (
     DeleteTopicState,
 )
 from odradek.io.client import Client, Topic, replication_factor
+from odradek.io.client.admin import TIMEOUT_MS, WAIT_S
 from odradek.io.client.admin.configs import TOPIC, ConfigEntry, change_request, describe_configs
 from odradek.io.client.coverage import vanished_among
 from odradek.io.client.errors import ADMIN_RETRIABLE, ClientError, check, error_of
 from odradek.io.client.merging import merging
 from odradek.io.client.retries import Results
-
-TIMEOUT_MS = 30_000
-WAIT_S = TIMEOUT_MS / 1000 + 5
-"""How long the client waits for the response to a request that carries `TIMEOUT_MS`."""
 
 REASSIGNMENTS_WAIT_S = 5.0
 """How long `replication_factors` waits for the controller. Topics can be described while there is none."""
@@ -215,7 +212,7 @@ def replication_factors(client: Client, topics: Mapping[str, Topic]) -> dict[str
     adding: dict[tuple[str, int], Sequence[int]] = {}
     # A reassignment ends when its new replicas are in sync, so without a lagging replica no request is needed.
     if any(partition.is_under_replicated() for topic in topics.values() for partition in topic.partitions):
-        from odradek.io.client.admin.partitions import reassignments  # noqa: PLC0415 - it imports this module
+        from odradek.io.client.admin.partitions import reassignments  # noqa: PLC0415 - start-up time
 
         wait_s = min(REASSIGNMENTS_WAIT_S, client.deadline.left_s / 3)
         with suppress(ClientError), client.twin(wait_s, wait_s) as brief:

@@ -24,9 +24,9 @@ from odradek.core.security.acl import (
     ResourceType,
     bits,
 )
-from odradek.io.client import ANONYMOUS
 from odradek.io.client.admin.acls import rights_on_topics
 from odradek.io.client.admin.configs import ConfigEntry
+from odradek.io.client.link import ANONYMOUS
 from odradek.io.tools.apply.plan import Plan
 
 ADMINISTRATION = bits(

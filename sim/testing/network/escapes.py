@@ -14,6 +14,8 @@ from typing import Any, Final, Protocol
 
 from odradek.sim.testing.network.scheduler import Scheduler, SimulatedThread, scheduler
 
+USE_REAL_TIME: Final = "run the scenario in real time, with simulate(..., real=Cluster)"
+"""The advice for an escape that an application cannot avoid."""
 HELD_S_MAX: Final = 30.0
 AUDITED: Final = {
     "socket.connect": "connected a real socket",

@@ -6,6 +6,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from odradek.io import deploy
 from odradek.io.deploy import image
 from odradek.io.testing import held_port
 
@@ -23,7 +24,7 @@ def address(stack):
 
 @pytest.fixture
 def container(stack, capfdbinary):
-    def start(root, given, command=image.COMMAND, *arguments):
+    def start(root, given, command=deploy.COMMAND, *arguments):
         assert image.install(root) == 0
         capfdbinary.readouterr()
         outer = {name: value for name, value in os.environ.items() if not name.startswith(("KAFKA_", "ODRADEK_"))}

@@ -9,6 +9,7 @@ import pytest
 
 from odradek.core.config import jaas
 from odradek.core.config.setting import ConfigError
+from odradek.io import deploy
 from odradek.io.broker.startup.environment import variables
 from odradek.io.broker.storage.datadir import MARKER
 from odradek.io.deploy import bitnami, image
@@ -89,10 +90,10 @@ def test_a_wrong_variable_is_refused(tmp_path, environment, message):
 
 def test_existing_data_is_used_whichever_variables_are_set(tmp_path):
     assert image.data_directory(tmp_path, for_bitnami=True) == tmp_path / bitnami.DATA
-    (tmp_path / image.DATA).mkdir(parents=True)
-    (tmp_path / image.DATA / MARKER).touch()
+    (tmp_path / deploy.DATA).mkdir(parents=True)
+    (tmp_path / deploy.DATA / MARKER).touch()
 
-    assert image.data_directory(tmp_path, for_bitnami=True) == tmp_path / image.DATA
+    assert image.data_directory(tmp_path, for_bitnami=True) == tmp_path / deploy.DATA
 
 
 def test_a_mounted_file_is_read_and_init_scripts_run_once(container, address, tmp_path):

@@ -9,6 +9,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from odradek.io import deploy
 from odradek.io.deploy import image
 from odradek.io.testing import held_port
 from tests.support.waiting import wait_until
@@ -58,7 +59,7 @@ def variables(clients: str, brokers: str, quorum: str, kraft: bool) -> dict[str,
 def test_a_module_starts_a_node(odradek, tmp_path, module):
     shell, script, options, awaited = MODULES[module]
     assert image.install(tmp_path) == 0
-    script = script.format(scripts=tmp_path / image.CONFLUENT, root=tmp_path, options=options)
+    script = script.format(scripts=tmp_path / deploy.CONFLUENT, root=tmp_path, options=options)
     with ExitStack() as stack:
         addresses = [f"127.0.0.1:{stack.enter_context(held_port()).getsockname()[1]}" for _ in range(3)]
         given = {"PATH": f"{tmp_path}/opt/kafka/bin:{os.defpath}", **variables(*addresses, kraft=module != "python")}

@@ -11,6 +11,7 @@ import yaml
 
 from odradek.core.config.setting import ConfigError
 from odradek.core.config.values import parse_broker
+from odradek.io import deploy
 from odradek.io.base.properties import read_properties
 from odradek.io.broker.startup import environment
 from odradek.io.broker.startup.environment import variables, with_environment
@@ -44,9 +45,9 @@ def test_the_nodes_of_the_compose_file_form_a_cluster(odradek, container, addres
         for name, node in nodes.items()
     }
     for name, process in started.items():
-        assert f"data in {tmp_path / name / image.DATA}" in ready(process)
+        assert f"data in {tmp_path / name / deploy.DATA}" in ready(process)
         _, tool, *words = (here(name, word) for word in nodes[name]["healthcheck"]["test"])
-        assert image.CLUSTER_ID.encode() in subprocess.check_output([tmp_path / name / "opt/kafka/bin" / tool, *words])
+        assert deploy.CLUSTER_ID.encode() in subprocess.check_output([tmp_path / name / "opt/kafka/bin" / tool, *words])
     odradek.ok("produce", "t", "-b", moved["localhost:19092"], stdin=b"x")
     wait_until(lambda: odradek("consume", "t", "-e", "-b", moved["kafka-3:9092"]).out == "x\n", "the record")
 
@@ -76,7 +77,7 @@ def test_a_node_as_testcontainers_starts_it_keeps_its_cluster_id(odradek, contai
 
 
 def test_a_mounted_file_variables_and_a_jaas_file_go_together(odradek, container, address, tmp_path):
-    at, jaas, mounted = address(), tmp_path / "jaas.conf", tmp_path / image.MOUNTED
+    at, jaas, mounted = address(), tmp_path / "jaas.conf", tmp_path / deploy.MOUNTED
     mounted.parent.mkdir(parents=True)
     mounted.write_text(f"listeners=SASL_PLAINTEXT://{at}\nsasl.enabled.mechanisms=PLAIN\nnum.partitions=2\n")
     jaas.write_text(
@@ -106,8 +107,8 @@ def test_the_two_commands_of_kafkas_quick_start(container, address, tmp_path):
 
 def test_the_defaults_of_the_image(tmp_path):
     image.install(tmp_path)
-    assert f"--config={tmp_path / image.BUILT_IN}" in image.arguments(tmp_path, {"KAFKA_HEAP_OPTS": "-Xmx1g"})
-    assert parse_broker(read_properties(tmp_path / image.BUILT_IN)).alone
+    assert f"--config={tmp_path / deploy.BUILT_IN}" in image.arguments(tmp_path, {"KAFKA_HEAP_OPTS": "-Xmx1g"})
+    assert parse_broker(read_properties(tmp_path / deploy.BUILT_IN)).alone
     assert "--override=listeners=PLAINTEXT://:9092" in image.arguments(tmp_path, {"KAFKA_NODE_ID": "3"})
     (tmp_path / "tmp/kafka-logs").mkdir(parents=True)
     assert f"--override=log.dirs={tmp_path}/tmp/kafka-logs" in image.arguments(tmp_path, {})
@@ -151,26 +152,26 @@ def root(tmp_path, capfd):
 
 
 def test_an_edited_default_file_of_apache_applies_and_keeps_the_data_on_the_volume(root, capfd):
-    assert f"--config={root / image.BUILT_IN}" in image.arguments(root, {})
-    file = root / image.APACHES_DEFAULT
+    assert f"--config={root / deploy.BUILT_IN}" in image.arguments(root, {})
+    file = root / deploy.APACHES_DEFAULT
     file.write_text(f"{file.read_text()}num.partitions=3\n")
 
-    assert image.arguments(root, {})[2:] == [f"--config={file}", f"--override=log.dirs={root / image.DATA}"]
+    assert image.arguments(root, {})[2:] == [f"--config={file}", f"--override=log.dirs={root / deploy.DATA}"]
     assert capfd.readouterr().err == ""
 
 
 def test_apaches_default_file_chooses_the_directory_only_of_a_node_without_data(root, capfd):
-    (root / image.APACHES_DEFAULT).write_text(f"log.dirs={root / 'other'}\n")
+    (root / deploy.APACHES_DEFAULT).write_text(f"log.dirs={root / 'other'}\n")
     assert "log.dirs" not in " ".join(image.arguments(root, {}))
 
-    (root / image.DATA / image.MARKER).touch()
+    (root / deploy.DATA / image.MARKER).touch()
 
-    assert f"--override=log.dirs={root / image.DATA}" in image.arguments(root, {})
+    assert f"--override=log.dirs={root / deploy.DATA}" in image.arguments(root, {})
     assert "has its data in" in capfd.readouterr().err
 
 
 def test_apaches_default_file_is_named_if_variables_replace_it(root, capfd):
-    (root / image.APACHES_DEFAULT).write_text("node.id=\\u7\n")
+    (root / deploy.APACHES_DEFAULT).write_text("node.id=\\u7\n")
 
     assert "--config" not in " ".join(image.arguments(root, {"KAFKA_NODE_ID": "1"}))
     assert "docker/server.properties is ignored" in capfd.readouterr().err

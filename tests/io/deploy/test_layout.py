@@ -4,12 +4,13 @@ import subprocess
 
 import pytest
 
+from odradek.io import deploy
 from odradek.io.base.properties import read_properties
 from odradek.io.deploy import image, layout
 
 
 def shell(root, script):
-    variables = {"PATH": f"{root / image.TOOLS}:/usr/bin:/bin"}
+    variables = {"PATH": f"{root / deploy.TOOLS}:/usr/bin:/bin"}
     directory = root / layout.WORKING_DIRECTORY
     return subprocess.run(
         ["sh", "-c", script], cwd=directory, env=variables, capture_output=True, text=True, timeout=300, check=False
@@ -55,7 +56,7 @@ def test_what_cannot_work_fails_and_says_why(tmp_path, address, script, message)
 def test_default_files_name_kafkas_data_directory_but_the_command_uses_the_volume(tmp_path):
     layout.write_layout(tmp_path)
 
-    assert "log.dirs" not in read_properties(tmp_path / image.BUILT_IN), "released scripts must find their data"
+    assert "log.dirs" not in read_properties(tmp_path / deploy.BUILT_IN), "released scripts must find their data"
     for name in ("etc/kafka/server.properties", "opt/kafka/config/kraft/server.properties"):
         assert read_properties(tmp_path / name)["log.dirs"] == f"{tmp_path}/tmp/kraft-combined-logs"
-    assert f"--override=log.dirs={tmp_path / image.DATA}" in image.arguments(tmp_path, {})
+    assert f"--override=log.dirs={tmp_path / deploy.DATA}" in image.arguments(tmp_path, {})

@@ -16,9 +16,8 @@ from collections.abc import Callable
 from functools import cache
 from typing import Any, Final, NoReturn, TypeVar
 
-from odradek.sim.testing.in_process.librdkafka.loading import REAL_TIME
 from odradek.sim.testing.network.addresses import Network
-from odradek.sim.testing.network.escapes import Escaped
+from odradek.sim.testing.network.escapes import USE_REAL_TIME, Escaped
 from odradek.sim.testing.network.scheduler import SimulatedThread, current, scheduler
 
 Function = TypeVar("Function", bound=Callable[..., object])
@@ -93,7 +92,7 @@ def trap(name: str) -> Any:
     """Return a C function that ends the run, for an import that is neither harmless nor replaced."""
 
     def trapped() -> NoReturn:
-        raise Network.active.escapes.escaped(f"made librdkafka call {name}(), which is not simulated: {REAL_TIME}")
+        raise Network.active.escapes.escaped(f"made librdkafka call {name}(), which is not simulated: {USE_REAL_TIME}")
 
     return c_function(trapped, None)
 

@@ -14,6 +14,7 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Any, Final
 
 from odradek.sim.testing.network.addresses import Network
+from odradek.sim.testing.network.escapes import USE_REAL_TIME
 from odradek.sim.testing.network.scheduler import Scheduler
 
 if TYPE_CHECKING:
@@ -22,7 +23,6 @@ if TYPE_CHECKING:
 EXTENSION: Final = "confluent_kafka.cimpl"
 CLIENT_CLASSES: Final = ("Producer", "Consumer", "ShareConsumer", "_AdminClientImpl")
 MACHINES: Final = ("x86_64", "aarch64")
-REAL_TIME: Final = "run the scenario in real time, with simulate(..., real=Cluster)"
 
 _builds: Final[list["Build"]] = []
 """The build that was imported before the run, if any."""
@@ -73,7 +73,7 @@ def _refusing_methods(original: Any, obstacle: str) -> dict[str, object]:
 
     def refuse_in_a_run() -> None:
         if Scheduler.active is not None:
-            what = f"used confluent-kafka, which cannot run on simulated time here ({obstacle}): {REAL_TIME}"
+            what = f"used confluent-kafka, which cannot run on simulated time here ({obstacle}): {USE_REAL_TIME}"
             raise Network.active.escapes.escaped(what)
 
     def initialize(client: object, /, *arguments: object, **keywords: object) -> None:
