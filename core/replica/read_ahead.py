@@ -58,7 +58,8 @@ class ReadAhead:
         for name, (offset, size, since) in tuple(self.expected.items()):
             log = self.broker.store.logs.get(name)
             if log is not None and not log.quarantined and log.start <= offset < log.end and since >= trusted:
-                result = checked.read(log, offset, size, log.end, at_least_one=True, since=trusted)
+                at_least_one = True
+                result = checked.read(log, offset, size, log.end, at_least_one, trusted)
                 if isinstance(result, Unchecked):
                     self.reading = log, result
                     out.do(Read(result.file, result.at, result.size, self.broker.expect_read(self)))

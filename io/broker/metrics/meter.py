@@ -15,7 +15,7 @@ import trio
 from odradek.core.connections.backlog import TIMED_MAX
 from odradek.core.metrics.durations import Durations
 from odradek.core.metrics.metric import Kind, Metric, Table
-from odradek.core.metrics.own import MEMORY, Held
+from odradek.core.metrics.own import MEMORY, TableMemory
 from odradek.core.node import Node
 from odradek.core.requests.fetch.replica_view import FETCH_CONSUMER, FETCH_FOLLOWER
 from odradek.core.types import Instant
@@ -223,10 +223,10 @@ QUEUES = Table(
 )
 
 
-def _buffers(meter: Meter) -> Iterator[Held]:
+def _buffers(meter: Meter) -> Iterator[TableMemory]:
     net = meter.hub.net
-    yield Held("partial_frames", net.receiver.partial_bytes + net.answers.partial_bytes)
-    yield Held("responses", net.memory)
+    yield TableMemory("partial_frames", net.receiver.partial_bytes + net.answers.partial_bytes)
+    yield TableMemory("responses", net.memory)
 
 
 TABLES = (HUB, REQUESTS, FLUSHES, SYNCS, SOCKETS, QUEUES, MEMORY._replace(items=_buffers))

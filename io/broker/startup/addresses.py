@@ -7,7 +7,7 @@ from functools import cache
 from odradek.core.config.address import Address, why_invalid_host
 from odradek.core.config.node import Listener
 from odradek.core.config.values import BrokerConfig
-from odradek.core.kernel.advertised import Machine, with_addresses
+from odradek.core.kernel.advertised import MachineNames, with_addresses
 from odradek.core.raft.voters import Endpoint, Endpoints
 
 LOCAL_NAMES = ("localhost", "localhost4", "localhost6", "ip6-localhost")
@@ -37,7 +37,7 @@ def canonical_name(host_name: str) -> str:
     return host_name if name.partition(".")[0] in LOCAL_NAMES else name
 
 
-THIS_MACHINE = Machine(_host_name, lambda: canonical_name(_host_name()))
+THIS_MACHINE = MachineNames(_host_name, lambda: canonical_name(_host_name()))
 reachable = THIS_MACHINE.reachable
 
 

@@ -11,7 +11,7 @@ from typing import Final
 
 from odradek.core.errors import ErrorCode
 from odradek.core.security.sasl.exchange import MESSAGE_BYTES_MAX, AuthenticatedIdentity, LoginFailed
-from odradek.core.security.sasl.scram import ITERATIONS_MIN, SCRAMS, Account, ScramKeys, ScramVerifier
+from odradek.core.security.sasl.scram import ITERATIONS_MIN, SCRAMS, KeysAndIdentity, ScramKeys, ScramVerifier
 from odradek.core.wire.frames import Request, UnsupportedApi, decode_request, encode_response, payload
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.sasl import SaslAuthenticateResponse, SaslHandshakeResponse
@@ -102,7 +102,7 @@ class Login:
             self._expects_bare_token = False
         return response
 
-    def _account(self, user: str, is_token: bool, wall: int) -> Account:
+    def _account(self, user: str, is_token: bool, wall: int) -> KeysAndIdentity:
         if user not in self._passwords:
             advice = f"give `sim service` the option --user {user:.80}:PASSWORD, or call world.add_user in a scenario"
             raise LoginFailed(f"the test cluster needs the password of {user:.80} for {self._mechanism}: {advice}")
