@@ -14,9 +14,9 @@ def test_batches_before_the_offset_and_a_torn_one_are_left_out():
     assert span == (len(old), len(old + wanted), 4, 7, -1, False, "")
 
 
-def test_holes_and_a_batch_around_the_offset_are_noticed():
-    assert span_of(memoryview(source_batch(0, 2)), 0).holes
-    assert span_of(memoryview(source_batch(1 << 33)), 0).holes
+def test_skipped_offsets_and_a_batch_around_the_offset_are_noticed():
+    assert span_of(memoryview(source_batch(0, 2)), 0).skips_offsets
+    assert span_of(memoryview(source_batch(1 << 33)), 0).skips_offsets
     assert span_of(memoryview(source_batch(3, 4)), 4).straddling_base == 3
 
 
