@@ -726,6 +726,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
         'labels.insert(0, ("Stop", ()))\n        if removed:',
         "StepAllowed",
     ),
+    "inventory-only-reorders": _without(
+        "core.controller.partitions.inventory", "if set(eligible) == set(state.elr) ==", "if False ==", "StepAllowed"
+    ),
     "snapshot-while-stopping": _without(
         "sim.checkers.refinement.quorum.snapshots",
         "self._download(member, snapshot)",

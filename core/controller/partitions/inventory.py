@@ -65,4 +65,6 @@ def _reconciled(state: PartitionImage, logs: Mapping[NodeId, ReplicaLog]) -> Par
     newest = [node for node in logs if logs[node].end == newest_end]
     eligible = tuple([node for node in newest if node in in_sync] or newest)
     catching_up = tuple([node for node in state.catching_up if node not in eligible])
+    if set(eligible) == set(state.elr) == set(state.last_known_elr):  # Another order is no reason for a new epoch.
+        return state._replace(catching_up=catching_up)
     return state._replace(elr=eligible, last_known_elr=eligible, catching_up=catching_up)
