@@ -54,7 +54,7 @@ DATA_LOSS_CANARIES: Final = (
     _drawn("DL4", "a restore stops at a missing object", "RestoreComplete", 1, "tiering tiering-restore",
            Edit(CORE + "offline.restore.remote_log", "data = unusable.data", "raise")),
     _drawn("DL5", "a repair drops the intact batches after the damage", "AckedSurvives", 1, "operator",
-           Edit(CORE + "offline.salvage", "= _after_damage(source, at, offset, gaps)", "= ()")),
+           Edit(CORE + "offline.salvage", "= _after_damage(source, at, offset, may_skip_offsets)", "= ()")),
     scripted("DL6", "a named topic with two underscores is not copied", "MirrorFollowsTopics",
              Edit(MIRROR + "topics", "not (explicit and", "not (False and")),
     scripted("DL7", "a share group that was moved back stays ahead", "MirrorCopiesShareGroups",
