@@ -168,23 +168,23 @@ def run_tlc(module: Path, config: Path, jar: Path) -> int:
 def run_prove(path: Path, guard: str | None) -> int:
     if find_spec("z3") is None:
         raise SpecError("prove", "it needs z3-solver: run pip install '.[specs]' in a checkout of Odradek")
-    from odradek.specs.proof.induction import Proof, Verdict, without_guard  # noqa: PLC0415
+    from odradek.specs.proof.induction import Proof, ProofStatus, without_guard  # noqa: PLC0415
 
     module = parse_file(path)
     if guard is not None:
         module = without_guard(module, guard)
     spec = Spec(module, (path.parent,), read_config(path.with_suffix(".cfg")))
     proof = Proof(spec)
-    verdicts = []
+    statuses = []
     for outcome in proof.outcomes():
         if outcome.is_failure:
-            print(f'"{outcome.claim}" {outcome.verdict.value}')
+            print(f'"{outcome.claim}" {outcome.status.value}')
             if outcome.states:
                 print("", *show.table(spec, outcome.states, "not necessarily reachable"), sep="\n")
             return 1
-        verdicts.append(outcome.verdict)
-    print(f"{verdicts.count(Verdict.PROVED)} obligations are proved")
-    print(f"{verdicts.count(Verdict.POSSIBLE)} examples show that Init, each action and each witness are possible")
+        statuses.append(outcome.status)
+    print(f"{statuses.count(ProofStatus.PROVED)} obligations are proved")
+    print(f"{statuses.count(ProofStatus.POSSIBLE)} examples show that Init, each action and each witness are possible")
     print(f"the largest query took {proof.largest_work:,} of {proof.work_max:,} units of work")
     print(f"proved for sets of any size: {', '.join(spec.config.invariants)}")
     return 0
@@ -206,14 +206,14 @@ def run_mutate(module: Path, configs: Sequence[Path], states: int, only: str | N
 
 def run_trace(file: Path, directory: Path, config: Path | None) -> int:
     with file.open(encoding="utf-8") as lines:
-        verdict = trace.validate(lines, directory, config)
-    if verdict.wrong is not None:
-        print(verdict.wrong)
-        print(f"seed {verdict.header.get('seed')}, revision {verdict.header.get('revision')}")
+        validation = trace.validate(lines, directory, config)
+    if validation.wrong is not None:
+        print(validation.wrong)
+        print(f"seed {validation.header.get('seed')}, revision {validation.header.get('revision')}")
         return 1
-    print(f"{verdict.steps:,} steps of {verdict.nodes} nodes, all allowed by {verdict.header['module']}")
-    if verdict.unexplained:
-        print(f"{verdict.unexplained:,} of them change the state without an action (see TraceCluster.tla)")
+    print(f"{validation.steps:,} steps of {validation.nodes} nodes, all allowed by {validation.header['module']}")
+    if validation.unexplained:
+        print(f"{validation.unexplained:,} of them change the state without an action (see TraceCluster.tla)")
     return 0
 
 

@@ -4,9 +4,12 @@ Invariant: nothing here imports `odradek.core`, the system under test. So the sa
 broker.
 """
 
-from odradek.sim.history.findings import CLASSES, Finding, Verdict
+from odradek.sim.history.findings import CLASSES, Finding, HistoryReport
 from odradek.sim.history.judge import judge
 from odradek.sim.history.reader import Malformed, Reader
 from odradek.sim.history.terms import Terms
 
-__all__ = ["CLASSES", "Finding", "Malformed", "Reader", "Terms", "Verdict", "judge"]
+__all__ = ["CLASSES", "Finding", "HistoryReport", "Malformed", "Reader", "Terms", "Verdict", "judge"]
+
+Verdict = HistoryReport
+"""The name that `HistoryReport` had up to release 0.9."""

@@ -63,15 +63,15 @@ def main(argv: Sequence[str] | None = None) -> int:
         parser.error("which file? (- for standard input; --help explains)")
     began, cpu = time.perf_counter(), time.process_time()
     try:
-        verdict = judge(lines(options.file), Terms(examples_max=max(1, options.examples)), overrides=overrides(options))
+        report = judge(lines(options.file), Terms(examples_max=max(1, options.examples)), overrides=overrides(options))
     except (OSError, Malformed) as why:
         print(f"{options.file}: {why}", file=sys.stderr)
         return UNREADABLE
-    print(json.dumps(verdict.as_json()) if options.json else verdict.text())
+    print(json.dumps(report.as_json()) if options.json else report.text())
     if options.figures:
         spent = {"seconds": time.perf_counter() - began, "cpu_seconds": time.process_time() - cpu}
         print(json.dumps(spent | {"peak_mib": peak_mib()}), file=sys.stderr)
-    return VALID if verdict.valid else INVALID
+    return VALID if report.valid else INVALID
 
 
 def arguments() -> Arguments:

@@ -80,7 +80,7 @@ class Finding:
 
 
 @attrs.frozen(kw_only=True)
-class Verdict:
+class HistoryReport:
     """Whether the history is valid, the count and first findings of each class, and hints."""
 
     valid: bool
@@ -93,7 +93,7 @@ class Verdict:
         return attrs.asdict(self)
 
     def text(self) -> str:
-        """The report for people: the verdict, then each class with its examples."""
+        """The text for people: whether the history is valid, then each class with its examples."""
         known = self.information
         size = f"{known['entries']} entries, {known['sent']} values sent, {known['reads']} reads"
         lines = [f"{'VALID' if self.valid else 'INVALID'}: {size}"]
@@ -148,8 +148,8 @@ class Findings:
         if counts[error] <= self.examples_max:
             self.kept.append(Finding(error=error, key=key, text=text, lines=lines, allowed=allowed, detail=detail))
 
-    def verdict(self, information: dict[str, Any]) -> Verdict:
-        return Verdict(
+    def report(self, information: dict[str, Any]) -> HistoryReport:
+        return HistoryReport(
             valid=not self.errors,
             errors=dict(sorted(self.errors.items())),
             allowed=dict(sorted(self.allowed.items())),

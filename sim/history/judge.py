@@ -1,6 +1,6 @@
 """This module applies every rule to a history, at each isolation level that occurs in it.
 
-Invariant: the verdict is a function of the entries and the terms alone.
+Invariant: the report is a function of the entries and the terms alone.
 """
 
 from collections.abc import Iterable, Mapping
@@ -11,7 +11,7 @@ from odradek.sim.history.columns import FAIL, INFO, OK, History
 from odradek.sim.history.compacted import check_resurrected, removable, versions_by_key
 from odradek.sim.history.cycles import check_cycles
 from odradek.sim.history.ends import check_ends
-from odradek.sim.history.findings import Findings, Verdict
+from odradek.sim.history.findings import Findings, HistoryReport
 from odradek.sim.history.groups import check_committed, check_exclusive, check_zombies
 from odradek.sim.history.hints import consumed_twice, lag_max_ns
 from odradek.sim.history.isolation_view import IsolationView, check_order
@@ -29,8 +29,8 @@ from odradek.sim.history.terms import Terms, stated
 
 def judge(
     entries: Iterable[Mapping[str, Any]], terms: Terms | None = None, *, overrides: Mapping[str, Any] | None = None
-) -> Verdict:
-    """Check a history, whose entries `reader.py` describes, and return the verdict. Raises Malformed if it is not a
+) -> HistoryReport:
+    """Check a history, whose entries `reader.py` describes, and return the report. Raises Malformed if it is not a
     history. A config entry in the history changes the terms given here, and `overrides`, which has the same form,
     changes both."""
     reader = Reader(terms or Terms())
@@ -39,8 +39,8 @@ def judge(
     return judge_history(reader.finish(), stated(reader.terms, overrides or {}))
 
 
-def judge_history(history: History, terms: Terms) -> Verdict:
-    """Apply every rule to a history, under the assumptions in `terms`, and return the verdict."""
+def judge_history(history: History, terms: Terms) -> HistoryReport:
+    """Apply every rule to a history, under the assumptions in `terms`, and return the report."""
     findings = Findings(terms.examples_max, terms.deposed)
     information = _information(history)
     for view in views(history):
@@ -54,7 +54,7 @@ def judge_history(history: History, terms: Terms) -> Verdict:
     check_ends(history, findings)
     for error, line, text in history.shares.findings():
         findings.add(error, text, lines=(line,))
-    return findings.verdict(information)
+    return findings.report(information)
 
 
 def views(history: History) -> Iterable[IsolationView]:

@@ -51,8 +51,8 @@ class WrongLine:
 
 
 @define
-class Verdict:
-    """A verdict is the result of validating one trace."""
+class TraceValidation:
+    """The result of validating one trace."""
 
     steps: int = 0
     nodes: int = 0
@@ -108,7 +108,7 @@ def objects(lines: Iterable[str]) -> Iterator[tuple[int, dict[str, Any]]]:
         yield number, parsed
 
 
-def validate(lines: Iterable[str], directory: Path, config: Path | None = None) -> Verdict:
+def validate(lines: Iterable[str], directory: Path, config: Path | None = None) -> TraceValidation:
     """Judges a trace up to its first wrong line.  `directory` holds the modules.
 
     Invariants and properties are those of the configuration, by default the .cfg beside the module; constants are the
@@ -127,10 +127,10 @@ def validate(lines: Iterable[str], directory: Path, config: Path | None = None) 
         if not isinstance(first["properties"], list):
             raise TraceError('line 1: "properties" must be a list of names')
         spec.config.properties = [name for name in spec.config.properties if name in first["properties"]]
-    verdict = TraceValidator(spec, bool(first.get("initial", True))).follow(entries, Verdict(header=first))
-    if not verdict.steps:
+    validation = TraceValidator(spec, bool(first.get("initial", True))).follow(entries, TraceValidation(header=first))
+    if not validation.steps:
         raise TraceError(f"the trace has a header and no machine: nothing walks through {first['module']} in it")
-    return verdict
+    return validation
 
 
 class TraceValidator:
@@ -144,19 +144,19 @@ class TraceValidator:
         former values, and the arguments of `RECALL`."""
         self.unexplained = 0
 
-    def follow(self, found: Iterable[tuple[int, dict[str, Any]]], verdict: Verdict) -> Verdict:
+    def follow(self, found: Iterable[tuple[int, dict[str, Any]]], validation: TraceValidation) -> TraceValidation:
         for number, step in found:
             node = step.get("node")
             try:
                 violation = self.take(node, step)
             except (EvalError, LookupError, TypeError, ValueError) as error:
                 raise TraceError(f"line {number}: {error}") from error
-            verdict.steps += 1
-            verdict.nodes, verdict.unexplained = len(self.states), self.unexplained
+            validation.steps += 1
+            validation.nodes, validation.unexplained = len(self.states), self.unexplained
             if violation is not None:
-                verdict.wrong = WrongLine(number, step.get("i"), node, violation)
+                validation.wrong = WrongLine(number, step.get("i"), node, violation)
                 break
-        return verdict
+        return validation
 
     def take(self, node: object, step: dict[str, Any]) -> Violation | None:
         changed = {name: from_json(value) for name, value in step.get("set", {}).items()}

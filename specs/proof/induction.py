@@ -34,7 +34,7 @@ WORK_MAX: Final = 20_000_000
 """The `rlimit` of one query."""
 
 
-class Verdict(Enum):
+class ProofStatus(Enum):
     PROVED = "proved"
     POSSIBLE = "has an example"
     REFUTED = "has a counterexample"
@@ -45,13 +45,13 @@ class Verdict(Enum):
 @frozen
 class Outcome:
     claim: str
-    verdict: Verdict
+    status: ProofStatus
     states: tuple[State, ...] = ()
     """The example or counterexample: one state, or the two states of a step."""
 
     @property
     def is_failure(self) -> bool:
-        return self.verdict not in (Verdict.PROVED, Verdict.POSSIBLE)
+        return self.status not in (ProofStatus.PROVED, ProofStatus.POSSIBLE)
 
 
 @frozen(eq=False)
@@ -135,16 +135,16 @@ class Proof:
                 claim = f"{text} {label(goal)}"
                 result, _ = self._solve(premises.formula, violation)
                 if result == z3.unsat:
-                    yield Outcome(claim, Verdict.PROVED)
+                    yield Outcome(claim, ProofStatus.PROVED)
                 elif states := self._find_states(premises, violation):
                     assert not self._evaluates_true(goal, states[-1:]), f"the evaluator contradicts z3 at {goal.at}"
-                    yield Outcome(claim, Verdict.REFUTED, states)
+                    yield Outcome(claim, ProofStatus.REFUTED, states)
                 else:
-                    yield Outcome(claim, Verdict.UNDECIDED)
+                    yield Outcome(claim, ProofStatus.UNDECIDED)
 
     def _show_possible(self, claim: str, premises: Premises, *conditions: z3.BoolRef) -> Outcome:
         states = self._find_states(premises, *conditions)
-        return Outcome(claim, Verdict.POSSIBLE if states else Verdict.VACUOUS, states)
+        return Outcome(claim, ProofStatus.POSSIBLE if states else ProofStatus.VACUOUS, states)
 
     def _find_states(self, premises: Premises, *conditions: z3.BoolRef) -> tuple[State, ...]:
         """Return a state or a step of the finite instance that satisfies all these, or nothing."""

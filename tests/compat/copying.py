@@ -26,7 +26,7 @@ from typing import Any, NamedTuple
 from odradek.io.client import Client, Place
 from odradek.io.client.admin.groups import committed_offsets
 from odradek.io.testing import Cluster
-from odradek.sim.history import Verdict, judge
+from odradek.sim.history import HistoryReport, judge
 from tests.compat.harness import Client as Library
 from tests.compat.harness import ClientFailed, Worker
 from tests.compat.transactors import (
@@ -54,7 +54,7 @@ WATCHDOG_S = 8
 class Copied(NamedTuple):
     """`wrong`: how much more or less often than once each value is in the copy."""
 
-    verdict: Verdict
+    verdict: HistoryReport
     wrong: dict[str, int]
     events: Counter[str]
 

@@ -21,7 +21,7 @@ from odradek.io.base.advice import CLUSTER_COMMAND, recommended_commands, with_c
 from odradek.io.cli.commands import COMMANDS, main
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, connection_options
 from odradek.io.client import Client
-from odradek.io.client.admin.throttles import SENDERS, TAKERS
+from odradek.io.client.admin.throttles import FOLLOWER_THROTTLED_REPLICAS, LEADER_THROTTLED_REPLICAS
 from odradek.io.testing import Broker
 from odradek.io.web.registry.service import SchemaRegistry
 from tests.docs.markdown import ROOT
@@ -169,7 +169,8 @@ FILLED_IN = {
     "odradek schema list SUBJECT": "odradek schema list t-value",
     "odradek topic alter": "odradek topic alter t -p 2",
     "odradek topic alter {} --delete-config {} --delete-config {}": (
-        f"odradek topic alter t --delete-config {SENDERS} --delete-config {TAKERS}"
+        f"odradek topic alter t --delete-config {LEADER_THROTTLED_REPLICAS} "
+        f"--delete-config {FOLLOWER_THROTTLED_REPLICAS}"
     ),
     "odradek topic alter {} --replicas {}": "odradek topic alter t --replicas 1",
     "odradek topic alter {} -c cleanup.policy=compact": "odradek topic alter _schemas -c cleanup.policy=compact",

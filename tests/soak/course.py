@@ -20,7 +20,7 @@ from typing import Any
 import attrs
 
 from odradek.io.testing import SERVE, Broker, BrokerFailed
-from odradek.sim.history import Verdict, judge
+from odradek.sim.history import HistoryReport, judge
 from odradek.sim.history.__main__ import lines
 from tests.soak.cluster_faults import CLUSTER_FAULTS, DEPOSING, OF_NETWORK, OF_REPLICAS
 from tests.soak.drivers import driver_of
@@ -66,7 +66,7 @@ class Orders:
 
 @attrs.frozen(kw_only=True)
 class Outcome:
-    verdict: Verdict
+    verdict: HistoryReport
     entries: int
     counts: dict[str, int]
     main_s: float  # the main phase, with its faults

@@ -10,7 +10,7 @@ from odradek.specs.checker import bfs
 from odradek.specs.checker.config import read_config
 from odradek.specs.checker.spec import Spec
 from odradek.specs.main import main
-from odradek.specs.proof.induction import WORK_MAX, Proof, Verdict, without_guard
+from odradek.specs.proof.induction import WORK_MAX, Proof, ProofStatus, without_guard
 from odradek.specs.tla.parse import parse_file
 from odradek.specs.tla.values import ModelValue
 
@@ -45,12 +45,12 @@ def test_every_candidate_has_every_committed_record(seed):
     """`long/models/test_proof.py` has further seeds of z3."""
     proof = Proof(Spec.load(MODULE), seed=seed)
 
-    verdicts = {outcome.claim: outcome.verdict for outcome in proof.outcomes()}
+    statuses = {outcome.claim: outcome.status for outcome in proof.outcomes()}
 
-    assert set(verdicts.values()) == {Verdict.PROVED, Verdict.POSSIBLE}, verdicts
-    assert verdicts["Inductive implies CandidateCompleteness"] is Verdict.PROVED
-    assert verdicts["DeposedLeaderCommits"] is Verdict.POSSIBLE
-    assert len(verdicts) == 229 + 20
+    assert set(statuses.values()) == {ProofStatus.PROVED, ProofStatus.POSSIBLE}, statuses
+    assert statuses["Inductive implies CandidateCompleteness"] is ProofStatus.PROVED
+    assert statuses["DeposedLeaderCommits"] is ProofStatus.POSSIBLE
+    assert len(statuses) == 229 + 20
     assert proof.largest_work < WORK_MAX / 4
 
 
@@ -146,9 +146,9 @@ def test_only_a_correct_module_is_proved(lock_with, changes, code, message, caps
 
 
 def test_a_query_that_reaches_its_limit_proves_nothing(lock_with):
-    verdicts = {outcome.claim: outcome.verdict for outcome in Proof(Spec.load(lock_with({})), work_max=1).outcomes()}
+    statuses = {outcome.claim: outcome.status for outcome in Proof(Spec.load(lock_with({})), work_max=1).outcomes()}
 
-    assert verdicts["Acquire preserves Exclusive"] is Verdict.UNDECIDED
+    assert statuses["Acquire preserves Exclusive"] is ProofStatus.UNDECIDED
 
 
 def test_an_unknown_guard_is_refused(capsys):

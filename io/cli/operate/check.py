@@ -25,15 +25,15 @@ from odradek.io.tools.check.report import (
     CHECKS,
     REPLICAS_PER_BROKER_MAX,
     Connection,
+    Readiness,
     Report,
-    Verdict,
     Waiver,
     parse_waivers,
     run_checks,
 )
 from odradek.io.web.registry.topic_schemas import TopicSchemas
 
-EXIT_CODES = {Verdict.READY: 0, Verdict.UNKNOWN: 1, Verdict.NOT_READY: 3}
+EXIT_CODES = {Readiness.READY: 0, Readiness.UNKNOWN: 1, Readiness.NOT_READY: 3}
 RETRY_S = 3.0
 """One failing request is retried for this long, so that it leaves time for the other checks."""
 

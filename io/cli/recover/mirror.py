@@ -28,7 +28,7 @@ from odradek.io.tools.mirror.driver import drive
 from odradek.io.tools.mirror.rounds import RoundReport, run_round
 
 if TYPE_CHECKING:
-    from odradek.io.tools.mirror.verify import Verdict
+    from odradek.io.tools.mirror.verify import ComparedPartition
 
 POLL_S = 0.25
 NEAR_S = 3.0
@@ -161,14 +161,14 @@ def verify(argv: list[str]) -> int:
         with originals, copies:
             forecast = Forecast(source, target, topics)
             try:
-                verdicts = list(compared(source, target, topics, progress, forecast))
+                comparisons = list(compared(source, target, topics, progress, forecast))
             finally:
                 progress.end()
         warnings += forecast.warnings()
         vanished = _vanished(originals, copies)
     if topics.keys() <= vanished.keys():
         raise Failed(f"nothing was compared: {'; '.join(map(str, list(vanished.values())[:5]))}")
-    return _show_verdicts(args, verdicts, verification.differences, vanished, warnings)
+    return _show_comparisons(args, comparisons, verification.differences, vanished, warnings)
 
 
 def _copies_to_verify(
@@ -192,18 +192,18 @@ def _vanished(*coverages: Coverage) -> dict[str, Vanished]:
     return {name: vanished for coverage in coverages for name, vanished in coverage.vanished.items()}
 
 
-def _show_verdicts(
+def _show_comparisons(
     args: argparse.Namespace,
-    verdicts: list["Verdict"],
+    comparisons: list["ComparedPartition"],
     others: list[Difference],
     vanished: dict[str, Vanished],
     warnings: list[str],
 ) -> int:
-    """Print the result of `verify`, and return its exit code. `verdicts` are about the records, and `others` are the
+    """Print the result of `verify`, and return its exit code. `comparisons` are about the records, and `others` are the
     other differences. Those about `vanished` topics are left out."""
-    verdicts = [verdict for verdict in verdicts if verdict.place.topic not in vanished]
+    comparisons = [comparison for comparison in comparisons if comparison.place.topic not in vanished]
     warnings = [*warnings, *map(str, vanished.values())]
-    differences = {str(verdict.place): verdict.difference for verdict in verdicts if verdict.difference}
+    differences = {str(comparison.place): comparison.difference for comparison in comparisons if comparison.difference}
     errors = [f"{partition}: {why}" for partition, why in differences.items()]
     for difference in [difference for difference in others if difference.topic not in vanished]:
         if difference.kind in (DifferenceKind.BEHIND, DifferenceKind.NOT_COPIED):
@@ -213,9 +213,9 @@ def _show_verdicts(
         else:
             differences.setdefault(difference.subject, difference.text)
             errors.append(shown(difference.text))
-    counts = {"partitions": len(verdicts), "records": sum(verdict.records for verdict in verdicts)}
-    behind = sum(verdict.behind for verdict in verdicts)
-    text = f"Compared {plural(counts['records'], 'record')} in {plural(len(verdicts), 'partition')}: "
+    counts = {"partitions": len(comparisons), "records": sum(comparison.records for comparison in comparisons)}
+    behind = sum(comparison.behind for comparison in comparisons)
+    text = f"Compared {plural(counts['records'], 'record')} in {plural(len(comparisons), 'partition')}: "
     text += f"{plural(len(errors), 'difference')}." if differences else "no difference."
     text += f" {behind:,} offsets of the source are not copied yet." if behind else ""
     result = "different" if differences else "same"

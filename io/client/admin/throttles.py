@@ -17,9 +17,9 @@ from odradek.io.client.errors import ADMIN_RETRIABLE, check
 from odradek.io.client.tasks import together
 
 RATES: Final = ("leader.replication.throttled.rate", "follower.replication.throttled.rate")
-SENDERS: Final = "leader.replication.throttled.replicas"
+LEADER_THROTTLED_REPLICAS: Final = "leader.replication.throttled.replicas"
+FOLLOWER_THROTTLED_REPLICAS: Final = "follower.replication.throttled.replicas"
 REFUSED_FOR_ANOTHER: Final = (ErrorCode.INVALID_REQUEST, ErrorCode.BROKER_ID_NOT_REGISTERED)
-TAKERS: Final = "follower.replication.throttled.replicas"
 
 
 def throttle(client: Client, targets: Mapping[TopicPartition, Sequence[int]], rate: int) -> tuple[int, ...]:
@@ -31,12 +31,16 @@ def throttle(client: Client, targets: Mapping[TopicPartition, Sequence[int]], ra
         name, numbers = topic
         entries = {
             key: [f"{number}:{node}" for number in numbers for node in replicas[TopicPartition(name, number)][key]]
-            for key in (SENDERS, TAKERS)
+            for key in (LEADER_THROTTLED_REPLICAS, FOLLOWER_THROTTLED_REPLICAS)
         }
         alter_configs(client, name, {key: ",".join(listed) for key, listed in entries.items()}, ())
 
     together(by_topic(replicas), list_replicas).checked()
-    nodes = dict.fromkeys(node for lists in replicas.values() for node in (*lists[SENDERS], *lists[TAKERS]))
+    nodes = dict.fromkeys(
+        node
+        for lists in replicas.values()
+        for node in (*lists[LEADER_THROTTLED_REPLICAS], *lists[FOLLOWER_THROTTLED_REPLICAS])
+    )
     together(nodes, lambda node: alter_broker(client, node, dict.fromkeys(RATES, str(rate)))).checked()
     return tuple(nodes)
 
@@ -44,7 +48,8 @@ def throttle(client: Client, targets: Mapping[TopicPartition, Sequence[int]], ra
 def throttled_replicas(
     client: Client, targets: Mapping[TopicPartition, Sequence[int]]
 ) -> dict[TopicPartition, dict[str, list[int]]]:
-    """Return for each reassignment its old replicas under `SENDERS`, and its new ones under `TAKERS`."""
+    """Return for each reassignment its old replicas under `LEADER_THROTTLED_REPLICAS`, and its new ones under
+    `FOLLOWER_THROTTLED_REPLICAS`."""
     topics = client.topics(dict.fromkeys(partition.topic for partition in targets))
     moves = reassignments(client)
     replicas = {}
@@ -52,7 +57,10 @@ def throttled_replicas(
         adding = moves.get(partition, Move((), (), ())).adding
         states = [state for state in topics[partition.topic].partitions if state.number == partition.partition]
         old = [node for state in states for node in state.replicas if node not in adding]
-        replicas[partition] = {SENDERS: old, TAKERS: [node for node in targets[partition] if node not in old]}
+        replicas[partition] = {
+            LEADER_THROTTLED_REPLICAS: old,
+            FOLLOWER_THROTTLED_REPLICAS: [node for node in targets[partition] if node not in old],
+        }
     return replicas
 
 
@@ -67,13 +75,17 @@ def throttled(client: Client) -> tuple[list[str], list[int]]:
 
     nodes = having(BROKER, map(str, cluster.nodes), RATES)
     with coverage:
-        return having(TOPIC, cluster.topics, (SENDERS, TAKERS)), [int(node) for node in nodes]
+        return having(TOPIC, cluster.topics, (LEADER_THROTTLED_REPLICAS, FOLLOWER_THROTTLED_REPLICAS)), [
+            int(node) for node in nodes
+        ]
 
 
 def unthrottle(client: Client, topics: Iterable[str], nodes: Iterable[int]) -> None:
     """Remove the replication throttles from these topics and brokers. A deleted topic has none. Raises
     `ServerError`."""
-    for error in together(topics, lambda name: alter_configs(client, name, {}, (SENDERS, TAKERS))).errors.values():
+    for error in together(
+        topics, lambda name: alter_configs(client, name, {}, (LEADER_THROTTLED_REPLICAS, FOLLOWER_THROTTLED_REPLICAS))
+    ).errors.values():
         if error.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             raise error
     together(nodes, lambda node: alter_broker(client, node, dict.fromkeys(RATES))).checked()

@@ -28,7 +28,7 @@ from odradek.io.client.admin.configs import (
 )
 from odradek.io.client.admin.partitions import reassignments
 from odradek.io.client.admin.quotas import list_quotas
-from odradek.io.client.admin.throttles import RATES, SENDERS, TAKERS
+from odradek.io.client.admin.throttles import FOLLOWER_THROTTLED_REPLICAS, LEADER_THROTTLED_REPLICAS, RATES
 from odradek.io.client.admin.topics import replication_factors
 from odradek.io.client.admin.users import users
 from odradek.io.client.coverage import Coverage, Vanished, vanished_among
@@ -47,7 +47,7 @@ from odradek.io.tools.apply.declarations import (
 )
 
 ORIGIN = "the cluster"
-THROTTLES = (*RATES, SENDERS, TAKERS)
+THROTTLES = (*RATES, LEADER_THROTTLED_REPLICAS, FOLLOWER_THROTTLED_REPLICAS)
 USERS = "users"
 ACLS = "ACLs"
 QUOTAS = "quotas"

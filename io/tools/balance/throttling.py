@@ -16,11 +16,17 @@ from odradek.io.base.reporting import Reporter
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.configs import BROKER, TOPIC, ConfigEntry
 from odradek.io.client.admin.groups import by_topic
-from odradek.io.client.admin.throttles import RATES, SENDERS, TAKERS, alter_broker, throttled_replicas
+from odradek.io.client.admin.throttles import (
+    FOLLOWER_THROTTLED_REPLICAS,
+    LEADER_THROTTLED_REPLICAS,
+    RATES,
+    alter_broker,
+    throttled_replicas,
+)
 from odradek.io.client.errors import ServerError, is_denied
 from odradek.io.client.tasks import together
 
-LISTS = (SENDERS, TAKERS)
+LISTS = (LEADER_THROTTLED_REPLICAS, FOLLOWER_THROTTLED_REPLICAS)
 ALL_REPLICAS = "*"
 
 
@@ -42,12 +48,15 @@ class Throttle:
         if self._rate is None:
             return
         replicas = throttled_replicas(self._client, targets)
-        self._brokers |= {partition: {*lists[SENDERS], *lists[TAKERS]} for partition, lists in replicas.items()}
+        self._brokers |= {
+            partition: {*lists[LEADER_THROTTLED_REPLICAS], *lists[FOLLOWER_THROTTLED_REPLICAS]}
+            for partition, lists in replicas.items()
+        }
         brokers = {node for partition in replicas for node in self._brokers[partition]}
         before = _Lists(self._client)
         for partition in replicas.keys() & before.reassigned.keys():  # An earlier run may have moved it already.
             former = before.reassigned[partition] - self._brokers[partition]
-            replicas[partition][SENDERS] += sorted(former)
+            replicas[partition][LEADER_THROTTLED_REPLICAS] += sorted(former)
             self._brokers[partition] |= former
         rates = dict.fromkeys(RATES, str(self._rate))
         self._remember_rates(brokers - self._replaced.keys(), before, rates)

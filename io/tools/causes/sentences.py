@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping, Sequence
 from odradek.io.base.text import plural, sized
 from odradek.io.client import TopicPartition
 from odradek.io.client.admin.group_history import ADVICE
-from odradek.io.client.admin.throttles import SENDERS, TAKERS
+from odradek.io.client.admin.throttles import FOLLOWER_THROTTLED_REPLICAS, LEADER_THROTTLED_REPLICAS
 from odradek.io.client.admin.txns import Transaction
 from odradek.io.tools.causes.wording import ago, argument, duration, escaped, first_few
 from odradek.io.tools.groups.rebalances import RECENT_MS, Rebalances, Turnover
@@ -227,10 +227,14 @@ def leftover_throttle(rates: Mapping[tuple[TopicPartition, int], int], moving_to
         remedy = "`odradek cluster rebalance --cancel` removes all throttles, while no reassignment runs"
     elif first.topic not in moving_topics:
         topic = argument(first.topic, "TOPIC")
-        remedy = f"`odradek topic alter {topic} --delete-config {SENDERS} --delete-config {TAKERS}` frees that topic"
+        remedy = (
+            f"`odradek topic alter {topic} --delete-config {LEADER_THROTTLED_REPLICAS} "
+            f"--delete-config {FOLLOWER_THROTTLED_REPLICAS}` frees that topic"
+        )
     else:
         remedy = (
-            f"other partitions of that topic are being reassigned, so take only these out of {SENDERS} and {TAKERS}"
+            "other partitions of that topic are being reassigned, so take only these out of "
+            f"{LEADER_THROTTLED_REPLICAS} and {FOLLOWER_THROTTLED_REPLICAS}"
         )
     advice = f"waiting does not help if the partition gets more than that: {remedy}"
     return _public(Cause.REPLICATION_THROTTLE, fact, advice, partitions)

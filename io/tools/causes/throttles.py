@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping
 from odradek.io.client import Client, Topic, TopicPartition
 from odradek.io.client.admin.configs import BROKER, TOPIC, read_configs
 from odradek.io.client.admin.notes import NoteKind, describe_notes
-from odradek.io.client.admin.throttles import RATES, SENDERS, TAKERS
+from odradek.io.client.admin.throttles import FOLLOWER_THROTTLED_REPLICAS, LEADER_THROTTLED_REPLICAS, RATES
 from odradek.io.client.tasks import both
 from odradek.io.tools.causes import sentences
 from odradek.io.tools.causes.note_sentences import is_ongoing
@@ -58,14 +58,17 @@ def _noted(client: Client, lagging: _Lagging) -> dict[tuple[TopicPartition, int]
 def _configured(client: Client, lagging: _Lagging) -> dict[tuple[TopicPartition, int], int]:
     """The rates of the throttles that the settings put on these replicas, which Apache Kafka shows too."""
     names = sorted({partition.topic for partition, _ in lagging})
-    lists = _values(client, TOPIC, names, (SENDERS, TAKERS))
+    lists = _values(client, TOPIC, names, (LEADER_THROTTLED_REPLICAS, FOLLOWER_THROTTLED_REPLICAS))
     if not lists:
         return {}
     nodes = sorted({str(node) for (_, follower), leader in lagging.items() for node in (follower, leader)})
     limits = _values(client, BROKER, nodes, RATES)
     rates: dict[tuple[TopicPartition, int], int] = {}
     for (partition, follower), leader in lagging.items():
-        for node, list_name, rate_name in ((leader, SENDERS, LEADER_RATE), (follower, TAKERS, FOLLOWER_RATE)):
+        for node, list_name, rate_name in (
+            (leader, LEADER_THROTTLED_REPLICAS, LEADER_RATE),
+            (follower, FOLLOWER_THROTTLED_REPLICAS, FOLLOWER_RATE),
+        ):
             listed = {entry.strip() for entry in lists.get((partition.topic, list_name), "").split(",")}
             rate = limits.get((str(node), rate_name), "")
             if listed & {"*", f"{partition.partition}:{node}"} and rate.isdecimal() and int(rate) < NO_LIMIT:

@@ -113,7 +113,7 @@ class Result(NamedTuple):
         return [*lines, f"Waived: {_abridged(self.waived)}"] if self.waived else lines
 
 
-class Verdict(StrEnum):
+class Readiness(StrEnum):
     READY = "ready"
     NOT_READY = "not ready"
     UNKNOWN = "unknown"
@@ -128,11 +128,13 @@ class Report(NamedTuple):
     """The topics and groups that are left out, because they were deleted during the checks."""
 
     @property
-    def verdict(self) -> Verdict:
+    def verdict(self) -> Readiness:
         if any(result.gaps for result in self.results):
-            return Verdict.NOT_READY
+            return Readiness.NOT_READY
         is_all_waived = all(result.status is Status.WAIVED for result in self.results)
-        return Verdict.UNKNOWN if is_all_waived or any(result.unchecked for result in self.results) else Verdict.READY
+        return (
+            Readiness.UNKNOWN if is_all_waived or any(result.unchecked for result in self.results) else Readiness.READY
+        )
 
     @property
     def summary(self) -> str:

@@ -47,7 +47,7 @@ CATCH_UP_S = 0.2
 reach the source's high watermark. Only then does it check whether the marker is missing."""
 
 
-class Verdict(NamedTuple):
+class ComparedPartition(NamedTuple):
     """The result of the comparison of one partition."""
 
     place: TopicPartition
@@ -61,14 +61,14 @@ class Verdict(NamedTuple):
 
 def verify(
     source: Client, target: Client, topics: Mapping[str, MirroredTopic], tally: Tally, forecast: Forecast | None = None
-) -> Iterator[Verdict]:
-    """A verdict for each partition of these topics.  `forecast` gets the batches.  Raises `ClientError`.
+) -> Iterator[ComparedPartition]:
+    """Compare each partition of these topics.  `forecast` gets the batches.  Raises `ClientError`.
 
-    A topic that vanishes from a `Coverage` of either client may lack verdicts, and those that it has mean nothing.
+    A topic that vanishes from a `Coverage` of either client may lack results, and those that it has mean nothing.
     """
     there, here = both(source.metadata, lambda: target.topics(topics))
     order: list[TopicPartition] = []
-    verdicts: dict[TopicPartition, Verdict] = {}
+    results: dict[TopicPartition, ComparedPartition] = {}
     for name in here:
         topic, original, count = topics[name], there.topics.get(name), len(here[name].partitions)
         if original is None or topic.source_topic_id not in (NO_TOPIC_ID, original.id):
@@ -79,8 +79,8 @@ def verify(
             partitions = [TopicPartition(name, info.number) for info in original.partitions]
             different = partitions[count:]
         order += partitions
-        verdicts |= {partition: Verdict(partition, 0, 0, why) for partition in different}
-    comparable = [partition for partition in order if partition not in verdicts]
+        results |= {partition: ComparedPartition(partition, 0, 0, why) for partition in different}
+    comparable = [partition for partition in order if partition not in results]
     names = list(dict.fromkeys(partition.topic for partition in comparable))
     source_settings, target_settings = both(lambda: _settings(source, names), lambda: _settings(target, names))
     rules = {
@@ -99,7 +99,7 @@ def verify(
         sides = originals[partition], copies[partition]
         comparison = Comparison((source, target), partition, sides, rules[partition.topic], tally, forecast)
         try:
-            verdicts[partition] = _verdict(comparison, partition, sides, topics[partition.topic].state)
+            results[partition] = _compared_partition(comparison, partition, sides, topics[partition.topic].state)
         except ClientError as error:
             if not any(vanished_among(client, [partition.topic]) for client in (source, target)):
                 outages.append(error)
@@ -114,7 +114,7 @@ def verify(
     together(filter(has_many_keys, comparable), compare, at_once=1)
     if outages:
         raise outages[0]
-    yield from (verdicts[partition] for partition in order if partition in verdicts)
+    yield from (results[partition] for partition in order if partition in results)
 
 
 def _settings(client: Client, topics: list[str]) -> dict[str, dict[str, str | None]]:
@@ -123,9 +123,9 @@ def _settings(client: Client, topics: list[str]) -> dict[str, dict[str, str | No
     return {name: {entry.name: entry.value for entry in entries} for name, entries in described.items()}
 
 
-def _verdict(
+def _compared_partition(
     comparison: "Comparison", partition: TopicPartition, sides: tuple["Extent", "Extent"], state: int
-) -> Verdict:
+) -> ComparedPartition:
     """Run the comparison of a partition whose topic has this mirroring state. Raises a retriable `ClientError`."""
     original, copy = sides
     behind = max(0, original.high_watermark - max(copy.high_watermark, original.start))
@@ -143,7 +143,7 @@ def _verdict(
         difference = difference or ends
     elif state != MIRRORING and behind:
         difference = difference or f"the promoted copy lacks the offsets from {copy.high_watermark} on"
-    return Verdict(partition, comparison.records, behind, difference)
+    return ComparedPartition(partition, comparison.records, behind, difference)
 
 
 class Rules(NamedTuple):

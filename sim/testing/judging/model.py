@@ -410,7 +410,7 @@ class Target(NamedTuple):
     """A target is what a service writes to: a topic, a table, a family of Redis keys, or an HTTP route."""
 
     name: str
-    is_log: bool
+    is_append_only: bool
     """True if each write adds an effect, as in a topic. False if it may replace one, as in a table."""
     allows_duplicates: bool = False
     """Whether a repeated effect is harmless even under `--exactly-once`, as that of an HTTP PUT is."""

@@ -34,7 +34,7 @@ def wrong_orders(check: PerInput, effects: list[Fields], inputs: Mapping[int, In
 
 def _key_of(target: Target, effect: Fields) -> Content:
     """Return what an effect replaces or follows in its target; empty if it has no key."""
-    if not target.is_log:
+    if not target.is_append_only:
         return ()
     if "path" in effect:
         return content_of(effect, ["path"]) if target.allows_duplicates else ()

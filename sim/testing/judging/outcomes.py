@@ -220,7 +220,7 @@ class RunOutcomes:
             return True
         if not usual:
             return self.roles[summary.target] != NOTIFICATIONS
-        if summary.target.is_log:
+        if summary.target.is_append_only:
             return bool(states) or "false" in meanings(summary.departures)
         words = {word for _, value in states for word in (value.lower(), *IDENTIFIER.findall(value.lower()))}
         is_final_for_others = bool(states) and result in self._usual.of_source(result.source)

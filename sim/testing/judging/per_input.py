@@ -216,14 +216,14 @@ def _is_result(path: str, target: Target, is_rare: bool, runs: list[ByInput], re
     values = {effect.get(path, ()) for effects in known.values() for effect in effects}
     has_sentences = any(" " in text for texts in values for text in texts)
     # A constant in a row is a result, since it may be all that shows the last step, as `step = 2` does.
-    if path == ORIGIN or (target.is_log and len(values) == 1) or (is_rare and has_sentences):
+    if path == ORIGIN or (target.is_append_only and len(values) == 1) or (is_rare and has_sentences):
         return False
     # Only the name distinguishes `attempts = 2` from a quantity that was added twice. The name does not count for data,
     # such as amounts, nor for the state of a row, which passes through more words than it ends with.
     path_in_words = ".".join(" ".join(words_of(name)) for name in path.partition(".word ")[0].split("."))
     if DIAGNOSTIC.search(path_in_words) and (len(values) <= VALUES_MAX or has_sentences):
         words = {word for word in references.plain.stored_values(path) if not word.isdecimal()}
-        if target.is_log or len(words) <= len(values):
+        if target.is_append_only or len(words) <= len(values):
             return False
     return all(_contents(run[index], [path]) == _contents(known[index], [path]) for run in runs for index in run)
 

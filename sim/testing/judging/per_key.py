@@ -99,7 +99,7 @@ class PerKey(NamedTuple):
     def _had_full_state(self, expected: Fields, seen: list[Fields]) -> bool:
         """Return whether a log has reached the full state of a key. An older record was then merely repeated."""
         earlier = (self._compare(expected, effect, False) for effect in seen)
-        return self.target.is_log and any(result is None or result[0] == DUPLICATE for result in earlier)
+        return self.target.is_append_only and any(result is None or result[0] == DUPLICATE for result in earlier)
 
     def _compare(self, expected: Fields, seen: Fields, has_redelivery: bool) -> tuple[str, str] | None:
         """Return the rule that the state of a key breaks, and the field that shows it."""
@@ -139,7 +139,7 @@ def learn_per_key(target: Target, origins: Origins) -> PerKey | None:
     checks = origins.checks.get(target, [])
     effects = [run.effects.get(target, []) for run in origins.references]
     rest = [uncovered(of_run, checks) for of_run in effects]
-    if rest[0] or not target.is_log:
+    if rest[0] or not target.is_append_only:
         state = _learn(target, rest, origins.inputs, {ORIGIN})
         return state and state._replace(other_checks=tuple(checks))
     compared = {path for check in checks for path in (check.selector.path, *check.paths)}
@@ -166,7 +166,7 @@ def _learn(target: Target, effects: list[list[Fields]], inputs: Sequence[Input],
         if (is_single or _is_ordered(target, key_paths, plain)) and _final(plain, path) == _final(retimed, path):
             trend = _trend(path, _final(plain, path), _final(thinned, path), inputs)
             # Which input was copied last into a log is a matter of chance if the service samples.
-            is_sampled = target.is_log and len(effects[0]) < len(inputs) and trend is Trend.IS_REPLACED
+            is_sampled = target.is_append_only and len(effects[0]) < len(inputs) and trend is Trend.IS_REPLACED
             if trend is not None and not is_sampled:
                 trends[path] = trend
     is_counted = (
@@ -181,8 +181,8 @@ def _learn(target: Target, effects: list[list[Fields]], inputs: Sequence[Input],
 def _is_ordered(target: Target, key_paths: list[str], by_key: ByKey) -> bool:
     """Return whether the last effect of a key can be its state. Rows have no order. Effects without any key are
     usually summaries of batches, unless a number in them only grows."""
-    if not target.is_log or len(by_key) > 1 or "key" in key_paths:
-        return target.is_log
+    if not target.is_append_only or len(by_key) > 1 or "key" in key_paths:
+        return target.is_append_only
     (effects,) = by_key.values()
     series = ([number_of(effect.get(path, ())) or 0 for effect in effects] for path in effects[-1])
     return any(numbers == sorted(numbers) and numbers[0] < numbers[-1] for numbers in series)

@@ -29,7 +29,7 @@ def derived_fields(target: Target, usual: Usual) -> dict[str, str]:
     """Return the paths of the fields of a table that are derived from the inputs of a key. Each comes with the
     description of its race, which is empty if both runs end alike."""
     plain, retimed, _ = (run.effects.get(target, []) for run in usual.references)
-    if target.is_log or not plain or len(plain) != len(retimed):
+    if target.is_append_only or not plain or len(plain) != len(retimed):
         return {}
     paths = paths_of(plain)
     for entities in _entities(usual.inputs):

@@ -101,7 +101,7 @@ class Roles:
         if is_topic and is_read_again and RETRY_NAME.search(target.name):
             return Assignment(Role.BOOKKEEPING, "as a topic for retries")
         for pattern, assignment in BOOKKEEPING_TABLES.items():
-            if not target.is_log and re.search(pattern, target.name, re.I):
+            if not target.is_append_only and re.search(pattern, target.name, re.I):
                 return assignment
         if target.expires:
             return CACHE
@@ -109,7 +109,7 @@ class Roles:
             return Assignment(Role.DEAD_LETTERS, "by its name")
         if not is_read_again and (evidence := self._sign_of_dead_letters(target, observation.effects[target])):
             return Assignment(Role.DEAD_LETTERS, evidence)
-        is_call = target.is_log and not is_topic and not target.name.startswith("DELETE ")
+        is_call = target.is_append_only and not is_topic and not target.name.startswith("DELETE ")
         if target.name in self._exact_names or not (is_read_again or (is_call and Role.OUTPUT in self._named.values())):
             return Assignment(Role.OUTPUT)
         return Assignment(Role.OUTPUT, "by its name") if GIVING_UP.search(target.name) else NOTIFICATIONS

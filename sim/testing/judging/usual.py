@@ -67,7 +67,9 @@ class Usual:
         alike = grouped(item for run in self.effects for effects in run.values() for item in effects.items())
         self.repetitions = {summary: set(map(len, lists)) for summary, lists in alike.items()}
         """How many effects with each summary an input has had."""
-        self.passed_states = {own: self._passed_states(own, alike[own]) for own in alike if not own.target.is_log}
+        self.passed_states = {
+            own: self._passed_states(own, alike[own]) for own in alike if not own.target.is_append_only
+        }
         self.unsplit = {target: paths for target in self.targets if (paths := self._unsplit_fields(target))}
         """The fields that vary among effects of several inputs that cannot be split. Their values are not compared."""
         self._learn_results()

@@ -117,7 +117,9 @@ class Values:
         common = Constants(samples)
         learned = {index: Constants(runs, common.names_vary) for index, runs in by_input.items() if len(runs) > 1}
         varying = {path for constants in learned.values() for path in constants.varying}
-        if summary.target.is_log:  # To `per_input.py`, a further record with another constant is only a duplicate.
+        if (
+            summary.target.is_append_only
+        ):  # To `per_input.py`, a further record with another constant is only a duplicate.
             compared = compared - common.values.keys()
         for index, constants in [*learned.items(), (None, common)]:
             constants.varying.update(varying, compared)

@@ -17,7 +17,7 @@ from confluent_kafka import TopicPartition as Offset
 
 from odradek.io.client.admin.configs import GROUP, TOPIC, change_configs
 from odradek.io.client.admin.partitions import reassign
-from odradek.io.client.admin.throttles import RATES, TAKERS, alter_broker, throttle
+from odradek.io.client.admin.throttles import FOLLOWER_THROTTLED_REPLICAS, RATES, alter_broker, throttle
 from odradek.io.tools.causes.groups import RETURNS_MIN
 from odradek.io.tools.causes.topics import SHORT_LIVED_MIN, UNIQUE_KEYS_MIN
 from odradek.io.tools.groups.rebalances import REPLACEMENTS_MIN
@@ -367,7 +367,7 @@ def compacted(stage, keys):
 
 def forgotten_throttle(stage):
     """This stops a node, so it is staged before the other incidents."""
-    stage.create(configs={TAKERS: "0:3"}, replicas=3)
+    stage.create(configs={FOLLOWER_THROTTLED_REPLICAS: "0:3"}, replicas=3)
     alter_broker(stage.admin, 3, {RATES[1]: str(SLOW_RATE)})
     stage.cluster.nodes[2].stop()
     fill_for_an_hour(stage)

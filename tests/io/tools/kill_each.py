@@ -20,7 +20,7 @@ from odradek.io.client.fetcher import Fetcher
 from odradek.io.client.member import GroupMember
 from odradek.io.client.share_consumer import ShareConsumer
 from odradek.io.tools.check.evidence import Evidence
-from odradek.io.tools.check.report import REPLICAS_PER_BROKER_MAX, Report, Verdict, parse_waivers, run_checks
+from odradek.io.tools.check.report import REPLICAS_PER_BROKER_MAX, Readiness, Report, parse_waivers, run_checks
 from tests.support.exchanges import batch, produced, production
 from tests.support.lab_cluster import LabCluster
 from tests.support.lab_sockets import connect
@@ -175,7 +175,7 @@ class Applications:
         raise AssertionError("the restarted node does not catch up")
 
 
-def experiment(seed: int) -> Verdict:
+def experiment(seed: int) -> Readiness:
     """Return the verdict on the cluster of a seed.  Raises an exception if it is ready, and one kill stops it."""
     randomness = Random(seed)
     cluster = drawn_cluster(randomness)
@@ -187,7 +187,7 @@ def experiment(seed: int) -> Verdict:
                 settings = {"min.insync.replicas": str(randomness.randint(2, 3))}
                 applications.create_topic("special", randomness.randint(2, 4), **settings)
         verdict = report_of(client).verdict
-        if verdict is Verdict.READY:
+        if verdict is Readiness.READY:
             applications.create_topic("orders")
             if randomness.random() < 0.5:  # Otherwise the internal topics are created while a node is down.
                 applications.work()

@@ -9,7 +9,7 @@ from odradek.io.client.admin.groups import Group, GroupState, Member, Position
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.check import applications
 from odradek.io.tools.check.evidence import Evidence
-from odradek.io.tools.check.report import Verdict
+from odradek.io.tools.check.report import Readiness
 from tests.io.tools.kill_each import WAIVERS, Applications, cluster_of, experiment, report_of
 from tests.support import lab_sockets
 from tests.support.lab_cluster import LabCluster
@@ -21,7 +21,7 @@ def gaps(client):
 
 
 def test_drawn_clusters_that_are_ready_survive_the_kill_of_each_node():
-    assert [experiment(seed) for seed in (0, 14, 67, 88)] == [Verdict.NOT_READY, *[Verdict.READY] * 3]
+    assert [experiment(seed) for seed in (0, 14, 67, 88)] == [Readiness.NOT_READY, *[Readiness.READY] * 3]
 
 
 def test_the_experiment_notices_a_queue_that_stands_still(monkeypatch):

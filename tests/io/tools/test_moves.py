@@ -7,7 +7,7 @@ import pytest
 from odradek.io.cli.operate import partition
 from odradek.io.client import TopicPartition
 from odradek.io.client.admin.configs import BROKER, TOPIC
-from odradek.io.client.admin.throttles import RATES, SENDERS, TAKERS
+from odradek.io.client.admin.throttles import FOLLOWER_THROTTLED_REPLICAS, LEADER_THROTTLED_REPLICAS, RATES
 from odradek.io.tools.balance import watching
 from tests.sim.commands.facts import cluster_facts, matching
 from tests.sim.commands.row import SETTINGS, create_topic, produce
@@ -62,7 +62,7 @@ def test_a_cancellation_removes_the_throttle_of_its_own_partitions(odradek, monk
     start_and_interrupt(odradek, monkeypatch, "events:0=2")
     of_first_move = throttles()
     start_and_interrupt(odradek, monkeypatch, "events:1=3")
-    assert throttles()[f"topic events setting {TAKERS}"] == "0:2,1:3"
+    assert throttles()[f"topic events setting {FOLLOWER_THROTTLED_REPLICAS}"] == "0:2,1:3"
 
     odradek.ok(*REASSIGN, "--cancel", "events:1")
     assert throttles() == of_first_move
@@ -72,7 +72,7 @@ def test_a_cancellation_removes_the_throttle_of_its_own_partitions(odradek, monk
 
 
 def test_an_operators_throttle_is_back_after_a_move(odradek, client, throttles):
-    client.change_configs(TOPIC, "events", {SENDERS: "*"})
+    client.change_configs(TOPIC, "events", {LEADER_THROTTLED_REPLICAS: "*"})
     client.change_configs(BROKER, "1", {RATES[0]: "777777"})
     before = throttles()
 

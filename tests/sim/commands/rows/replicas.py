@@ -3,7 +3,7 @@
 from collections import Counter
 
 from odradek.io.client.admin.configs import TOPIC
-from odradek.io.client.admin.throttles import SENDERS
+from odradek.io.client.admin.throttles import LEADER_THROTTLED_REPLICAS
 from tests.sim.commands.facts import Facts, matching
 from tests.sim.commands.row import Row, create_topic, produce
 
@@ -21,7 +21,7 @@ class Reassign(Row):
         create_topic(self.client, "events", [(1, 2)] * 3)
         for first in range(0, 9, 3):
             produce(self.client, "events", range(first, first + 3), template=b"%10000d")
-        self.client.change_configs(TOPIC, "bystander", {SENDERS: "*"})
+        self.client.change_configs(TOPIC, "bystander", {LEADER_THROTTLED_REPLICAS: "*"})
 
     def move_on(self) -> None:
         produce(self.client, "events", range(9, 12))

@@ -21,8 +21,8 @@ INPUTS = [
     for n, order in enumerate(ORDERS)
 ]
 ALL = list(range(60))
-TOPIC = Target("out", is_log=True)
-TABLE = Target("the table out", is_log=False)
+TOPIC = Target("out", is_append_only=True)
+TABLE = Target("the table out", is_append_only=False)
 FRESH = itertools.count(10_000)
 
 

@@ -63,7 +63,9 @@ def observe(system, seventh=None, status=201, indexes=ALL):
             if target == TOTALS:
                 totals[value] = totals.get(value, 0) + ORDERS[n]["amount"]
             else:
-                run.effects.setdefault(target, []).append(flattened(**{"value" if target.is_log else "row": value}))
+                run.effects.setdefault(target, []).append(
+                    flattened(**{"value" if target.is_append_only else "row": value})
+                )
         is_confirmed = n != 7 or status == 201
         response = Response(201, b"{}", True, flattened(body={"id": serial})) if is_confirmed else Response(status)
         run.responses[n] = (response,)
