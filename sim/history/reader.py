@@ -40,7 +40,6 @@ import json
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
-from odradek.sim.history import shares
 from odradek.sim.history.columns import (
     FAIL,
     INFO,
@@ -57,6 +56,7 @@ from odradek.sim.history.columns import (
     Move,
     Owned,
 )
+from odradek.sim.history.shares import PREFIX as SHARE_PREFIX
 from odradek.sim.history.terms import Terms, stated
 
 TYPES = {"ok": OK, "fail": FAIL, "info": INFO}
@@ -139,7 +139,7 @@ class Reader:
         process = entry.get("process")
         if process == "nemesis":
             return
-        if f.startswith(shares.PREFIX):
+        if f.startswith(SHARE_PREFIX):
             self.history.shares.add(line, entry)
             return
         if f == "final":
