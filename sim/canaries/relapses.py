@@ -372,7 +372,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "led-before-the-forgotten-uploads": _without(
         "core.features.tiering.reconciling.reconciler",
-        "self._is_late and not election.follows_recovery",
+        "self._is_late and not elected.follows_recovery",
         "True",
         "RecoveredLeaderSearchesFirst",
     ),
