@@ -54,6 +54,6 @@ def _is_excused(run: Simulation, finding: Finding) -> bool:
         return run.was_cut_short or run.model.may_be_unreadable(partition)
     if finding.error in ALLOWED_AT_RISK:
         return run.risks.affect_partition(partition, finding.detail.get("offset", NO_OFFSET))
-    return run.risks.affect_partition(partition) and Anomalies(run.ledger, run.leader_logs).is_explained(
+    return run.risks.affect_partition(partition) and Anomalies(run.account, run.leader_logs).is_explained(
         partition, finding
     )

@@ -110,12 +110,12 @@ class Run(Simulation):
             self._read(name, program)
         self._read_back_created()
         check_history(self)
-        for ledger in self.ledgers:  # They come last, because the other checkers name a more specific rule.
-            ledger.check()
+        for account in self.accounts:  # They come last, because the other checkers name a more specific rule.
+            account.check()
         self._wait_for_late_obligations()
         if self.faults.beyond:
             client = self._client(plain_client_plan("prober", self.world.now // MS))
-            client.ledgers = ()  # The account is closed.
+            client.accounts = ()  # The account is closed.
             self._run_to_its_end(client, return_to_service(client, self.operator, self.model))
         if self.faults.given_up:
             self.world.count(GIVEN_UP)
@@ -125,7 +125,7 @@ class Run(Simulation):
 
     def other_failure(self) -> Violation | None:
         """Return a failure that was found but not raised yet, and that is no known limit. A limit must not hide it."""
-        found = [self.trials.failure, *(ledger.failure for ledger in self.ledgers)]
+        found = [self.trials.failure, *(account.failure for account in self.accounts)]
         return next((failure for failure in found if failure is not None and failure.known_limit is None), None)
 
     def _wait_for_late_obligations(self) -> None:
@@ -142,11 +142,11 @@ class Run(Simulation):
 
     def _read_back(self) -> None:
         """Run the final readers, and account for every acknowledged record. After damage, the operator comes first."""
-        auditor = Auditor(self.ledger)
-        self.ledger.is_final = self.created.is_final = True
+        auditor = Auditor(self.account)
+        self.account.is_final = self.created.is_final = True
         if self.faults.beyond:
             self._audit(partial(repair_and_read, operator=self.operator, auditor=auditor), auditor)
-            self.ledger.check()
+            self.account.check()
         for name, program in self.final_programs.items():
             self._read(name, program)
         if not self.faults.beyond:
@@ -167,7 +167,7 @@ class Run(Simulation):
         """Run a program that reads with the auditor, and close the account."""
         client = self._client(plain_client_plan("auditor", self.world.now // MS))
         self._run_to_its_end(client, program(client))
-        auditor.ledger.close(auditor.unreadable)
+        auditor.account.close(auditor.unreadable)
 
     def _run_to_its_end(self, client: Client, program: Program) -> None:
         """Run a program that bounds its own waits."""
@@ -355,7 +355,7 @@ def perform(
         where=world.clock,
         traceback_text=traceback_text,
         tied_ns=tied_ns,
-        losses={text: count for ledger in run.ledgers for text, count in ledger.losses.items()},
+        losses={text: count for account in run.accounts for text, count in account.losses.items()},
         known_limit=known_limit,
     )
 

@@ -8,13 +8,13 @@ from collections.abc import Callable, Collection
 from functools import partial
 
 from odradek.core.types import MS
+from odradek.sim.checkers.account.accounting import Account
 from odradek.sim.checkers.account.created import CreatedTopics
 from odradek.sim.checkers.account.evidence import Evidence
 from odradek.sim.checkers.account.exposure import Exposure
 from odradek.sim.checkers.account.generations import LostGenerations
 from odradek.sim.checkers.account.last_copies import LastCopies
 from odradek.sim.checkers.account.leader_logs import LeaderLogs
-from odradek.sim.checkers.account.ledger import Ledger
 from odradek.sim.checkers.account.stored import records_in, records_of
 from odradek.sim.checkers.account.truncations import Truncations
 from odradek.sim.checkers.amnesia import LastFrame
@@ -84,10 +84,10 @@ class Simulation:
             format_disks(self.hosts, plan.voters)
         self.faults = Faults(world, self.net, self.hosts, plan)
         evidence = Evidence(world, plan.topics, self.hosts, self.watch.marks)
-        self.ledger = Ledger(evidence)
+        self.account = Account(evidence)
         self.created = CreatedTopics(evidence)
-        self.ledgers = [self.ledger, self.created]
-        """All ledgers of the account of records. A workload with a second cluster adds one."""
+        self.accounts = [self.account, self.created]
+        """All accounts of records. A workload with a second cluster adds one."""
         self.risks = evidence.risks
         self.exposure = Exposure(self.hosts, self.risks)
         self.watch.others += [evidence, self.created.evidence, self.exposure]
@@ -193,7 +193,7 @@ class Simulation:
         cluster.agreement.on_loss = self.owners.records_lost
         cluster.agreement.exposed = self.exposure.after_power_cut
         cluster.agreement.led = self.model.led
-        self.watch.others += [cluster, Truncations(self.ledger), LastCopies(self.ledger), NodeRequests(self.hosts)]
+        self.watch.others += [cluster, Truncations(self.account), LastCopies(self.account), NodeRequests(self.hosts)]
         self.faults.on_power_cut.append(cluster.agreement.power_cut)
         self.faults.wiped += [self.watch.wiped, cluster.superset.wiped, cluster.quorum.wiped]
         self.faults.wiped.append(cluster.amnesia.wiped)
@@ -220,7 +220,7 @@ class Simulation:
     def _follow_losses(self) -> Evidence:
         """In a plan beyond the fault budget, add the watchers that can explain a repeated record or generation by a
         loss. Return the evidence for `__consumer_offsets`."""
-        generations = LostGenerations(self.ledger.evidence, self.owners)
+        generations = LostGenerations(self.account.evidence, self.owners)
         if self.plan.beyond:
             self.watch.others += [self.leader_logs, generations]
             self.faults.repaired.append(generations.repaired)
@@ -237,7 +237,7 @@ class Simulation:
         client = Client(self.world, self.net, plan, brokers, self.history)
         client.login = self.login
         client.response_checks = self.response_checks
-        client.ledgers = (self.ledger, self.created)
+        client.accounts = (self.account, self.created)
         leads = self.model.leads
         client.metadata.on_leader = lambda partition, lead: leads.update({(partition, lead.node): lead.epoch})
         return client

@@ -10,7 +10,7 @@ from typing import Any, Final
 from odradek.core.errors import ErrorCode
 from odradek.core.records.batch import check_crc, scan
 from odradek.core.types import MS
-from odradek.sim.checkers.account.ledger import Ledger
+from odradek.sim.checkers.account.accounting import Account
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import messages
 from odradek.sim.clients.client import Client, ClientOperation, Program, Sleep
@@ -24,17 +24,17 @@ RETRY_MS: Final = 100
 class Auditor:
     """The auditor fetches from all partitions in turn, so that one without a leader does not delay the others."""
 
-    def __init__(self, ledger: Ledger) -> None:
-        self.ledger = ledger
+    def __init__(self, account: Account) -> None:
+        self.account = account
         self.unreadable: dict[NamedPartition, str] = {}
         """The partitions that still have records to read, each with the reason why the last attempt did not finish."""
         self._positions: dict[NamedPartition, int] = {}
 
     def read(self, client: Client, patience_ms: int) -> Program:
         """Read all unread records. Give up on the rest when no partition has advanced for `patience_ms`."""
-        self.ledger.is_final = True
+        self.account.is_final = True
         self.unreadable.clear()
-        for name, partition in self.ledger.evidence.partitions.items():
+        for name, partition in self.account.evidence.partitions.items():
             if not (partition.forgotten or partition.deletions.is_topic_deleted):
                 self._seek(name, 0)
         client.metadata.track(self.unreadable)
@@ -53,7 +53,7 @@ class Auditor:
 
     def _seek(self, name: NamedPartition, offset: int) -> None:
         """Go to the first unread record of a partition from `offset` on, or finish the partition if there is none."""
-        wanted = [record.offset for record in self.ledger.unread(name) if record.offset >= offset]
+        wanted = [record.offset for record in self.account.unread(name) if record.offset >= offset]
         if wanted:
             self._positions[name] = wanted[0]
             self.unreadable[name] = "no leader"
@@ -97,8 +97,8 @@ class Auditor:
             yield from self._out_of_range(client, name)
         elif part.error_code:
             client.metadata.forget(name)
-        elif position >= part.high_watermark and not self.ledger.evidence.leader_has(
-            name, self.ledger.unread(name), position
+        elif position >= part.high_watermark and not self.account.evidence.leader_has(
+            name, self.account.unread(name), position
         ):
             self._finish(name)
 
@@ -108,7 +108,7 @@ class Auditor:
             return
         ((_, code, start),) = messages.listed(response)
         if code == 0 and start > self._positions[name]:
-            deletions = self.ledger.evidence.partitions[name].deletions
+            deletions = self.account.evidence.partitions[name].deletions
             deletions.start = max(deletions.start, start)
             self._seek(name, start)
         elif code == 0:

@@ -48,7 +48,7 @@ def bulk_producer(client: Client) -> Program:
 
 def backfill(client: Client) -> Program:
     """Fetch up to `ops` times from the partitions of the option `partitions`. At the end of one, begin it again."""
-    client.ledgers = ()  # The final reading checks each record once, which costs much less.
+    client.accounts = ()  # The final reading checks each record once, which costs much less.
     consumer = Consumer(client, ClientOptions(request_timeout_ms=REQUEST_MS - USUAL_FETCH.max_wait_ms))
     offsets: dict[NamedPartition, int] = {}
     while client.more() and not client.final:

@@ -21,7 +21,7 @@ from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.membership import FindCoordinatorRequest
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.share import ShareFetchResponse
-from odradek.sim.checkers.account.ledger import Ledger
+from odradek.sim.checkers.account.accounting import Account
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients.channel import Channel
 from odradek.sim.clients.history import History
@@ -129,8 +129,8 @@ class Client:
         self.channels: dict[str, Channel] = {}
         """The open connections, by node."""
         self.login: Login | None = None
-        self.ledgers: tuple[Ledger, ...] = ()
-        """The ledgers of the account of records, which observe every request and response of this client."""
+        self.accounts: tuple[Account, ...] = ()
+        """The accounts of records, which observe every request and response of this client."""
         self.response_checks: Sequence[ResponseCheck] = ()
         self._judges: list[list[Callable[[Any], bool]]] = []
         """For each request of the current operation, what the `response_checks` have returned."""
@@ -270,8 +270,8 @@ class Client:
             if channel is not None:
                 version = operation.versions[index] if operation.versions else operation.version
                 channel.send_request(index, body, self.version_of(body, version), operation.expects_responses)
-                for ledger in self.ledgers:
-                    ledger.sent(body)
+                for account in self.accounts:
+                    account.sent(body)
                 self.missing += operation.expects_responses
         if not self.missing:
             self._later(1, lambda: self.responses)
@@ -317,8 +317,8 @@ class Client:
         elif self.retries_damaged_fetches and _has_wrong_crc(body) and self._was_sent_damage(node):
             self.world.count("damage seen by a client")
         else:
-            for ledger in self.ledgers:
-                ledger.received(node, request, body, self._sent_at)
+            for account in self.accounts:
+                account.received(node, request, body, self._sent_at)
             self.responses[place] = body
         self.missing -= 1
         if self.missing == 0:

@@ -29,12 +29,12 @@ def repair_and_read(client: Client, operator: Operator, auditor: Auditor) -> Pro
     """Repair what is in quarantine, and read the records, until no partition is left or the rounds are used up."""
     for number in range(1, ROUNDS_MAX + 1):
         yield from repair_metadata(operator)
-        if all(partition.forgotten for partition in auditor.ledger.evidence.partitions.values()):
+        if all(partition.forgotten for partition in auditor.account.evidence.partitions.values()):
             return  # The metadata that is left has none of the topics, so there is nothing to read.
         yield from repair_partitions(client, operator)
         yield from auditor.read(client, number * PATIENCE_MS)
         if not auditor.unreadable:
-            if auditor.ledger.is_complete():
+            if auditor.account.is_complete():
                 return
             # Leaders may still have to notice recent damage, or find the uploads that a recovered quorum lacks.
             yield Sleep(PATIENCE_MS)

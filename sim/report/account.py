@@ -5,7 +5,7 @@ Invariant: the counts add up to the number of acknowledged records, and the last
 
 from collections.abc import Mapping
 
-from odradek.sim.checkers.account.ledger import ABANDONED, ACCOUNT, DESTROYED, UNACCOUNTED
+from odradek.sim.checkers.account.accounting import ABANDONED, ACCOUNT, DESTROYED, UNACCOUNTED
 
 
 def account_lines(tallies: Mapping[str, int]) -> list[str]:

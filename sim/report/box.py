@@ -7,7 +7,7 @@ import os
 import subprocess
 import textwrap
 
-from odradek.sim.checkers.account.ledger import ACCOUNT
+from odradek.sim.checkers.account.accounting import ACCOUNT
 from odradek.sim.operating.acts import OPERATOR
 from odradek.sim.report.account import account_lines
 from odradek.sim.report.service import service_lines

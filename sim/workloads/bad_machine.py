@@ -111,8 +111,8 @@ def attach(run: Simulation) -> None:
     """Give the run the program that injects the faults, and let the checkers accept no loss."""
     run.programs[NAME] = partial(_play_episodes, operator=run.operator)
     run.injectors += [client for client in run.clients if client.plan.kind == NAME]
-    for ledger in run.ledgers:
-        ledger.evidence.risks.are_accepted = False
+    for account in run.accounts:
+        account.evidence.risks.are_accepted = False
     run.faults.one_machine_damaged.append(partial(_expect_damage, run.clients))
 
 

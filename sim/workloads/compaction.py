@@ -87,7 +87,7 @@ def attach(run: Simulation) -> None:
         for worker in workers:
             worker.freeze()  # No tombstone may expire between two fetches.
         nodes = [name for name, host in run.hosts.items() if _has_table(host)]
-        state = run.ledger.evidence.partitions[TABLE].state
+        state = run.account.evidence.partitions[TABLE].state
         was_in_sync = bool(nodes) and state is not None and len(state.isr) == len(state.replicas)
         return topics.auditor(client, nodes)
 

@@ -130,7 +130,7 @@ class LeastRights:
 
     def exhaust_quotas(self, client: Client) -> Program:
         """Create the ACLs and the quotas. Then exceed the quotas at each broker in turn, until the faults end."""
-        client.ledgers = ()  # It writes no records.
+        client.accounts = ()  # It writes no records.
         for request in (_acl_creation(), quota_change({quota.USER: USER}, **RATES)):
             while (response := (yield from client.request(request, TIMEOUT_MS))) is None or codes(response):
                 if client.final:

@@ -16,8 +16,8 @@ from odradek.core import events as ev
 from odradek.core.features.mirroring.client.interface import Side
 from odradek.core.log.files.tokens import Appended
 from odradek.core.types import MS
+from odradek.sim.checkers.account.accounting import Account
 from odradek.sim.checkers.account.evidence import Evidence
-from odradek.sim.checkers.account.ledger import Ledger
 from odradek.sim.checkers.invariants import Marks
 from odradek.sim.checkers.refinement.mirror import Mirrored, MirroredPartition
 from odradek.sim.clients.auditor import Auditor
@@ -170,8 +170,8 @@ def attach(run: Simulation) -> None:
     watch = TargetWatch(tie)
     hosts = {node.name: Host(world, run.net, node, target.disk, watch) for node in target.nodes}
     watch.evidence = Evidence(world, run.plan.topics, hosts, watch.marks)
-    ledger = Ledger(watch.evidence)
-    run.ledgers.append(ledger)
+    account = Account(watch.evidence)
+    run.accounts.append(account)
     for host in (*run.hosts.values(), *hosts.values()):
         host.disk.fault_observers.append(partial(tie.around_fault, host))
     tie.has_replicated_source = len(run.hosts) > 1
@@ -189,16 +189,16 @@ def attach(run: Simulation) -> None:
     def at_target(name: str, start_ms: int, ops: int, program: Callable[[Client], Program]) -> Client:
         plan = ClientPlan(name=name, kind="", start_ms=start_ms, ops=ops, gap_ms=300, options={})
         client = Client(world, run.net, plan, names, History(world))
-        client.ledgers = (ledger,)
+        client.accounts = (account,)
         client.begin(program(client))
         return client
 
     def read_target(client: Client) -> Program:
-        ledger.is_final = True
+        account.is_final = True
         yield from move.target_reader(client)
-        auditor = Auditor(ledger)
+        auditor = Auditor(account)
         yield from auditor.read(client, AUDIT_MS)
-        ledger.close(auditor.unreadable)
+        account.close(auditor.unreadable)
 
     producer = at_target("mover-in", operator.options["producer_ms"], 1 << 30, move.producer)
     run.programs[KIND] = move.operator

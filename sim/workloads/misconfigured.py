@@ -70,10 +70,10 @@ def _check_copies_elsewhere(run: Simulation, bucket: SimulatedBucket) -> None:
     stored = [data for name, data in bucket.objects.items() if name.endswith("log") and name not in bucket.misplaced]
     uploaded = frozenset().union(*map(records_in, stored))
     disks = [host.disk for host in run.hosts.values() if host.name != bucket.misconfigured]
-    for name, partition in run.ledger.evidence.partitions.items():
+    for name, partition in run.account.evidence.partitions.items():
         if not partition.is_synced or partition.deletions.needs_appends:
             continue
         elsewhere = uploaded.union(*[intact(disk, partition.log) for disk in disks], *partition.unsynced.values())
-        if alone := run.ledger.entries[name].committed - elsewhere - partition.copies.struck():
+        if alone := run.account.entries[name].committed - elsewhere - partition.copies.struck():
             first = min(record.offset for record in alone)
             raise Violation("SurvivesOneMachine", f"only {bucket.misconfigured} has offset {first} of {name}")

@@ -128,10 +128,10 @@ def _bulk_clients(load: str, capacity_bytes: int, rng: Random) -> list[ClientPla
 
 def expect_no_harm(run: Simulation) -> Harmless:
     """Add the checker `Harmless` to a run, and return it."""
-    checker = Harmless(run.ledger.evidence, is_overloaded=any(client.kind == PRODUCER for client in run.plan.clients))
+    checker = Harmless(run.account.evidence, is_overloaded=any(client.kind == PRODUCER for client in run.plan.clients))
     run.watch.others.append(checker)
-    for ledger in run.ledgers:
-        ledger.may_be_cut = checker.may_be_cut
+    for account in run.accounts:
+        account.may_be_cut = checker.may_be_cut
     return checker
 
 

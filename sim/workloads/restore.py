@@ -62,7 +62,7 @@ def restorer(run: Simulation, client: Client) -> Program:
         try:
             if (newest := newest_backup(remains)) is not None:
                 logs = LostLogs(remains, *newest)
-                for partition in run.ledger.evidence.partitions.values():
+                for partition in run.account.evidence.partitions.values():
                     _check(run, logs, partition, spoiled)
                 run.operator.did_routine("restores", client.name)
         except UnusableObject as unusable:
@@ -91,7 +91,7 @@ def _check(run: Simulation, logs: LostLogs, partition: Partition, spoiled: Recor
     restored = frozenset().union(*[records_in(bytes(chunk)) for chunk in log.batches(log.start)])
     reported = [span for span in logs.remains.damage.lost_ranges() if (span.topic, span.partition) == partition.name]
     run.world.count(RESTORED, len(restored))
-    missing = run.ledger.entries[partition.name].committed - restored - partition.copies.explained.keys()
+    missing = run.account.entries[partition.name].committed - restored - partition.copies.explained.keys()
     for record in sorted(missing, key=lambda record: record.offset):
         is_reported = any(span.first_offset <= record.offset <= span.last_offset for span in reported)
         is_deleted = record.offset < partition.deletions.start

@@ -12,10 +12,10 @@ from odradek.core.records.build import Record, build
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.sim.canaries.data_loss import small_plan
+from odradek.sim.checkers.account.accounting import ABANDONED, DESTROYED
 from odradek.sim.checkers.account.copies import Cause, Copies
 from odradek.sim.checkers.account.deletions import HIGH_WATERMARK, Deletions
 from odradek.sim.checkers.account.exposure import Exposure
-from odradek.sim.checkers.account.ledger import ABANDONED, DESTROYED
 from odradek.sim.checkers.account.risks import Risks
 from odradek.sim.checkers.account.stored import StoredRecord
 from odradek.sim.checkers.model import Payload
@@ -159,7 +159,7 @@ def started_node():
 @pytest.mark.parametrize("has_failed_write", [True, False])
 def test_a_damaged_journal_risks_only_the_logs_whose_appends_a_kill_has_dropped(has_failed_write, is_journal_damaged):
     run, host = started_node()
-    complete, *others = run.ledger.evidence.by_log
+    complete, *others = run.account.evidence.by_log
     if has_failed_write:
         host.timed_disk.armed["write_eio"] = 1
     for log in others:
@@ -224,7 +224,7 @@ def run_with_own_topic(deletion, is_observed=True, is_damaged=False, has_copy=Fa
                 run.hosts["n1"].disk.replace(f"trash/{log_file(log, 0)}", bytes(batch))
             run.hosts["n1"].disk.flip(log_file(log, 0), len(batch) - 1, 0)
         if not is_observed:
-            client.ledgers = ()
+            client.accounts = ()
         if deletion is not None:
             yield from client.request(deletion)
 

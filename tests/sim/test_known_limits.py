@@ -7,7 +7,7 @@ import attrs
 import pytest
 
 from odradek.core.controller.partitions import comparison
-from odradek.sim.checkers.account import ledger
+from odradek.sim.checkers.account import accounting
 from odradek.sim.checkers.model import Payload
 from odradek.sim.checkers.trial_recoveries import TrialRecoveries
 from odradek.sim.clients import messages
@@ -41,8 +41,8 @@ def test_an_election_that_does_not_wait_is_news(monkeypatch):
 
 
 def test_one_record_that_is_missing_for_another_reason_is_news(monkeypatch):
-    recognise = ledger.limit_met
-    monkeypatch.setattr(ledger, "limit_met", lambda *facts: None if facts[2].offset == 5 else recognise(*facts))
+    recognise = accounting.limit_met
+    monkeypatch.setattr(accounting, "limit_met", lambda *facts: None if facts[2].offset == 5 else recognise(*facts))
 
     outcome = perform(plan_of(KnownLimit.ONLY_COPY_DOWN), hashed=False)
 

@@ -76,7 +76,7 @@ def test_harm_fails_the_run(load, harm, rule, monkeypatch):
 
 def after_a_forced_hand_over(is_overloaded, is_requested):
     run = Run(day("sustained"))
-    checker = Harmless(run.ledger.evidence, is_overloaded)
+    checker = Harmless(run.account.evidence, is_overloaded)
     if is_requested:
         checker.election_requested()
     fields = {"topic": "firm", "partition": 0, "first_offset": 5, "last_offset": 6, "reason": "request"}

@@ -10,8 +10,8 @@ no log ever had both, and the account names the faults or the operator's act tha
 from itertools import combinations
 from typing import NamedTuple
 
+from odradek.sim.checkers.account.accounting import Account
 from odradek.sim.checkers.account.leader_logs import LeaderLogs
-from odradek.sim.checkers.account.ledger import Ledger
 from odradek.sim.checkers.account.stored import StoredRecord
 from odradek.sim.checkers.model import NamedPartition, text_of
 from odradek.sim.history.findings import Finding
@@ -28,8 +28,8 @@ class Observation(NamedTuple):
 class Anomalies:
     """This class compares findings with the account, after the final reading of a run."""
 
-    def __init__(self, ledger: Ledger, leader_logs: LeaderLogs) -> None:
-        self._ledger = ledger
+    def __init__(self, account: Account, leader_logs: LeaderLogs) -> None:
+        self._account = account
         self._leader_logs = leader_logs
 
     def is_explained(self, name: NamedPartition, finding: Finding) -> bool:
@@ -59,8 +59,8 @@ class Anomalies:
         return (
             lost_record is not None
             and other_record is not None
-            and lost_record in self._ledger.evidence.partitions[name].copies.explained
-            and lost_record not in self._ledger.entries[name].read_back
+            and lost_record in self._account.evidence.partitions[name].copies.explained
+            and lost_record not in self._account.entries[name].read_back
             and self._leader_logs.never_shared_a_log(name, lost_record, other_record)
         )
 

@@ -1,6 +1,6 @@
 """This module extends the account to the topics that clients create during a run, and then write to.
 
-They have a ledger of their own, which is closed after the last program of the run, because those programs create
+They have an account of their own, which is closed after the last program of the run, because those programs create
 topics too.
 
 Invariant: a record counts as deleted with its topic only if a client has requested that, and the metadata shows it.
@@ -12,13 +12,13 @@ from odradek.core.controller.state.image import TOPIC_RESOURCE, TopicImage
 from odradek.core.controller.state.names import INTERNAL_TOPICS
 from odradek.core.wire.produce import ProduceRequest
 from odradek.core.wire.topics import DeleteTopicsRequest
+from odradek.sim.checkers.account.accounting import Account, Entries
 from odradek.sim.checkers.account.evidence import Evidence, Partition
-from odradek.sim.checkers.account.ledger import Entries, Ledger
 from odradek.sim.checkers.model import NamedPartition
 
 
-class CreatedTopics(Ledger):
-    """This ledger takes a partition in when a client first writes to it. `planned` is the evidence for the topics of
+class CreatedTopics(Account):
+    """This account takes a partition in when a client first writes to it. `planned` is the evidence for the topics of
     the plan, which follows the metadata from the start."""
 
     def __init__(self, planned: Evidence) -> None:

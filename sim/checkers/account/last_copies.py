@@ -19,8 +19,8 @@ from odradek.core.records import thin
 from odradek.core.records.batch import scan
 from odradek.core.types import MS, Offset
 from odradek.sim.checkers.account import stored
+from odradek.sim.checkers.account.accounting import Account
 from odradek.sim.checkers.account.evidence import Partition
-from odradek.sim.checkers.account.ledger import Ledger
 from odradek.sim.checkers.account.stored import StoredRecord
 from odradek.sim.world import Violation
 from odradek.sim.world.host import Host
@@ -43,9 +43,9 @@ class Extent(NamedTuple):
 class LastCopies:
     """This `Watcher` follows the start of each log of the account's partitions."""
 
-    def __init__(self, ledger: Ledger) -> None:
-        self._ledger = ledger
-        self._evidence = ledger.evidence
+    def __init__(self, account: Account) -> None:
+        self._account = account
+        self._evidence = account.evidence
         self._extents: dict[str, dict[str, Extent]] = {}
         """By machine and by the name of the log, for the machine's latest process."""
         self._log_counts: dict[str, int] = {}
@@ -83,7 +83,7 @@ class LastCopies:
         removed = range(max(removed.start, partition.deletions.start), removed.stop)
         if not removed or partition.forgotten or partition.is_given_up:
             return
-        had = stored.intact(host.disk, log) & self._ledger.entries[partition.name].committed
+        had = stored.intact(host.disk, log) & self._account.entries[partition.name].committed
         last = {record for record in had if record.offset in removed and record not in partition.kept_local}
         if applies_retention:
             last = {record for record in last if not partition.deletions.is_past_retention(record, host.now.wall)}

@@ -13,8 +13,8 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.log.files import losses
 from odradek.core.replica.follower import Follower
+from odradek.sim.checkers.account.accounting import Account
 from odradek.sim.checkers.account.evidence import Partition
-from odradek.sim.checkers.account.ledger import Ledger
 from odradek.sim.checkers.account.stored import StoredRecord, intact, records_in
 from odradek.sim.checkers.excuses import may_be_unable_to_save
 from odradek.sim.world import Violation
@@ -27,8 +27,8 @@ CHECKED: Final = "lost records that a follower set aside"
 class Truncations:
     """This `Watcher` notices when the log of a follower gets shorter."""
 
-    def __init__(self, ledger: Ledger) -> None:
-        self._ledger = ledger
+    def __init__(self, account: Account) -> None:
+        self._account = account
         self._log_ends: dict[str, dict[str, int]] = {}
         """By node and by log, the log end offset after the previous step of the node's current process."""
 
@@ -38,7 +38,7 @@ class Truncations:
     def dies(self, host: Host, power: bool) -> None: ...
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
-        evidence = self._ledger.evidence
+        evidence = self._account.evidence
         log_ends = self._log_ends[host.name]
         for replica in evidence.marks[host.name].changes.replicas:
             log = replica.log
@@ -53,9 +53,9 @@ class Truncations:
 
         The effects of this step have not reached the disk yet, so the segments still hold these records.
         """
-        if may_be_unable_to_save(host, partition.led_since) or partition.log in self._ledger.evidence.risks.damaged:
+        if may_be_unable_to_save(host, partition.led_since) or partition.log in self._account.evidence.risks.damaged:
             return
-        lost = self._ledger.entries[partition.name].committed & partition.copies.explained.keys()
+        lost = self._account.entries[partition.name].committed & partition.copies.explained.keys()
         lost -= partition.kept_local.keys()  # The operator gave these records up; the manual says to save them.
         for record in sorted(lost & intact(host.disk, partition.log), key=lambda record: record.offset):
             if record.offset not in truncated or record.offset < partition.deletions.start:

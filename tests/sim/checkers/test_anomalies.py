@@ -4,11 +4,11 @@ from types import SimpleNamespace as Fake
 
 import pytest
 
+from odradek.sim.checkers.account.accounting import Account
 from odradek.sim.checkers.account.anomalies import Anomalies
 from odradek.sim.checkers.account.copies import Cause
 from odradek.sim.checkers.account.evidence import Partition
 from odradek.sim.checkers.account.leader_logs import LeaderLog, LeaderLogs
-from odradek.sim.checkers.account.ledger import Ledger
 from odradek.sim.checkers.account.stored import StoredRecord
 from odradek.sim.checkers.model import Payload
 from odradek.sim.history.judge import judge
@@ -46,13 +46,13 @@ def unexplained(history, leaders, lost, read_back=()):
     """Return the classes of the findings that remain if an operator has given up the records `lost`."""
     partition = Partition(NAME, {})
     partition.copies.give_up(lost, Cause(5, "unclean election", "n2"))
-    ledger = Ledger(Fake(partitions={NAME: partition}))
-    ledger.entries[NAME].read_back.update(read_back)
-    logs = LeaderLogs(ledger.evidence)
+    account = Account(Fake(partitions={NAME: partition}))
+    account.entries[NAME].read_back.update(read_back)
+    logs = LeaderLogs(account.evidence)
     logs.by_partition[NAME] = leaders
     findings = judge(history, Terms(complete=False)).findings
     assert findings
-    return {finding.error for finding in findings if not Anomalies(ledger, logs).is_explained(NAME, finding)}
+    return {finding.error for finding in findings if not Anomalies(account, logs).is_explained(NAME, finding)}
 
 
 LOW = record(2, "a")

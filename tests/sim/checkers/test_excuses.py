@@ -49,7 +49,7 @@ class Cluster(Run):
         self.run_for(2000)
         by_role = sorted(self.hosts.values(), key=lambda host: host.node.broker.metadata.controller is None)
         self.controller, self.broker, self.neighbour = by_role
-        self.partition = self.ledger.evidence.partitions[TOPIC, 0]
+        self.partition = self.account.evidence.partitions[TOPIC, 0]
 
     def run_for(self, ms):
         self._pass_time(ms)
@@ -331,13 +331,13 @@ def with_only_one_copy(cluster):
             host.disk.remove(file)
     partition.unsynced.clear()
     given_up, wanted, *_ = sorted(stored.intact(keeper.disk, partition.log), key=lambda record: record.offset)
-    partition.kept_local[given_up] = cluster.ledger.evidence.cause("keep-local", cluster.controller.name)
+    partition.kept_local[given_up] = cluster.account.evidence.cause("keep-local", cluster.controller.name)
     return keeper, given_up, wanted
 
 
 def test_keep_local_lets_a_node_remove_only_the_records_that_were_given_up(cluster):
     keeper, given_up, wanted = with_only_one_copy(cluster)
-    checker = LastCopies(cluster.ledger)
+    checker = LastCopies(cluster.account)
 
     checker._check(keeper, cluster.partition.log, range(given_up.offset + 1))
     with pytest.raises(Violation, match=f"last copy of offset {wanted.offset}"):
@@ -346,9 +346,9 @@ def test_keep_local_lets_a_node_remove_only_the_records_that_were_given_up(clust
 
 def test_keep_local_lets_a_follower_truncate_only_the_records_that_were_given_up(cluster):
     keeper, given_up, wanted = with_only_one_copy(cluster)
-    cause = cluster.ledger.evidence.cause("forced repair", cluster.controller.name)
+    cause = cluster.account.evidence.cause("forced repair", cluster.controller.name)
     cluster.partition.copies.explained.update({given_up: (cause,), wanted: (cause,)})
-    checker = Truncations(cluster.ledger)
+    checker = Truncations(cluster.account)
 
     checker._check(keeper, cluster.partition, range(given_up.offset + 1))
     with pytest.raises(Violation, match=f"truncates offset {wanted.offset}"):

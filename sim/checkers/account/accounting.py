@@ -48,8 +48,8 @@ class Entries:
         """The records that a client has fetched since the final reading began."""
 
 
-class Ledger:
-    """The ledger lists the acknowledged records of a run, and judges what became of them."""
+class Account:
+    """An account lists the acknowledged records of a run, and judges what became of them."""
 
     def __init__(self, evidence: Evidence) -> None:
         self.evidence = evidence
