@@ -19,21 +19,21 @@ from attrs import evolve
 from odradek.sim.build import NEEDS_SOURCE, is_compiled, use_named_build
 from odradek.sim.canaries import CANARIES, hunt
 from odradek.sim.canaries.relapses import review
+from odradek.sim.fleets.corpus import Corpus
+from odradek.sim.fleets.discovery import measure_discovery
+from odradek.sim.fleets.fleet import collect_seldom, fleet
+from odradek.sim.fleets.mutation import measure, target_of
+from odradek.sim.fleets.search import search
+from odradek.sim.fleets.twice import twice
+from odradek.sim.fleets.walkthroughs import play_seeds
 from odradek.sim.plans.draw import SAFETY_MS, SAFETY_MS_MIN, command_options, draw_deaths, draw_plan
 from odradek.sim.plans.plan import Plan, described, from_json, to_json
 from odradek.sim.plans.shrink import shrunk
 from odradek.sim.report.box import box, counts, summary
-from odradek.sim.report.corpus import Corpus
-from odradek.sim.report.discovery import measure_discovery
 from odradek.sim.report.explain import explained
-from odradek.sim.report.fleet import collect_seldom, fleet
-from odradek.sim.report.mutation import measure, target_of
 from odradek.sim.report.overview import overview
 from odradek.sim.report.progress import ProgressLine
-from odradek.sim.report.search import search
 from odradek.sim.report.trace import traced, walked, write_history
-from odradek.sim.report.twice import twice
-from odradek.sim.report.walkthroughs import play_seeds
 from odradek.sim.run import OK, Outcome, perform
 from odradek.sim.service_options import add_service_options, count
 from odradek.sim.terminal import printing

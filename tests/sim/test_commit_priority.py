@@ -1,8 +1,8 @@
 """Producers that wait for offset commits, under faults and with all checkers."""
 
+from odradek.sim.fleets.fleet import quickly
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.plans.plan import configured
-from odradek.sim.report.fleet import quickly
 from odradek.sim.run import OK
 
 

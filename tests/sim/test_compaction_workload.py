@@ -4,9 +4,9 @@ from functools import cache
 
 import pytest
 
+from odradek.sim.fleets.fleet import quickly
 from odradek.sim.plans.draw import command_options, draw_plan
 from odradek.sim.report.box import box
-from odradek.sim.report.fleet import quickly
 from odradek.sim.run import OK
 
 SAFETY_MS = 40_000

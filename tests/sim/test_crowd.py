@@ -11,10 +11,10 @@ from odradek.core.requests.produce.runs import MultiPartitionProduce
 from odradek.sim.canaries.edits import Edit, edited
 from odradek.sim.canaries.scene_builder import CLIENT_OPTIONS, Scene
 from odradek.sim.clients.options import COMBINES
+from odradek.sim.fleets.fleet import quickly
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.plans.plan import configured
 from odradek.sim.report.explain import explained
-from odradek.sim.report.fleet import quickly
 from odradek.sim.run import OK, perform
 from odradek.sim.workloads.crowd import MET, POSTPONED, SHARED, TOGETHER
 from odradek.sim.workloads.table import DRAWN

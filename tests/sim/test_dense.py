@@ -6,9 +6,9 @@ import pytest
 from odradek.core.config.values import parse_broker
 from odradek.core.types import MS
 from odradek.sim.canaries import CANARIES
+from odradek.sim.fleets.discovery import discover
 from odradek.sim.plans.draw import SAFETY_MS_MIN, draw_plan
 from odradek.sim.plans.plan import FaultPlan, from_json, to_json
-from odradek.sim.report.discovery import discover
 from odradek.sim.report.exploration import exploration_lines
 from odradek.sim.run import OK, Enough, Run, perform
 from odradek.sim.workloads.table import DRAWN, WORKLOADS

@@ -5,10 +5,10 @@ from collections import Counter
 import attrs
 import pytest
 
+from odradek.sim.fleets.marks import marks
 from odradek.sim.main import main
 from odradek.sim.plans.draw import draw_fixed, draw_plan
 from odradek.sim.plans.plan import FaultPlan
-from odradek.sim.report.marks import marks
 from odradek.sim.report.overview import overview
 from odradek.sim.run import OK, perform
 from odradek.sim.workloads import few_features, lasting_fault

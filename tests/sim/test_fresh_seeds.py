@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 
 import odradek.core.types
+from odradek.sim.fleets.fleet import quickly
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.report.box import box
-from odradek.sim.report.fleet import quickly
 from odradek.sim.run import OK
 from odradek.sim.workloads.table import DRAWN
 from tests.support.releases import running

@@ -2,9 +2,9 @@
 
 import pytest
 
+from odradek.sim.fleets.fleet import quickly
 from odradek.sim.plans.draw import command_options, draw_plan
 from odradek.sim.report.box import box
-from odradek.sim.report.fleet import quickly
 from odradek.sim.run import OK
 from odradek.sim.workloads.table import DRAWN
 

@@ -5,8 +5,8 @@ from functools import cache
 import attrs
 import pytest
 
+from odradek.sim.fleets.fleet import total
 from odradek.sim.plans.draw import draw_plan
-from odradek.sim.report.fleet import total
 from odradek.sim.run import OK, perform
 
 WRITERS = ("mirror", "idempotent", "member", "source", "table-writer")

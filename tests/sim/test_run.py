@@ -11,9 +11,9 @@ from odradek.core.types import MS
 from odradek.sim.canaries.scene_builder import Scene
 from odradek.sim.clients import reassignments
 from odradek.sim.clients.client import Sleep
+from odradek.sim.fleets.fleet import run_one
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.report.box import box
-from odradek.sim.report.fleet import run_one
 from odradek.sim.run import CRASH, OK, STUCK, WRONG, Run, Stuck, perform
 from odradek.sim.world import Violation
 

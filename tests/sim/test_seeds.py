@@ -9,10 +9,10 @@ from functools import cache
 import pytest
 
 from odradek.sim.checkers.refinement.coverage import shares
+from odradek.sim.fleets.fleet import quickly, total
+from odradek.sim.fleets.reached import unreached
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.report.box import box
-from odradek.sim.report.fleet import quickly, total
-from odradek.sim.report.reached import unreached
 from odradek.sim.run import OK
 from tests.sim.rare_actions import TARGETS
 

@@ -9,7 +9,7 @@ from odradek.core.wire.topics import (
     CreatableTopicConfig,
     CreateTopicsRequest,
 )
-from odradek.sim.report.marks import marks
+from odradek.sim.fleets.marks import marks
 from tests.support.exchanges import batch, booted, create, fetching, produce, produced, production
 from tests.support.lab import Lab
 from tests.support.lab_cluster import LabCluster

@@ -5,8 +5,8 @@ import pytest
 from odradek.sim.checkers.refinement import logs
 from odradek.sim.checkers.refinement.backlog import CHECKS_MAX, Backlog, BrokenEarlier, batched
 from odradek.sim.checkers.refinement.walk import Walk
+from odradek.sim.fleets.fleet import run_one
 from odradek.sim.plans.draw import draw_plan
-from odradek.sim.report.fleet import run_one
 from odradek.sim.run import perform
 
 

@@ -12,9 +12,7 @@ import pytest
 from odradek.sim.canaries.edits import source_of
 from odradek.sim.canaries.mutants import mutants, statements
 from odradek.sim.canaries.probes import probing
-from odradek.sim.main import BAD_COMMAND, main
-from odradek.sim.plans.draw import draw_plan
-from odradek.sim.report.mutation import (
+from odradek.sim.fleets.mutation import (
     FOUND,
     NO_CASE,
     SAME,
@@ -26,7 +24,9 @@ from odradek.sim.report.mutation import (
     target_of,
     untried,
 )
-from odradek.sim.report.saved_results import SavedResults
+from odradek.sim.fleets.saved_results import SavedResults
+from odradek.sim.main import BAD_COMMAND, main
+from odradek.sim.plans.draw import draw_plan
 from odradek.sim.run import perform
 from odradek.sim.world import Violation
 
@@ -161,7 +161,7 @@ def test_a_saved_result_is_computed_again_only_for_another_key_or_other_source(t
     compute = Mock(side_effect=range(9))
 
     def result(key, source):
-        monkeypatch.setattr("odradek.sim.report.saved_results._source_digest", lambda: source)
+        monkeypatch.setattr("odradek.sim.fleets.saved_results._source_digest", lambda: source)
         with ThreadPoolExecutor(1) as pool:
             return SavedResults(pool, tmp_path).submit(key, compute).result()
 

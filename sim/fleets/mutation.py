@@ -20,10 +20,10 @@ from odradek.sim.canaries.edits import source_of
 from odradek.sim.canaries.mutants import Mutant, mutants, statement_at, statements
 from odradek.sim.canaries.probes import probing
 from odradek.sim.checkers.refinement.backlog import BrokenEarlier
+from odradek.sim.fleets.fleet import workers
+from odradek.sim.fleets.processor_limit import processor_limit
+from odradek.sim.fleets.saved_results import SavedResults
 from odradek.sim.plans.plan import Plan
-from odradek.sim.report.fleet import workers
-from odradek.sim.report.processor_limit import processor_limit
-from odradek.sim.report.saved_results import SavedResults
 from odradek.sim.run import OK, Outcome, perform
 from odradek.sim.workloads.walkthroughs import names_in, walkthrough_plan, without_walkthroughs
 from odradek.sim.world import Violation

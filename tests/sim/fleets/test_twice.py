@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.sim.report.twice import divergence, twice
+from odradek.sim.fleets.twice import divergence, twice
 
 
 @pytest.mark.parametrize("nodes", [3, 1])
@@ -22,7 +22,7 @@ def test_a_divergence_is_shown_from_both_sides(capsys, monkeypatch):
     def run_in_child(seed, safety_ms, nodes, settings, cores, file):
         file.write_text(f"1 0 n1 started\n2 0 n1 {settings['PYTHONHASHSEED']}\n")
 
-    monkeypatch.setattr("odradek.sim.report.twice.run_in_child", run_in_child)
+    monkeypatch.setattr("odradek.sim.fleets.twice.run_in_child", run_in_child)
 
     assert twice("7", 1000) == 2
     told = capsys.readouterr().out

@@ -4,11 +4,11 @@ import ast
 
 import pytest
 
+from odradek.sim.fleets import fleet as fleets
+from odradek.sim.fleets.fleet import SeedResult, effective_faults, is_standard, missed_by, profile_rows, run_one, table
+from odradek.sim.fleets.marks import marks, texts
 from odradek.sim.main import main, parser, plan_of
 from odradek.sim.plans.draw import draw_plan
-from odradek.sim.report import fleet as fleets
-from odradek.sim.report.fleet import SeedResult, effective_faults, is_standard, missed_by, profile_rows, run_one, table
-from odradek.sim.report.marks import marks, texts
 from odradek.sim.run import OK, UNFINISHED, WRONG, Outcome
 from odradek.sim.world.known_limits import KnownLimit
 

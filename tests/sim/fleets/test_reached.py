@@ -4,7 +4,7 @@ from pathlib import Path
 
 import odradek.sim
 from odradek.sim.clients.invalid_batches import REFUSED
-from odradek.sim.report.reached import ALONE, ANYWHERE, unreached
+from odradek.sim.fleets.reached import ALONE, ANYWHERE, unreached
 
 
 def test_what_never_happened_is_named():

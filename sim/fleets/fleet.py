@@ -16,15 +16,15 @@ from odradek.sim.checkers.excused_time import excused_shares
 from odradek.sim.checkers.refinement import compared_time
 from odradek.sim.checkers.refinement.backlog import BrokenEarlier
 from odradek.sim.checkers.refinement.coverage import shares
+from odradek.sim.fleets.corpus import Corpus
+from odradek.sim.fleets.marks import marks
+from odradek.sim.fleets.reached import unreached
 from odradek.sim.plans.draw import command_options, draw_plan
 from odradek.sim.plans.plan import REPLICAS_MAX, Plan
 from odradek.sim.plans.sharing import length_of, shared_workloads, walkthroughs_of
 from odradek.sim.report.account import account_lines
 from odradek.sim.report.box import box, commit
-from odradek.sim.report.corpus import Corpus
 from odradek.sim.report.exploration import exploration_lines
-from odradek.sim.report.marks import marks
-from odradek.sim.report.reached import unreached
 from odradek.sim.report.service import service_lines
 from odradek.sim.run import OK, UNFINISHED, Outcome, perform
 from odradek.sim.workloads import dense

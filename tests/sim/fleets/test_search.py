@@ -7,12 +7,12 @@ from types import SimpleNamespace
 import attrs
 import pytest
 
+from odradek.sim.fleets import search
+from odradek.sim.fleets.corpus import INDEX, Corpus, signals_of
 from odradek.sim.main import BAD_COMMAND, main
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.plans.plan import from_json, to_json
 from odradek.sim.plans.vary import varied
-from odradek.sim.report import search
-from odradek.sim.report.corpus import INDEX, Corpus, signals_of
 from odradek.sim.run import WRONG, perform
 from odradek.sim.workloads.aimed import FAULT_KINDS
 from odradek.sim.workloads.walkthroughs import NOTE_PREFIX

@@ -5,9 +5,9 @@ Invariant: the variants depend on the corpus, and not on the number of processes
 
 from typing import Final
 
+from odradek.sim.fleets.corpus import Corpus
+from odradek.sim.fleets.fleet import exit_code, quickly, workers
 from odradek.sim.report.box import box
-from odradek.sim.report.corpus import Corpus
-from odradek.sim.report.fleet import exit_code, quickly, workers
 from odradek.sim.run import OK
 from odradek.sim.world.randomness import stream
 

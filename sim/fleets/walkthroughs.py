@@ -3,8 +3,8 @@
 import time
 from collections.abc import Sequence
 
+from odradek.sim.fleets.fleet import quickly
 from odradek.sim.report.box import box
-from odradek.sim.report.fleet import quickly
 from odradek.sim.run import OK
 from odradek.sim.workloads.walkthroughs import walkthrough_command, walkthrough_plan
 

@@ -13,10 +13,10 @@ from statistics import median
 from typing import Final, NamedTuple
 
 from odradek.sim.canaries.planted import Canary, planted
+from odradek.sim.fleets.fleet import quickly
+from odradek.sim.fleets.processor_limit import processor_limit
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.plans.plan import Plan
-from odradek.sim.report.fleet import quickly
-from odradek.sim.report.processor_limit import processor_limit
 from odradek.sim.run import OK, perform
 from odradek.sim.workloads.table import DRAWN
 from odradek.sim.world import Violation

@@ -47,7 +47,7 @@ def run_in_child(
 ) -> None:
     """Run a seed in a process of its own; the file gets its steps and at last its hash."""
     arguments = [seed, str(safety_ms), str(file), str(cores), str(nodes)]
-    command = [sys.executable, "-P", "-m", "odradek.sim.report.twice", *arguments]
+    command = [sys.executable, "-P", "-m", "odradek.sim.fleets.twice", *arguments]
     subprocess.run([*command, *workloads], env={**os.environ, **settings}, check=True)
 
 

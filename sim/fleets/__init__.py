@@ -1,0 +1,1 @@
+"""This package runs many seeds at once: fleets, searches, mutations, and the check of determinism."""
