@@ -28,6 +28,8 @@ from odradek.core.wire.keys import ApiKey
 if TYPE_CHECKING:
     from odradek.core.connections.session import Call, Session
     from odradek.core.wire.fetch import FetchRequest, FetchResponse
+    from odradek.core.wire.topics import CreatePartitionsResponse, CreateTopicsResponse, DeleteTopicsResponse
+    from odradek.core.wire.trash import RestoreTopicsResponse
 
 SECOND: Final = 1000 * MS
 DEBT_NS_MAX: Final = 60 * SECOND
@@ -298,7 +300,12 @@ class Throttler:
                 self._notes.note_fetch(call, delay, response)
             _set_throttle_time(call, response, out)
 
-    def _mute_for_mutations(self, call: Call, response: Any, out: Out) -> None:
+    def _mute_for_mutations(
+        self,
+        call: Call,
+        response: CreateTopicsResponse | CreatePartitionsResponse | DeleteTopicsResponse | RestoreTopicsResponse,
+        out: Out,
+    ) -> None:
         """Stop reading from the client's connection for the throttle time in the controller's response. The controller
         enforces the quota on partition mutations, but only this node has the connection to the client."""
         until = call.received + response.throttle_time_ms * MS

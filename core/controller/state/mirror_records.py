@@ -6,13 +6,18 @@ Invariant: a record is never modified, and the last one stays as long as its top
 after a promotion.
 """
 
-from collections.abc import Iterable, Iterator
-from typing import Any, Final
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import attrs
 
 from odradek.core.types import TopicId, TopicPartition
 from odradek.core.wire.schema import array, boolean, int8, int32, int64, record, string, struct, uuid
+
+if TYPE_CHECKING:
+    from odradek.core.wire.mirrors import SourceEpoch
 
 ID_RANGE_BITS: Final = 40
 """A cluster with mirrored topics issues its producer ids from one range of 2 ** ID_RANGE_BITS ids."""
@@ -90,7 +95,10 @@ MIRROR_TYPES: Final[dict[int, tuple[Any, int]]] = {
 _UNTOUCHED: Final = MirrorPartitionRecord()
 
 
-def epochs_as(kind: Any, epochs: Iterable[Any]) -> tuple[Any, ...]:
+EpochEntry = TypeVar("EpochEntry")
+
+
+def epochs_as(kind: Callable[..., EpochEntry], epochs: Iterable[SourceEpoch | StoredEpoch]) -> tuple[EpochEntry, ...]:
     """Convert source epochs to the type `kind`, which is that of a metadata record or that of a request."""
     return tuple(
         kind(leader_epoch=epoch.leader_epoch, first_offset=epoch.first_offset, source_epoch=epoch.source_epoch)
@@ -144,7 +152,7 @@ class Mirrors:
             yield self.topics[topic_id]
             yield from (stored for _, stored in sorted(self.partitions[topic_id].items()))
 
-    def copy(self) -> "Mirrors":
+    def copy(self) -> Mirrors:
         """An independent copy."""
         return Mirrors(
             self.cluster, self.topics.copy(), {key: records.copy() for key, records in self.partitions.items()}

@@ -4,13 +4,22 @@ A `ChangeReader` copies the values that it logs one by one, and never a whole re
 reach the log by accident.
 """
 
+from __future__ import annotations
+
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from odradek.core.controller.state.image import Image
 from odradek.core.controller.state.names import NAME_CHARS_MAX
 from odradek.core.features.audit.lines import Value
 from odradek.core.features.audit.ports import AuditServices
+from odradek.core.wire.offsets import DeleteRecordsTopicResult
+from odradek.core.wire.placement import ReassignableTopicResponse
+
+if TYPE_CHECKING:
+    from odradek.core.wire.commits import OffsetDeleteResponseTopic
+    from odradek.core.wire.share_offsets import AlterShareGroupOffsetsResponseTopic
+    from odradek.core.wire.transactions import WritableTxnMarkerTopicResult
 
 
 class Change(NamedTuple):
@@ -49,7 +58,16 @@ def response_as_result(response: object) -> Results:
     return [(None, response)]
 
 
-def by_partition(topics: Iterable[Any], name_field: str = "name") -> Results:
+def by_partition(
+    topics: Iterable[
+        OffsetDeleteResponseTopic
+        | AlterShareGroupOffsetsResponseTopic
+        | ReassignableTopicResponse
+        | DeleteRecordsTopicResult
+        | WritableTxnMarkerTopicResult
+    ],
+    name_field: str = "name",
+) -> Results:
     """Return the results of the partitions of these topics, with keys of the form (topic, partition)."""
     return [
         ((getattr(topic, name_field), result.partition_index), result)

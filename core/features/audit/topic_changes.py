@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from odradek.core.controller.partitions.leaders import UNCLEAN
 from odradek.core.controller.state.identity import id_text
@@ -23,13 +23,14 @@ from odradek.core.features.audit.ports import AuditServices
 from odradek.core.features.audit.setting_changes import Settings, without_secrets
 from odradek.core.types import NO_TOPIC_ID
 from odradek.core.wire.keys import ApiKey
-from odradek.core.wire.mirrors import ATTACH, PROMOTE, RESET, AlterMirrorsRequest, MirrorChange
+from odradek.core.wire.mirrors import ATTACH, PROMOTE, RESET, AlterMirrorsRequest, MirrorChange, MirrorChangeResult
 from odradek.core.wire.offsets import DeleteRecordsPartitionResult, DeleteRecordsRequest
 from odradek.core.wire.placement import AlterPartitionReassignmentsRequest, ElectLeadersRequest, ElectLeadersResponse
 from odradek.core.wire.topics import (
     CreatableTopic,
     CreatableTopicResult,
     CreatePartitionsRequest,
+    CreatePartitionsTopicResult,
     CreateTopicsRequest,
     DeleteTopicsRequest,
     DeleteTopicsResponse,
@@ -64,7 +65,7 @@ def _requested_topic(entry: CreatableTopic | MirrorChange) -> dict[str, Value]:
     return _topic_value(entry.num_partitions, entry.replication_factor, settings)
 
 
-def _by_name(results: Iterable[Any]) -> Results:
+def _by_name(results: Iterable[CreatableTopicResult | CreatePartitionsTopicResult | MirrorChangeResult]) -> Results:
     return [(result.name, result) for result in results]
 
 

@@ -6,9 +6,9 @@ Invariant: only the coordinator of a group serves these requests. A client sees 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any, Final
+from typing import Final, TypeVar
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.refusals import report_refusal
@@ -198,10 +198,13 @@ def _described(
     return wire.DescribeShareGroupOffsetsResponse(groups=tuple(parts))
 
 
+ChangeRequest = TypeVar("ChangeRequest", bound=wire.AlterShareGroupOffsetsRequest | wire.DeleteShareGroupOffsetsRequest)
+
+
 def _change(
     broker: Broker,
-    call: Call[wire.AlterShareGroupOffsetsRequest | wire.DeleteShareGroupOffsetsRequest],
-    then: Any,
+    call: Call[ChangeRequest],
+    then: Callable[[Call[ChangeRequest], ShareStateChange], object],
     out: Out,
 ) -> ShareStateChange | None:
     """Create the `ShareStateChange` that will change the share state of the request's group; when it has ended, `then`

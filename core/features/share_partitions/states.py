@@ -6,18 +6,26 @@ Kafka writes can be read too. A large state keeps its ranges in records of their
 Invariant: the ranges of a state ascend, do not overlap, and begin at its start offset or later.
 """
 
+from __future__ import annotations
+
 from base64 import urlsafe_b64encode
 from collections.abc import Callable, Iterable
 from heapq import heappop, heappush
 from itertools import pairwise
 from struct import Struct
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.types import NO_EPOCH, NO_OFFSET, Offset, TopicId, TopicPartition, WallMs, made
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.schema import array, int8, int16, int32, int64, record, struct
 from odradek.core.wire.structs import decode_versioned, encode_versioned
+
+if TYPE_CHECKING:
+    from odradek.core.wire.share_state import (
+        ReadShareGroupStateResponseStateBatch,
+        WriteShareGroupStateRequestStateBatch,
+    )
 
 Batch = TypeVar("Batch")
 
@@ -142,7 +150,9 @@ def batches_of(ranges: Iterable[StateRange], kind: Callable[..., Batch]) -> tupl
     )
 
 
-def ranges_in(batches: Iterable[Any]) -> list[StateRange]:
+def ranges_in(
+    batches: Iterable[ReadShareGroupStateResponseStateBatch | WriteShareGroupStateRequestStateBatch | StoredStateBatch],
+) -> list[StateRange]:
     """Convert the state batches of a message or a record to ranges."""
     return [
         (batch.first_offset, batch.last_offset + 1, batch.delivery_state, batch.delivery_count) for batch in batches
@@ -204,10 +214,12 @@ def read_state_key(data: bytes) -> tuple[int, ShareKey] | None:
     return data[1], ShareKey(data[_HEAD.size : end].decode(errors="replace"), *_TOPIC_PARTITION.unpack_from(data, end))
 
 
-def read_state_value(kind: int, data: bytes) -> Any:
+def read_state_value(kind: int, data: bytes) -> ShareSnapshotValue | ShareUpdateValue:
     """The decoded value of a record.  Raises `Refused(CORRUPT_MESSAGE)`."""
     try:
-        return decode_versioned(ShareSnapshotValue if kind == SNAPSHOT else ShareUpdateValue, data)[0]
+        if kind == SNAPSHOT:
+            return decode_versioned(ShareSnapshotValue, data)[0]
+        return decode_versioned(ShareUpdateValue, data)[0]
     except WireError as why:
         raise Refused(ErrorCode.CORRUPT_MESSAGE, f"a value in __share_group_state: {why}") from why
 
@@ -219,7 +231,7 @@ def state_after(before: StoredShare | None, kind: int, data: bytes | None) -> St
         return None if kind == SNAPSHOT else before
     value = read_state_value(kind, data)
     start, ranges = value.start_offset, ranges_in(value.state_batches)
-    if kind == SNAPSHOT:
+    if isinstance(value, ShareSnapshotValue):
         stored = StoredShare(
             value.state_epoch, value.create_timestamp, start, value.leader_epoch, merged(ranges, start)
         )

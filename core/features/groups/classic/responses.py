@@ -78,7 +78,7 @@ def commit_error(code: ErrorCode) -> ErrorCode:
     return ErrorCode.INVALID_COMMIT_OFFSET_SIZE if code in TOO_LARGE else coordinator_error(code)
 
 
-def failed(body: Any, code: ErrorCode) -> Any:
+def failed(body: Any, code: ErrorCode) -> object:
     """Return the response to send instead of `body` when the commit that it waited for has failed with `code`.
 
     `body` is any response that a shard has produced.  A partition that already has its own error keeps it, unless only

@@ -4,7 +4,7 @@ Invariant: partitions are written in ascending order, so equal assignments have 
 """
 
 from collections.abc import Iterable, Mapping
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 from odradek.core.types import TopicId, TopicPartition, made
 from odradek.core.wire.schema import array, bytes_, int8, int32, int64, nested, record, string, struct, uuid
@@ -127,7 +127,14 @@ def by_topic(topic_partitions: Iterable[TopicPartition]) -> dict[TopicId, tuple[
     return {topic_id: tuple(partitions) for topic_id, partitions in indexes.items()}
 
 
-def partitions_in(topics: Iterable[Any]) -> dict[TopicPartition, None]:
+class TopicEntry(Protocol):
+    """A topic with some of its partitions, as heartbeats and the records of groups list them."""
+
+    topic_id: bytes
+    partitions: tuple[int, ...]
+
+
+def partitions_in(topics: Iterable[TopicEntry]) -> dict[TopicPartition, None]:
     """The partitions in a list of structs with `topic_id` and `partitions`."""
     return {
         made(TopicPartition, (topic.topic_id, partition)): None for topic in topics for partition in topic.partitions

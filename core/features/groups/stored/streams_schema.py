@@ -3,7 +3,7 @@
 Invariant: tasks are written in ascending order, so equal assignments have equal bytes.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import repeat
 from typing import Any, Final
 
@@ -118,7 +118,7 @@ class StreamsGroupTopologyValue:
     subtopologies: tuple[Subtopology, ...] = array(Subtopology)
 
 
-def task_lists(role_tasks: Iterable[RoleTask], entry: Any, suffix: str = "") -> dict[str, Any]:
+def task_lists(role_tasks: Iterable[RoleTask], entry: Callable[..., object], suffix: str = "") -> dict[str, Any]:
     """Return the fields that list active, standby and warm-up tasks, with entries of the class `entry`."""
     by_role: tuple[dict[str, list[int]], ...] = ({}, {}, {})
     for role, (subtopology, partition) in role_tasks:

@@ -6,10 +6,11 @@ Invariant: `lay_out` succeeds for every topology that `check` accepts, in time l
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 from enum import IntEnum
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from odradek.core.controller.state.names import INTERNAL_TOPICS, why_invalid
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
+from odradek.core.wire.streams import StreamsGroupDescribeResponseSubtopology
 from odradek.core.wire.streams import StreamsGroupHeartbeatRequestSubtopology as Subtopology
 from odradek.core.wire.streams import StreamsGroupHeartbeatRequestTopicInfo as TopicInfo
 
@@ -58,13 +59,15 @@ def inputs_of(part: Subtopology) -> list[str]:
     return [*part.source_topics, *[topic.name for topic in part.repartition_source_topics]]
 
 
-def _internal(parts: Iterable[Subtopology]) -> dict[str, TopicInfo]:
+def _internal(parts: Iterable[Subtopology | StreamsGroupDescribeResponseSubtopology]) -> dict[str, TopicInfo]:
     return {
         topic.name: topic for part in parts for topic in (*part.repartition_source_topics, *part.state_changelog_topics)
     }
 
 
-def topics_of(parts: Sequence[Any]) -> dict[str, None]:
+def topics_of(
+    parts: Sequence[Subtopology | StreamsGroupDescribeResponseSubtopology],
+) -> dict[str, None]:
     """Every topic that the subtopologies of a heartbeat or of a description name."""
     named = [name for part in parts for name in (*part.source_topics, *part.repartition_sink_topics)]
     return dict.fromkeys([*named, *_internal(parts)])
