@@ -90,7 +90,7 @@ MISBEHAVIOUR_CANARIES: Final = (
     _forger("L5", "a session goes on after a refused renewal", UNSERVED, LOGIN,
             "self.stage, self._session.pending_login = LoginStage.REFUSED, self", "self.stage = LoginStage.REFUSED"),
     _sleeper("L6", "a session never ends", UNSERVED, LOGIN, "   self._session.pending_login = self\n", "   pass\n"),
-    _bearer("L7", "a token logs in after its end", TOKENS, "connections.accounts",
+    _bearer("L7", "a token logs in after its end", TOKENS, "connections.scram_keys",
             " and wall < token.expiration_timestamp", ""),
     _bearer("L8", "a token's session gets tokens", TOKENS, "requests.tokens", "session.by_token or ", ""),
     _bearer("L9", "anyone may change a token", TOKENS, "controller.access.tokens",

@@ -215,7 +215,13 @@ class TxnShard:
             # A coordinator that was replaced must neither fence a producer nor let it write.
             after_commit = txn_id in self.uncommitted
             out.actions.append(
-                Reply(ticket, response, after_commit, current=not response.needs_id, fails_with_earlier_append=True)
+                Reply(
+                    ticket,
+                    response,
+                    after_commit,
+                    confirm_leadership=not response.needs_id,
+                    fails_with_earlier_append=True,
+                )
             )
 
     def _fits_budget(self, txn_id: str, before: TxnEntry | None, entry: TxnEntry) -> bool:
