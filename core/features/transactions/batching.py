@@ -63,7 +63,7 @@ class Batcher(Generic[T]):
         """Send what is queued, as far as the bound on requests in flight allows."""
         for node, queue in self._queues.items():
             while queue and self._in_flight.setdefault(node, 0) < IN_FLIGHT_MAX:
-                sent = RequestInFlight(self, node, queue[:ITEMS_MAX])
+                sent = BatchedRequest(self, node, queue[:ITEMS_MAX])
                 del queue[:ITEMS_MAX]
                 self._in_flight[node] += 1
                 request = self._owner.request_for(sent.items)
@@ -71,7 +71,7 @@ class Batcher(Generic[T]):
                     request, REQUEST_TIMEOUT_MS, sent, now, out
                 )
 
-    def ended(self, sent: RequestInFlight[T], response: object, now: Now, out: Out) -> None:
+    def ended(self, sent: BatchedRequest[T], response: object, now: Now, out: Out) -> None:
         """Complete a request; `response` is None if it failed. The items queued for the same broker then fail too,
         because another broker may be responsible for them by now."""
         self._in_flight[sent.node] -= 1
@@ -80,7 +80,7 @@ class Batcher(Generic[T]):
         self.flush(now, out)
 
 
-class RequestInFlight(Generic[T]):
+class BatchedRequest(Generic[T]):
     """One request in flight, which passes its response to the batcher."""
 
     __slots__ = ("batcher", "items", "node")
