@@ -53,7 +53,7 @@ class Connections:
             self.succeed(FindCoordinatorRequest(key_type=KEY_TYPES[to], coordinator_keys=("any",)))
             cluster.settle()
         node = self.sandbox.rng.choice(list(cluster.running)) if to is None else cluster.leader(to)
-        self._channel(node).send_request(0, body, version, True)
+        self._channel(node).send_request(0, body, version, expects_response=True)
 
     def receive(self) -> Any:
         """Wait for the next response."""
@@ -68,7 +68,7 @@ class Connections:
     def dropped(self, body: Any, to: NamedPartition, version: int | None = None) -> None:
         """Send a request at which the node must close the connection without a response."""
         channel = self._channel(self.cluster.leader(to))
-        channel.send_request(0, body, version, False)
+        channel.send_request(0, body, version, expects_response=False)
         is_closed = self.sandbox.run_until(lambda: channel.conn is None)
         self.sandbox.require(is_closed, f"the connection stays open after {type(body).__name__}")
 

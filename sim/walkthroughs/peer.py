@@ -63,7 +63,7 @@ class Peer:
     def send(self, body: Any, version: int | None = None) -> None:
         """Send a request without waiting. Nothing is sent on a closed connection."""
         if self.is_open:
-            self.channel.send_request(0, body, version, True)
+            self.channel.send_request(0, body, version, expects_response=True)
 
     def receive(self) -> Any:
         """Wait for the next response. Returns None if the node closes the connection instead."""

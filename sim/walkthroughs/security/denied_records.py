@@ -106,7 +106,7 @@ def _check_produce_without_response(admin: SandboxClient, version: int) -> None:
         end = admin.offset(ORDERS)
         request = _produce(admin, *names, acks=0)
         request.transactional_id = transactional_id
-        alice.channel.send_request(0, request, version, False)
+        alice.channel.send_request(0, request, version, expects_response=False)
         sandbox.sleep(20)
         what = f"a Produce to {names} with acks=0 and the transactional id {transactional_id}"
         sandbox.expect(f"whether the connection is served after {what}", alice.is_served(), stays_open)

@@ -99,7 +99,7 @@ class ScriptedLogin:
         frame += interpret.write(self._response(key, request), version)
         if key == ApiKey.SASL_AUTHENTICATE:
             frame = {Mistake.SHORT_FRAME: frame[:4], Mistake.LONG_FRAME: frame + b"\0"}.get(self.mistake, frame)
-        conn.send(False, len(frame).to_bytes(4) + frame)
+        conn.send(to_server=False, data=len(frame).to_bytes(4) + frame)
 
     def broke(self, conn: Conn) -> None:
         self.is_closed = True

@@ -257,7 +257,7 @@ def _check_request_time(cluster: SandboxCluster) -> None:
     _report_work(peer)  # This is free, because the last request was ApiVersions.
     peer.expect(MetadataRequest())
     _report_work(peer)
-    peer.channel.send_request(0, _produce(peer, 500, acks=0), messages.BY_NAME, False)
+    peer.channel.send_request(0, _produce(peer, 500, acks=0), messages.BY_NAME, expects_response=False)
     of_replica = messages.fetch([], messages.FetchLimits(0, 0, 1000))
     of_replica.replica_id = 2
     began_ms = cluster.sandbox.now_ms

@@ -66,4 +66,4 @@ def transactions_in(batches: Iterable[bytes]) -> list[Transaction]:
             ended.append(Transaction(still_open.pop(header.producer_id), header.base_offset, outcome.commit))
         elif header.is_transactional and not header.is_control:
             still_open.setdefault(header.producer_id, []).append(header)
-    return ended + [Transaction(headers, None, False) for headers in still_open.values()]
+    return ended + [Transaction(headers, marker=None, commits=False) for headers in still_open.values()]

@@ -172,7 +172,7 @@ def _check_compacted(lost: LostCluster) -> None:
             if spoiling.destroyed and (parse(spoiling.destroyed[-1]).next_offset == lost.end or sandbox.happens(0.2)):
                 lost.check(
                     TABLE,
-                    Spoiling(spoiling.changes | {part_list: None}, spoiling.destroyed, False),
+                    Spoiling(spoiling.changes | {part_list: None}, spoiling.destroyed, shows_in_listing=False),
                     knows_outcomes=False,
                 )
 

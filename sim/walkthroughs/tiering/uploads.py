@@ -362,7 +362,7 @@ def disputed_bucket_is_kept(sandbox: Sandbox) -> None:
     client.await_upload(6)
     sandbox.sleep(2 * TASKS_MS)
     sandbox.expect("the objects that were deleted from a disputed bucket", sorted(before - objects.keys()), [])
-    sandbox.expect("the report of the dispute", client.health("disputed"), True)
+    sandbox.expect("the report of the dispute", client.health("disputed"), promised=True)
     client.check_records(2)
 
     for name in [name for name in objects if name.startswith(backup_objects.folder_of(own.incarnation))]:
@@ -385,7 +385,7 @@ def clusters_share_a_bucket(sandbox: Sandbox) -> None:
     foreign = "f" * 32 + leftover[32:]
     in_progress = used._replace(offset=8, number=used.number + 100).text
     objects |= dict.fromkeys((leftover, foreign, in_progress), b"records")
-    sandbox.eventually("the object of a failed upload exists", lambda: leftover in objects, False, SCAN_MS)
+    sandbox.eventually("the object of a failed upload exists", lambda: leftover in objects, promised=False, ms=SCAN_MS)
     sandbox.sleep(TASKS_MS)
     sandbox.expect("the objects that the scan wrongly deleted", sorted({foreign, in_progress} - objects.keys()), [])
     client.cluster.crash()
