@@ -2,24 +2,26 @@
 
 from typing import Final, NamedTuple
 
-from odradek.core.controller.partitions.leaders import UNCLEAN
-from odradek.core.controller.state.image import NO_LEADER
 from odradek.core.controller.state.log_ends import REPORTS_LOGS
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.brokers import BrokerHeartbeatRequest, ReportedLogEnd
 from odradek.core.wire.placement import ElectLeadersRequest
+from odradek.sim.walkthroughs.kafka_numbers import NO_LEADER, UNCLEAN_ELECTION, UNCLEAN_SHUTDOWN
 from odradek.sim.walkthroughs.replication.peers import ONLY_CONTROLLER, RealNode
 from odradek.sim.walkthroughs.replication.scripted_brokers import CAUGHT_UP, ScriptedBroker, assigned_topic
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
 TOPIC: Final = "orders"
 LAST_LEADER: Final = 2
+FOLLOWER: Final = 3
+OTHER_FOLLOWER: Final = 4
 RESTARTED: Final = 5
 """This broker has the longest logs in the reports of one process. Its next process reports nothing."""
-REPLICAS: Final = (LAST_LEADER, 3, 4, RESTARTED)
+REPLICAS: Final = (LAST_LEADER, FOLLOWER, OTHER_FOLLOWER, RESTARTED)
 SESSION_MS: Final = 4000
+HEARTBEAT_MS: Final = SESSION_MS // 4
 COMMIT_MS: Final = 20
-LONGEST_ON_BROKER_3: Final = {2: (0, 10), 3: (0, 20), 4: (0, 5)}
+LONGEST_ON_FOLLOWER: Final = {LAST_LEADER: (0, 10), FOLLOWER: (0, 20), OTHER_FOLLOWER: (0, 5)}
 
 
 class Case(NamedTuple):
@@ -33,16 +35,20 @@ class Case(NamedTuple):
 
 
 CASES: Final = (
-    Case({2: (0, 10), 3: (0, 11), 4: (0, 9)}, 3),
-    Case({2: (0, 10), 3: (0, 11), 4: (0, 12)}, 4),
-    Case({2: (0, 10), 3: (0, 10), 4: (1, 10)}, 2),
-    Case({2: (1, 10), 3: (0, 20), 4: (0, 30)}, 2),
-    Case({2: (0, 10), 3: (0, 20), 4: (1, 11)}, 4),
-    Case({2: (-1, 0), 4: (0, 1)}, 4),
-    Case({2: (0, 10)}, 2),
-    Case({3: (0, 20), 4: (0, 30)}, 2),
-    Case({2: (0, 10), 3: (0, 20)}, 2, is_outdated=True),
-    Case({2: (0, 10), RESTARTED: (0, 99)}, 2),
+    # The longest log that extends the last leader's wins.
+    Case({LAST_LEADER: (0, 10), FOLLOWER: (0, 11), OTHER_FOLLOWER: (0, 9)}, FOLLOWER),
+    Case({LAST_LEADER: (0, 10), FOLLOWER: (0, 11), OTHER_FOLLOWER: (0, 12)}, OTHER_FOLLOWER),
+    # A log that is no longer, or that ends in an earlier epoch, does not extend it.
+    Case({LAST_LEADER: (0, 10), FOLLOWER: (0, 10), OTHER_FOLLOWER: (1, 10)}, LAST_LEADER),
+    Case({LAST_LEADER: (1, 10), FOLLOWER: (0, 20), OTHER_FOLLOWER: (0, 30)}, LAST_LEADER),
+    # A longer log of a later epoch does, and every log extends an empty one.
+    Case({LAST_LEADER: (0, 10), FOLLOWER: (0, 20), OTHER_FOLLOWER: (1, 11)}, OTHER_FOLLOWER),
+    Case({LAST_LEADER: (-1, 0), OTHER_FOLLOWER: (0, 1)}, OTHER_FOLLOWER),
+    # Without current reports of both replicas, the last leader stays.
+    Case({LAST_LEADER: (0, 10)}, LAST_LEADER),
+    Case({FOLLOWER: (0, 20), OTHER_FOLLOWER: (0, 30)}, LAST_LEADER),
+    Case({LAST_LEADER: (0, 10), FOLLOWER: (0, 20)}, LAST_LEADER, is_outdated=True),
+    Case({LAST_LEADER: (0, 10), RESTARTED: (0, 99)}, LAST_LEADER),
 )
 
 
@@ -80,8 +86,9 @@ def only_current_log_ends_count(sandbox: Sandbox) -> None:
     def leaders() -> list[int]:
         return [partition.leader for partition in controller.image.topics[TOPIC].partitions]
 
+    # All brokers return after a power cut. The followers report first, and a stale heartbeat changes nothing.
     for node in reversed(REPLICAS):
-        brokers[node].register(previous_broker_epoch=-1)
+        brokers[node].register(previous_broker_epoch=UNCLEAN_SHUTDOWN)
     for node in REPLICAS[1:]:
         broker = brokers[node]
         _report(broker, cases)
@@ -96,18 +103,18 @@ def election_waits_for_starting_brokers(sandbox: Sandbox) -> None:
     """If no replica is complete, the election waits for a broker that has registered and is not ready yet, because it
     may have the longest log. It does not wait longer than a third of `broker.session.timeout.ms`, even if that broker
     keeps registering, and not at all if an operator requests an unclean election."""
-    timeouts = {"broker.session.timeout.ms": SESSION_MS, "broker.heartbeat.interval.ms": SESSION_MS // 4}
+    timeouts = {"broker.session.timeout.ms": SESSION_MS, "broker.heartbeat.interval.ms": HEARTBEAT_MS}
     controller = RealNode(sandbox, {**ONLY_CONTROLLER, **timeouts, "durability": "interval"})
-    last_leader, slow, third = brokers = [ScriptedBroker(controller, node).join() for node in LONGEST_ON_BROKER_3]
-    cases = [Case(LONGEST_ON_BROKER_3, slow.node)]
-    last_leader.caller.expect(assigned_topic(TOPIC, [tuple(LONGEST_ON_BROKER_3)]))
+    last_leader, slow, third = brokers = [ScriptedBroker(controller, node).join() for node in LONGEST_ON_FOLLOWER]
+    cases = [Case(LONGEST_ON_FOLLOWER, slow.node)]
+    last_leader.caller.expect(assigned_topic(TOPIC, [tuple(LONGEST_ON_FOLLOWER)]))
 
     def leader() -> int:
         return controller.image.topics[TOPIC].partitions[0].leader
 
     for broker in reversed(brokers):
         broker.features[REPORTS_LOGS[0]] = REPORTS_LOGS[1:]
-        broker.register(previous_broker_epoch=-1)  # A broker registers like this after a power cut.
+        broker.register(previous_broker_epoch=UNCLEAN_SHUTDOWN)
     for broker in sandbox.rng.sample([last_leader, third], 2):
         _report(broker, cases)
     sandbox.expect("the leader while a broker is starting", leader(), NO_LEADER)
@@ -115,12 +122,13 @@ def election_waits_for_starting_brokers(sandbox: Sandbox) -> None:
     if ending == "ready":
         _report(slow, cases)
     elif ending == "operator":
-        third.caller.expect(ElectLeadersRequest(election_type=UNCLEAN, topic_partitions=None))
+        third.caller.expect(ElectLeadersRequest(election_type=UNCLEAN_ELECTION, topic_partitions=None))
     else:
+        # A third of a session lies between one and two of these rounds.
         for _ in range(2):
             sandbox.expect("the leader before the deadline", leader(), NO_LEADER)
-            slow.register(previous_broker_epoch=-1)
-            sandbox.sleep(SESSION_MS // 4 + 50)
+            slow.register(previous_broker_epoch=UNCLEAN_SHUTDOWN)
+            sandbox.sleep(HEARTBEAT_MS + 50)
             _report(last_leader, cases)
             _report(third, cases)
     sandbox.expect(f"the leader in the case {ending!r}", leader(), slow.node if ending == "ready" else last_leader.node)

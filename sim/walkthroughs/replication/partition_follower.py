@@ -12,7 +12,15 @@ from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchResponse,
 from odradek.core.wire.log_dirs import AssignReplicasToDirsRequest, AssignReplicasToDirsResponse
 from odradek.core.wire.node_state import DescribeNodeStateRequest
 from odradek.sim.walkthroughs.cluster import Settings
-from odradek.sim.walkthroughs.replication.peers import NODE, SOON_MS, Incoming, expect_delay, in_turn
+from odradek.sim.walkthroughs.kafka_numbers import CONSUMER, NO_EPOCH
+from odradek.sim.walkthroughs.replication.peers import (
+    NODE,
+    SOON_MS,
+    UNTRUSTED_AFTER_MS,
+    Incoming,
+    expect_delay,
+    in_turn,
+)
 from odradek.sim.walkthroughs.replication.scripted_controller import (
     TOPIC_ID,
     ScriptedController,
@@ -31,10 +39,27 @@ from odradek.sim.walkthroughs.replication.scripted_quorum import (
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
 LEADER: Final = 0
+NEXT_LEADER: Final = 2
 SESSION: Final = 7
 BACKOFFS_MS: Final = (20, 40, 80, 160, 300, 300)
 """The pauses after errors in a row. They double up to `replica.fetch.backoff.ms`."""
 REPORT_RETRY_MS: Final = 500
+"""The pause before a follower repeats a report of damage that has failed."""
+PARTITIONS: Final = 2
+RECORDS_PER_BATCH: Final = 2
+VALUE_BYTES: Final = 9
+RECENT_BATCHES: Final = 2
+"""The number of last batches whose positions a log keeps in memory."""
+FULL_RETRY_MS: Final = 500
+"""The interval at which the follower tries a full disk again."""
+FETCH_WAIT_MS: Final = 500
+"""The default of `replica.fetch.wait.max.ms`."""
+SOCKET_TIMEOUT_MS: Final = 2000
+RECONNECT_MS: Final = 200
+"""The time that a follower may take to replace a connection."""
+HANG_MS: Final = 200
+FETCHES_MAX: Final = 40
+"""The number of fetches within which a follower must catch up."""
 
 
 class FollowedTopic(ScriptedController):
@@ -44,7 +69,7 @@ class FollowedTopic(ScriptedController):
     """
 
     def __init__(self, sandbox: Sandbox, settings: Settings) -> None:
-        limits = {"recent_batches": 2, "replica_batches_per_step": 2, "full_retry_ms": 500}
+        limits = {"recent_batches": RECENT_BATCHES, "replica_batches_per_step": 2, "full_retry_ms": FULL_RETRY_MS}
         super().__init__(sandbox, {"log.segment.delete.delay.ms": 0, **settings}, limits)
         self.leader = self.brokers[LEADER]
         self.logs = [ScriptedLog(), ScriptedLog()]
@@ -58,12 +83,16 @@ class FollowedTopic(ScriptedController):
     def append(self, index: int, batches: int) -> None:
         log = self.logs[index]
         for _ in range(batches):
-            log.extend(batch_of([self.rng.randbytes(9)] * 2, log.end, self.epoch, self.sandbox.now_ms))
+            log.extend(
+                batch_of(
+                    [self.rng.randbytes(VALUE_BYTES)] * RECORDS_PER_BATCH, log.end, self.epoch, self.sandbox.now_ms
+                )
+            )
 
     def elect(self, leader: int = LEADER, unclean: bool = False) -> None:
         self.epoch += 1
-        fields = {"leader_recovery_state": int(unclean), "unclean_epoch": self.epoch if unclean else -1}
-        self.commit(*(partition_change(index, leader=leader, isr=(leader,), **fields) for index in (0, 1)))
+        fields = {"leader_recovery_state": int(unclean), "unclean_epoch": self.epoch if unclean else NO_EPOCH}
+        self.commit(*(partition_change(index, leader=leader, isr=(leader,), **fields) for index in range(PARTITIONS)))
 
     def _result(self, position: FetchPartition) -> PartitionData:
         index = position.partition
@@ -83,7 +112,7 @@ class FollowedTopic(ScriptedController):
         elif shared.epoch >= 0 and (shared.epoch < position.last_fetched_epoch or shared.end_offset < offset):
             result.diverging_epoch = shared
         elif position.partition_max_bytes:
-            result.records = log.read(offset, offset + 2 * self.rng.randint(1, 4))
+            result.records = log.read(offset, offset + RECORDS_PER_BATCH * self.rng.randint(1, 4))
         elif self.relies_on_follower:
             result.error_code = ErrorCode.REPLICA_NOT_AVAILABLE
         return result
@@ -101,11 +130,13 @@ class FollowedTopic(ScriptedController):
 
     def synchronize(self) -> None:
         """Serve the follower until it has caught up. A consumer must then get the committed records from it."""
-        self.sandbox.require(any(self.serve() for _ in range(40)), "the follower does not catch up")
+        self.sandbox.require(any(self.serve() for _ in range(FETCHES_MAX)), "the follower does not catch up")
         for index, log in enumerate(self.logs):
             served = ScriptedLog(self.starts[index])
             while True:
-                request = metadata_fetch(-1, self.epoch, served.end, -1, topic_id=TOPIC_ID, partition=index)
+                request = metadata_fetch(
+                    CONSUMER, self.epoch, served.end, last_epoch=NO_EPOCH, topic_id=TOPIC_ID, partition=index
+                )
                 result = result_of(self.client.expect(request))
                 if not result.records:
                     break
@@ -139,6 +170,7 @@ def _follower_copies_its_leader(sandbox: Sandbox) -> None:
         if is_new_epoch:
             topic.elect()
         for index, log in enumerate(topic.logs):
+            # A cleanly elected leader may lack records, but no committed ones.
             if is_new_epoch:
                 log.truncate(rng.choice(log.boundaries(topic.committed[index])))
             topic.append(index, rng.randint(0, 5))
@@ -156,9 +188,11 @@ class FetchSession(ScriptedController):
     """The leader's side of the real follower's fetch session (KIP-227), for a topic of two partitions."""
 
     def __init__(self, sandbox: Sandbox) -> None:
-        super().__init__(sandbox, {"replica.fetch.backoff.ms": BACKOFFS_MS[-1], "replica.socket.timeout.ms": 2000})
+        super().__init__(
+            sandbox, {"replica.fetch.backoff.ms": BACKOFFS_MS[-1], "replica.socket.timeout.ms": SOCKET_TIMEOUT_MS}
+        )
         self.leader = self.brokers[LEADER]
-        self.create_topic(LEADER, 2)
+        self.create_topic(LEADER, PARTITIONS)
         self.next_epoch = 0
 
     def expect_fetch(self, offsets: dict[int, int], forgotten: tuple[int, ...] = (), delay_ms: int = 0) -> Incoming:
@@ -178,7 +212,9 @@ class FetchSession(ScriptedController):
 
     def respond(self, request: Incoming, **fields: Any) -> None:
         """Respond about partition 0, or without `fields` about none."""
-        request.respond(fetch_response(LEADER, 0, topic_id=TOPIC_ID, session_id=SESSION, **fields or {"responses": ()}))
+        request.respond(
+            fetch_response(LEADER, epoch=0, topic_id=TOPIC_ID, session_id=SESSION, **fields or {"responses": ()})
+        )
 
     def refuse(self, request: Incoming, error: ErrorCode) -> None:
         request.respond(FetchResponse(error_code=error))
@@ -189,21 +225,24 @@ def _follower_names_only_changes(sandbox: Sandbox) -> None:
     """A follower's fetch names only the partitions that changed, and an offset only when it is durable. After an error
     the follower pauses that partition, twice as long each time. It begins a lost session again at once."""
     session = FetchSession(sandbox)
+    # If even the first fetch of a session fails, the follower backs off before each new one.
     for delay_ms in (0, *BACKOFFS_MS[:-1]):
         session.refuse(session.expect_fetch({0: 0, 1: 0}, delay_ms=delay_ms), ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
     session.respond(session.expect_fetch({0: 0, 1: 0}, delay_ms=BACKOFFS_MS[-1]))
     request = session.expect_fetch({})
-    session.node.host.timed_disk.hung_until = sandbox.world.now + 200 * MS
-    session.respond(request, records=batch_of([b"a"], 0, 0, sandbox.now_ms))
-    request = session.expect_fetch({0: 1}, delay_ms=200)
-    valid = batch_of([b"b"], 1, 0, sandbox.now_ms)
+    # The follower reports a new offset only when its disk has the record.
+    session.node.host.timed_disk.hung_until = sandbox.world.now + HANG_MS * MS
+    session.respond(request, records=batch_of([b"a"], offset=0, epoch=0, now_ms=sandbox.now_ms))
+    request = session.expect_fetch({0: 1}, delay_ms=HANG_MS)
+    valid = batch_of([b"b"], offset=1, epoch=0, now_ms=sandbox.now_ms)
+    # After an error, a wrong CRC or a wrong offset, the partition leaves the session for a growing pause.
     failures: list[dict[str, Any]] = [
         {"error_code": ErrorCode.NOT_LEADER_OR_FOLLOWER, "records": valid},
         {"error_code": ErrorCode.UNKNOWN_LEADER_EPOCH, "log_start_offset": 5},
         {"error_code": ErrorCode.OFFSET_OUT_OF_RANGE, "log_start_offset": 1},
         {"error_code": ErrorCode.OFFSET_MOVED_TO_TIERED_STORAGE},
         {"records": valid[:-1] + b"\x01"},
-        {"records": batch_of([b"c"], 0, 0, sandbox.now_ms)},
+        {"records": batch_of([b"c"], offset=0, epoch=0, now_ms=sandbox.now_ms)},
     ]
     for fields, delay_ms in zip(sandbox.rng.sample(failures, len(failures)), BACKOFFS_MS, strict=True):
         session.respond(request, **fields)
@@ -211,12 +250,14 @@ def _follower_names_only_changes(sandbox: Sandbox) -> None:
         request = session.expect_fetch({0: 1}, delay_ms=delay_ms)  # This second fetch does not wait for the first.
         session.respond(held)
     sandbox.expect("the lines about refused records", len(session.node.logged("records of the leader not appended")), 1)
+    # Only a lost session begins again at once. Any other error of the whole fetch causes a pause.
     for error, pauses in ((ErrorCode.INVALID_FETCH_SESSION_EPOCH, False), (ErrorCode.UNKNOWN_SERVER_ERROR, True)):
         session.refuse(request, error)
         sandbox.sleep(BACKOFFS_MS[0] // 2)
         sandbox.expect(f"whether a follower pauses after {error.name}", not session.leader.inbox, pauses)
         session.respond(session.expect_fetch({0: 1, 1: 0}))
         request = session.expect_fetch({})
+    # A fenced partition is fetched again only when the metadata has a new leader epoch.
     session.respond(request, error_code=ErrorCode.FENCED_LEADER_EPOCH)
     held = session.expect_fetch({}, forgotten=(0,))
     session.leader.expect_none(FetchRequest, 2 * BACKOFFS_MS[-1])
@@ -228,13 +269,16 @@ def _follower_names_only_changes(sandbox: Sandbox) -> None:
     session.respond(request, records=valid)  # These records are for the follower of an earlier epoch.
     session.respond(session.expect_fetch({0: 1}))
     request = session.expect_fetch({})
-    session.commit(partition_change(leader=2))
-    session.brokers[2].peek(FetchRequest, 0)
+    # When another broker leads, the follower fetches there at once, and removes the partition from this session.
+    session.commit(partition_change(leader=NEXT_LEADER))
+    session.brokers[NEXT_LEADER].peek(FetchRequest, ms=0)
     session.respond(request, records=valid)
     session.expect_fetch({}, forgotten=(0,))
+    # A fetch without a response is given up after its wait and the socket timeout, and a new session begins.
     sent_ms = sandbox.now_ms
     session.leader.peek(FetchRequest)
-    expect_delay(sandbox, "the fetch after one without a response", sent_ms, 2500, 2700)
+    timeout_ms = FETCH_WAIT_MS + SOCKET_TIMEOUT_MS
+    expect_delay(sandbox, "the fetch after one without a response", sent_ms, timeout_ms, timeout_ms + RECONNECT_MS)
     session.next_epoch = 0
     session.expect_fetch({1: 0})
 
@@ -242,16 +286,19 @@ def _follower_names_only_changes(sandbox: Sandbox) -> None:
 def _damage_log(topic: FollowedTopic) -> None:
     """Let the follower join the ISR of partition 0, and then find a wrong CRC in its log."""
     topic.commit(partition_change(isr=(LEADER, NODE)))
-    topic.append(0, 2)
+    topic.append(0, batches=2)
     log = topic.logs[0]
     topic.committed[0] = log.end
     topic.synchronize()
-    topic.sandbox.sleep(1100)  # A node trusts what it has written in the last second.
+    topic.sandbox.sleep(UNTRUSTED_AFTER_MS)
     disk = topic.node.host.disk
     for name, size in disk.listing():
         if name.endswith(".log") and disk.read(name, 0, size) == log.read(0):
             disk.flip(name, size - 2, 0, topic.sandbox.world.now)
-    topic.client.expect(metadata_fetch(-1, 0, 0, -1, topic_id=TOPIC_ID), ErrorCode.KAFKA_STORAGE_ERROR)
+    topic.client.expect(
+        metadata_fetch(CONSUMER, epoch=0, offset=0, last_epoch=NO_EPOCH, topic_id=TOPIC_ID),
+        ErrorCode.KAFKA_STORAGE_ERROR,
+    )
 
 
 def _damaged_log_is_copied_again(sandbox: Sandbox) -> None:
@@ -265,27 +312,31 @@ def _damaged_log_is_copied_again(sandbox: Sandbox) -> None:
         for _ in range(6):
             topic.serve()
         sandbox.expect(f"the logs that were copied again {when}", len(topic.node.logged(REPLICA_COPIED_AGAIN)), count)
-        topic.expect_none(report, 0)
+        topic.expect_none(report, ms=0)
 
     for copies, is_leader_last in enumerate(sandbox.rng.sample((True, False), 2)):
         _damage_log(topic)
         topic.relies_on_follower = is_leader_last
+        # The follower keeps a damaged log while it is in the ISR or among the eligible leader replicas.
         expect_copies(copies, "in the ISR")
         topic.commit(partition_change(isr=(LEADER,), eligible_leader_replicas=(NODE,)))
-        topic.take(report, 0).respond(accepted)
+        topic.take(report, ms=0).respond(accepted)
         expect_copies(copies, "in the ELR")
+        # Outside of both, it repeats its report after a pause until the controller responds.
         topic.commit(partition_change(eligible_leader_replicas=()))
-        topic.take(report, 0).disconnect()
+        topic.take(report, ms=0).disconnect()
         topic.expect_none(report, REPORT_RETRY_MS - SOON_MS)
         topic.take(report, 2 * SOON_MS).respond(AssignReplicasToDirsResponse(error_code=ErrorCode.NOT_CONTROLLER))
         request = topic.take(report, REPORT_RETRY_MS + SOON_MS)
-        topic.commit(partition_change(isr=(LEADER, 2)))
+        # New metadata causes no second report while one is in flight, but a refused one is then repeated at once.
+        topic.commit(partition_change(isr=(LEADER, NEXT_LEADER)))
         topic.expect_none(report)
         request.respond(
             with_error(message(type(accepted), topic_id=TOPIC_ID, error_code=ErrorCode.LEADER_NOT_AVAILABLE))
         )
         request = topic.take(report, SOON_MS)
         expect_copies(copies, "before the controller has accepted the report")
+        # The log is copied again when the last of the controller and the leader has agreed.
         request.respond(accepted)
         expect_copies(copies + (not is_leader_last), "after the controller has accepted the report")
         topic.relies_on_follower = False
@@ -298,18 +349,21 @@ def _tiered_follower_waits_for_the_metadata(sandbox: Sandbox) -> None:
     offset of its leader is not enough: after a recovery of the quorum, that may be the start of the leader's files."""
     topic = FollowedTopic(sandbox, {})
     topic.commit(topic_setting("remote.storage.enable", "true"))
-    topic.append(0, 6)
+    topic.append(0, batches=6)
     log = topic.logs[0]
     topic.committed[0] = log.end
-    topic.commit(TierRecord(topic_id=TOPIC_ID, epoch=-1))
+    topic.commit(TierRecord(topic_id=TOPIC_ID, epoch=NO_EPOCH))
     topic.synchronize()
     deleted, reported = sorted(sandbox.rng.sample(log.boundaries()[1:-1], 2))
     topic.starts[0] = reported
+    # The follower's log begins where the metadata says, although its leader always reports the later offset.
     for start in (0, deleted, reported):
-        topic.commit(TierRecord(topic_id=TOPIC_ID, start=start, end=start, epoch=0 if start else -1))
+        topic.commit(TierRecord(topic_id=TOPIC_ID, start=start, end=start, epoch=0 if start else NO_EPOCH))
         for _ in range(2):
             topic.serve()
-        result = result_of(topic.client.call(metadata_fetch(-1, 0, start, -1, topic_id=TOPIC_ID)))
+        result = result_of(
+            topic.client.call(metadata_fetch(CONSUMER, epoch=0, offset=start, last_epoch=NO_EPOCH, topic_id=TOPIC_ID))
+        )
         sandbox.expect(
             f"the error, start and records at a follower whose metadata begins at {start}, and leader at {reported}",
             (result.error_code, result.log_start_offset, bytes(result.records)),

@@ -12,6 +12,14 @@ from odradek.core.wire.placement import AlterPartitionRequest, AlterPartitionRes
 from odradek.sim.clients import messages
 from odradek.sim.plans.plan import PORT
 from odradek.sim.walkthroughs.connections import errors_in
+from odradek.sim.walkthroughs.kafka_numbers import (
+    ACKS_ALL,
+    CONSUMER,
+    FETCH_SESSIONS_SINCE,
+    LIST_OFFSETS_HIGHEST,
+    NO_EPOCH,
+    NO_LEADER,
+)
 from odradek.sim.walkthroughs.replication.peers import (
     NEVER_MS,
     NODE,
@@ -47,12 +55,21 @@ from odradek.sim.walkthroughs.requests.offsets import EARLIEST_LOCAL, ISOLATION_
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
 PARTITION: Final = (TOPIC, 0)
-CONSUMER: Final = -1
+FOLLOWER, OTHER_FOLLOWER = BROKERS
+"""The scripts disturb the first of these. The other one usually keeps up."""
+STRANGER: Final = 7
+"""A node id that no broker has."""
+BEYOND_THE_END: Final = 99
 LAG_MS: Final = 1000
 RETRY_MS: Final = 50
 """The pause after an AlterPartition request has failed."""
 CONFIRMATION_MS: Final = 1000
 """How long a fetch waits for the replicas to confirm their leader."""
+CONFIRMATION_RETRY_MS: Final = 100
+"""The pause before a leader asks a replica again that has not confirmed it."""
+HEARTBEAT_RETRY_MS: Final = 100
+"""The pause before a broker repeats a heartbeat whose response does not show it as live."""
+FETCH_WAIT_MS: Final = 900
 REBUILD_MS: Final = 20_000
 """How long a hanging disk keeps a replica from reading the state of its producers."""
 OFFSET_NOT_AVAILABLE_SINCE: Final = 5
@@ -75,17 +92,19 @@ class LedPartition(ScriptedController):
         """Build a request for one more batch, and add that to the expected log."""
         values = [self.rng.randbytes(9)] * self.rng.randint(1, 2)
         self.log.extend(batch_of(values, self.log.end, self.leader_epoch, self.sandbox.now_ms))
-        return messages.produce(PARTITION, batch_of(values, 0, -1, self.sandbox.now_ms), acks, TOPIC_ID, NEVER_MS)
+        return messages.produce(
+            PARTITION, batch_of(values, offset=0, epoch=NO_EPOCH, now_ms=self.sandbox.now_ms), acks, TOPIC_ID, NEVER_MS
+        )
 
     def append(self) -> None:
-        self.client.expect(self.produce_request(1))
+        self.client.expect(self.produce_request(acks=1))
         self.sandbox.sleep(SOON_MS)
 
     def fetch_at(self, node: int, offset: int, broker_epoch: int = BROKER_EPOCH, **changes: Any) -> Any:
         state = None if node == CONSUMER else ReplicaState(replica_id=node, replica_epoch=broker_epoch)
         fields = {"topic_id": TOPIC_ID, "replica_state": state, "log_start_offset": 0} | changes
         return metadata_fetch(
-            node, self.leader_epoch, offset, self.log.epoch_before(offset) if offset else -1, **fields
+            node, self.leader_epoch, offset, self.log.epoch_before(offset) if offset else NO_EPOCH, **fields
         )
 
     def catch_up(self, *nodes: int, **changes: Any) -> None:
@@ -101,7 +120,7 @@ class LedPartition(ScriptedController):
             "the proposed ISR and its epochs", shown, (sorted(isr), self.leader_epoch, self.partition_epoch)
         )
         for member in proposed.new_isr_with_epochs:
-            epochs = (self.broker_epoch,) if member.broker_id == NODE else (BROKER_EPOCH, -1)
+            epochs = (self.broker_epoch,) if member.broker_id == NODE else (BROKER_EPOCH, NO_EPOCH)
             self.sandbox.require(member.broker_epoch in epochs, f"an ISR is proposed with {member}")
         return request
 
@@ -153,6 +172,7 @@ class ModelledPartition(LedPartition):
         return len(self.isr) < min(self.min_isr, 1 + len(BROKERS))
 
     def compare(self) -> None:
+        """Derive the high watermark from the followers' fetches. Check the proposals, the producers and a consumer."""
         eligible = (self.caught_up & self.ends.keys()) - self.fenced
         awaited = (self.isr | eligible) - {NODE}
         if not self.is_under_min_isr:
@@ -177,6 +197,7 @@ class ModelledPartition(LedPartition):
         self._consume()
 
     def _consume(self) -> None:
+        """A consumer gets the committed records, or is sent to the most advanced in-sync follower of its rack."""
         offset = self.rng.choice([at for at in self.log.boundaries() if at <= self.high_watermark][-2:])
         rack = self.rng.choice(("", "rack1", "unknown", OTHER_RACK))
         result = result_of(self.client.expect(self.fetch_at(CONSUMER, offset, rack_id=rack)))
@@ -189,17 +210,19 @@ class ModelledPartition(LedPartition):
         self.sandbox.expect("the records for a consumer", bytes(result.records), committed)
 
     def produce(self) -> None:
+        """A batch with `acks=all` is refused while the ISR is too small. Otherwise its producer waits."""
         if self.is_under_min_isr:
             end = self.log.end
-            self.client.expect(self.produce_request(-1), ErrorCode.NOT_ENOUGH_REPLICAS)
+            self.client.expect(self.produce_request(ACKS_ALL), ErrorCode.NOT_ENOUGH_REPLICAS)
             self.log.truncate(end)
             self.append()
         else:
             producer = Caller(self.node, PORT)
-            producer.send(self.produce_request(-1))
+            producer.send(self.produce_request(ACKS_ALL))
             self.producers[producer] = self.log.end
 
     def replicate(self) -> None:
+        """A follower has caught up when it fetches from where the leader's log ended at its previous fetch."""
         node = self.rng.choice(BROKERS)
         least = self.ends.get(node, self.high_watermark if node in self.isr else 0)
         offset = self.ends[node] = self.rng.choice(self.log.boundaries(least)[-3:])
@@ -213,11 +236,11 @@ class ModelledPartition(LedPartition):
         if self.fenced and self.sandbox.happens(0.8):
             node = self.rng.choice(sorted(self.fenced))
             self.fenced.remove(node)
-            self.commit(fencing(node, False))
+            self.commit(fencing(node, is_fenced=False))
         else:
             node = self.rng.choice(BROKERS)
             self.fenced.add(node)
-            self.commit(self.change_isr(self.isr - {node}), fencing(node, True))
+            self.commit(self.change_isr(self.isr - {node}), fencing(node, is_fenced=True))
             self._refuse_outdated_proposal()
 
     def _refuse_outdated_proposal(self) -> None:
@@ -241,13 +264,14 @@ class ModelledPartition(LedPartition):
         self.commit(topic_setting("min.insync.replicas", self.min_isr))
 
     def begin_leader_epoch(self) -> None:
+        """A new leader epoch fails the producers that wait, and voids what the leader knows of its followers."""
         self.leader_epoch += 1
         self.commit(self.change_isr(self.isr, leader=NODE))
         self._forget_followers()
         self._refuse_outdated_proposal()
         for producer in self.producers:
             expect_error(
-                self.sandbox, "a batch of an earlier epoch", producer.receive(0), ErrorCode.NOT_LEADER_OR_FOLLOWER
+                self.sandbox, "a batch of an earlier epoch", producer.receive(ms=0), ErrorCode.NOT_LEADER_OR_FOLLOWER
             )
         self.producers.clear()
 
@@ -271,36 +295,41 @@ def high_watermark_follows_the_model(sandbox: Sandbox) -> None:
 
 
 def _send_fetches_that_do_not_count(led: LedPartition) -> None:
+    """A fetch of a stranger, with a wrong epoch, or from a diverging log does not move the high watermark."""
     led.append()
     led.leader_epoch += 1
     led.commit(led.change_isr(led.isr, leader=NODE))
     led.append()
-    led.catch_up(2)
+    led.catch_up(OTHER_FOLLOWER)
     end = led.log.end
     for request, error in (
         (led.fetch_at(NODE, end), ErrorCode.CLUSTER_AUTHORIZATION_FAILED),
-        (led.fetch_at(7, end), ErrorCode.CLUSTER_AUTHORIZATION_FAILED),
-        (led.fetch_at(0, end, BROKER_EPOCH - 1), ErrorCode.NOT_LEADER_OR_FOLLOWER),
-        (led.fetch_at(0, end, current_leader_epoch=-1), ErrorCode.NOT_LEADER_OR_FOLLOWER),
-        (led.fetch_at(0, end, current_leader_epoch=0), ErrorCode.FENCED_LEADER_EPOCH),
-        (led.fetch_at(0, end, current_leader_epoch=2), ErrorCode.UNKNOWN_LEADER_EPOCH),
-        (led.fetch_at(0, end, session_id=77, session_epoch=1), ErrorCode.FETCH_SESSION_ID_NOT_FOUND),
-        (led.fetch_at(0, end, last_fetched_epoch=2), ErrorCode.OFFSET_OUT_OF_RANGE),
-        (led.fetch_at(0, end + 1, last_fetched_epoch=-1), ErrorCode.OFFSET_OUT_OF_RANGE),
+        (led.fetch_at(STRANGER, end), ErrorCode.CLUSTER_AUTHORIZATION_FAILED),
+        (led.fetch_at(FOLLOWER, end, BROKER_EPOCH - 1), ErrorCode.NOT_LEADER_OR_FOLLOWER),
+        (led.fetch_at(FOLLOWER, end, current_leader_epoch=NO_EPOCH), ErrorCode.NOT_LEADER_OR_FOLLOWER),
+        (led.fetch_at(FOLLOWER, end, current_leader_epoch=led.leader_epoch - 1), ErrorCode.FENCED_LEADER_EPOCH),
+        (led.fetch_at(FOLLOWER, end, current_leader_epoch=led.leader_epoch + 1), ErrorCode.UNKNOWN_LEADER_EPOCH),
+        (led.fetch_at(FOLLOWER, end, session_id=77, session_epoch=1), ErrorCode.FETCH_SESSION_ID_NOT_FOUND),
+        (led.fetch_at(FOLLOWER, end, last_fetched_epoch=led.leader_epoch + 1), ErrorCode.OFFSET_OUT_OF_RANGE),
+        (led.fetch_at(FOLLOWER, end + 1, last_fetched_epoch=NO_EPOCH), ErrorCode.OFFSET_OUT_OF_RANGE),
     ):
         led.client.expect(request, error)
-    for version in (6, 7):
+    # A response has a top-level error only in the versions with sessions.
+    for version in (FETCH_SESSIONS_SINCE - 1, FETCH_SESSIONS_SINCE):
         refusal = ErrorCode.CLUSTER_AUTHORIZATION_FAILED
-        response = led.client.expect(message(FetchRequest, version, replica_id=7, topic=TOPIC), refusal, version)
-        led.sandbox.expect("the top-level error", response.error_code, first_error((version == 7, refusal)))
+        response = led.client.expect(message(FetchRequest, version, replica_id=STRANGER, topic=TOPIC), refusal, version)
+        led.sandbox.expect(
+            "the top-level error", response.error_code, first_error((version == FETCH_SESSIONS_SINCE, refusal))
+        )
+    # A log that has more records of an epoch than the leader's is told where that epoch ends.
     for offset, epoch in ((end, 0), (end + 1, 1)):
-        result = result_of(led.client.expect(led.fetch_at(0, offset, last_fetched_epoch=epoch)))
+        result = result_of(led.client.expect(led.fetch_at(FOLLOWER, offset, last_fetched_epoch=epoch)))
         led.sandbox.expect("the end of a diverging epoch", result.diverging_epoch, led.log.end_of_epoch(epoch))
-    _expect_high_watermark(led, 0)
+    _expect_high_watermark(led, offset=0)
 
 
 def _expect_high_watermark(led: LedPartition, offset: int) -> None:
-    result = result_of(led.client.expect(led.fetch_at(CONSUMER, 0)))
+    result = result_of(led.client.expect(led.fetch_at(CONSUMER, offset=0)))
     led.sandbox.expect("the high watermark", result.high_watermark, offset)
 
 
@@ -324,74 +353,84 @@ def _isr_holds_who_keeps_up(sandbox: Sandbox) -> None:
     led = LedPartition(sandbox, LAG_MS)
     everyone = set(led.isr)
     _send_fetches_that_do_not_count(led)
-    led.catch_up(0, 2)
+    led.catch_up(*BROKERS)
+    # A follower that is always one fetch behind stays in the ISR, although these rounds outlast `LAG_MS`.
     for _ in range(7):
         offset = led.log.end
         led.append()
-        led.catch_up(2)
-        led.client.expect(led.fetch_at(0, offset))
+        led.catch_up(OTHER_FOLLOWER)
+        led.client.expect(led.fetch_at(FOLLOWER, offset))
         led.expect_none(AlterPartitionRequest, LAG_MS // 4)
-    led.catch_up(0)
+    # A follower that has the whole log stays, however long it is silent.
+    led.catch_up(FOLLOWER)
     led.expect_none(AlterPartitionRequest, 2 * LAG_MS)
-    led.catch_up(0, 2)
+    # A follower that lags is proposed for removal, and holds the high watermark back until that is committed.
+    led.catch_up(*BROKERS)
     caught_up_ms = sandbox.now_ms
     committed = led.log.end
     led.append()
-    led.catch_up(2)
+    led.catch_up(OTHER_FOLLOWER)
     led.peek(AlterPartitionRequest)
     expect_delay(sandbox, "the removal of a lagging follower", caught_up_ms, LAG_MS, LAG_MS * 3 // 2)
-    _refuse_proposals(led, {NODE, 2})
+    _refuse_proposals(led, {NODE, OTHER_FOLLOWER})
     _expect_high_watermark(led, committed)
-    led.grant({NODE, 2})
+    led.grant({NODE, OTHER_FOLLOWER})
     _expect_high_watermark(led, led.log.end)
 
-    damaged = led.fetch_at(0, 0, partition_max_bytes=0)
-    for report in (led.fetch_at(0, 0), led.fetch_at(0, committed, partition_max_bytes=0), damaged):
-        led.catch_up(0)
+    # So is one that has lost its log, or that requests no bytes because its disk is full or its log is damaged.
+    damaged = led.fetch_at(FOLLOWER, offset=0, partition_max_bytes=0)
+    reports = (led.fetch_at(FOLLOWER, offset=0), led.fetch_at(FOLLOWER, committed, partition_max_bytes=0), damaged)
+    for report in reports:
+        led.catch_up(FOLLOWER)
         led.grant(everyone)
         result = result_of(led.client.expect(report, first_error((report is damaged, ErrorCode.REPLICA_NOT_AVAILABLE))))
         sandbox.expect(
             "whether a follower gets records", bool(result.records), result_of(report).partition_max_bytes > 0
         )
-        led.grant({NODE, 2})
-    for eligible in ((0,), ()):
+        led.grant({NODE, OTHER_FOLLOWER})
+    # The leader lets a follower delete its damaged log only if that follower cannot be elected.
+    for eligible in ((FOLLOWER,), ()):
         led.commit(led.change_isr(led.isr, eligible_leader_replicas=eligible))
         led.client.expect(damaged, first_error((eligible, ErrorCode.REPLICA_NOT_AVAILABLE)))
     changes = [led.node.metric(f"kafka_server_replicamanager_isr{kind}_total") for kind in ("shrinks", "expands")]
-    sandbox.expect("the metrics of ISR changes", changes, [4, 3])
+    sandbox.expect("the metrics of ISR changes", changes, [1 + len(reports), len(reports)])
 
+    # A leader with a full disk names a successor as soon as enough other replicas could commit without it.
     led.commit(topic_setting("min.insync.replicas", 2))
     sandbox.sleep(LAG_MS)
     end = led.log.end
     led.node.host.disk.capacity = 0
-    led.client.expect(led.produce_request(-1), ErrorCode.KAFKA_STORAGE_ERROR)
+    led.client.expect(led.produce_request(ACKS_ALL), ErrorCode.KAFKA_STORAGE_ERROR)
     led.expect_none(AlterPartitionRequest)  # One follower is too few to commit.
-    led.client.expect(led.fetch_at(0, end))
-    hand_over = led.expect_proposal({NODE, 2}).body.topics[0].partitions[0]
-    sandbox.expect("the successor of a leader with a full disk", hand_over.successor, 2)
+    led.client.expect(led.fetch_at(FOLLOWER, end))
+    hand_over = led.expect_proposal({NODE, OTHER_FOLLOWER}).body.topics[0].partitions[0]
+    sandbox.expect("the successor of a leader with a full disk", hand_over.successor, OTHER_FOLLOWER)
 
 
 def _confirm(led: LedPartition, node: int, error: ErrorCode = ErrorCode.OFFSET_OUT_OF_RANGE) -> None:
     """Respond to the fetch by which the leader learns whether a replica knows a later epoch."""
-    led.brokers[node].take(FetchRequest, 200).respond(fetch_response(-1, -1, topic_id=TOPIC_ID, error_code=error))
+    led.brokers[node].take(FetchRequest, 2 * CONFIRMATION_RETRY_MS).respond(
+        fetch_response(NO_LEADER, NO_EPOCH, topic_id=TOPIC_ID, error_code=error)
+    )
 
 
 def _check_confirmations(led: LedPartition) -> None:
+    """A fetch beyond the end waits for the word of each in-sync replica, but at most for `CONFIRMATION_MS`."""
     sandbox = led.sandbox
     reader = Caller(led.node, PORT)
-    beyond = led.fetch_at(CONSUMER, 99, last_fetched_epoch=-1, current_leader_epoch=-1)
+    beyond = led.fetch_at(CONSUMER, BEYOND_THE_END, last_fetched_epoch=NO_EPOCH, current_leader_epoch=NO_EPOCH)
     for last_word, error in (
         (ErrorCode.UNKNOWN_LEADER_EPOCH, ErrorCode.OFFSET_OUT_OF_RANGE),
         (ErrorCode.FENCED_LEADER_EPOCH, ErrorCode.NOT_LEADER_OR_FOLLOWER),
     ):
         reader.send(beyond)
-        _confirm(led, 0)
-        _confirm(led, 2, ErrorCode.UNKNOWN_TOPIC_ID)
-        reader.expect_waiting("a fetch beyond the end of an unconfirmed leader", 350)
-        _confirm(led, 2, last_word)
+        _confirm(led, FOLLOWER)
+        _confirm(led, OTHER_FOLLOWER, ErrorCode.UNKNOWN_TOPIC_ID)
+        reader.expect_waiting("a fetch beyond the end of an unconfirmed leader", CONFIRMATION_RETRY_MS * 7 // 2)
+        _confirm(led, OTHER_FOLLOWER, last_word)
         expect_error(sandbox, f"a fetch after a replica's {last_word.name}", reader.receive(SOON_MS), error)
         for peer in led.brokers.values():
-            peer.expect_none(FetchRequest, 200)
+            peer.expect_none(FetchRequest, 2 * CONFIRMATION_RETRY_MS)
     sent_ms = sandbox.now_ms
     reader.expect(beyond, ErrorCode.NOT_LEADER_OR_FOLLOWER)
     expect_delay(sandbox, "the response of a leader whose replicas are silent", sent_ms, CONFIRMATION_MS)
@@ -403,39 +442,44 @@ def _leader_waits_for_its_replicas(sandbox: Sandbox) -> None:
     fetch ends at once for new records, and for a commit that it asks about (KIP-1166)."""
     led = LedPartition(sandbox)
     follower = Caller(led.node, PORT)
+    # A follower's waiting fetch ends at once for new records, and for a high watermark that it does not know.
     for _ in range(3):
-        follower.send(led.fetch_at(0, led.log.end, min_bytes=1, max_wait_ms=900))
+        follower.send(led.fetch_at(FOLLOWER, led.log.end, min_bytes=1, max_wait_ms=FETCH_WAIT_MS))
         follower.expect_waiting("a fetch at the end of the log")
         committed = led.log.end
         led.append()
         sandbox.expect(
-            "the records for a waiting follower", result_of(follower.receive(0)).records, led.log.read(committed)
+            "the records for a waiting follower", result_of(follower.receive(ms=0)).records, led.log.read(committed)
         )
-        follower.send(led.fetch_at(0, led.log.end, min_bytes=1, max_wait_ms=900, high_watermark=committed))
+        follower.send(
+            led.fetch_at(FOLLOWER, led.log.end, min_bytes=1, max_wait_ms=FETCH_WAIT_MS, high_watermark=committed)
+        )
         follower.expect_waiting("a fetch that knows the high watermark")
-        led.catch_up(2)
+        led.catch_up(OTHER_FOLLOWER)
         sandbox.expect(
             "the commit for a waiting follower", result_of(follower.receive(SOON_MS)).high_watermark, led.log.end
         )
     _check_confirmations(led)
 
     admin = Caller(led.node, PORT)
+    # DeleteRecords waits for each live replica. It stops waiting for one that is fenced, unless the ISR is too small.
     for start in (1, 2, 3):
         admin.send(messages.delete_records(PARTITION, start))
         sandbox.sleep(200)
-        led.catch_up(0, log_start_offset=start)
-        led.catch_up(2, log_start_offset=start - 1)
+        led.catch_up(FOLLOWER, log_start_offset=start)
+        led.catch_up(OTHER_FOLLOWER, log_start_offset=start - 1)
         admin.expect_waiting("a DeleteRecords that a replica has not followed")
         if start == 2:
-            led.commit(led.change_isr({NODE, 0}), fencing(2, True))
-            led.commit(topic_setting("min.insync.replicas", 3))
+            led.commit(led.change_isr({NODE, FOLLOWER}), fencing(OTHER_FOLLOWER, is_fenced=True))
+            led.commit(topic_setting("min.insync.replicas", len(BROKERS) + 1))
         else:
-            led.catch_up(2, log_start_offset=start)
+            led.catch_up(OTHER_FOLLOWER, log_start_offset=start)
         sandbox.expect("the low watermark", result_of(admin.receive(SOON_MS)).low_watermark, start)
-    led.catch_up(2, log_start_offset=2)
-    led.commit(fencing(2, False))
+    # A replica joins the ISR only when it has followed the last deletion.
+    led.catch_up(OTHER_FOLLOWER, log_start_offset=2)
+    led.commit(fencing(OTHER_FOLLOWER, is_fenced=False))
     led.expect_none(AlterPartitionRequest)  # The election of this replica would bring a deleted record back.
-    led.catch_up(2, log_start_offset=3)
+    led.catch_up(OTHER_FOLLOWER, log_start_offset=3)
     led.grant({NODE, *BROKERS})
 
 
@@ -443,32 +487,40 @@ def _controller_confirms_the_leader(sandbox: Sandbox) -> None:
     """A replica outside of the ISR need not confirm the leader. If the ISR is too small it could be elected, so a new
     heartbeat must then show that the leader is not fenced. A replaced leader ends the waits of its followers."""
     led = LedPartition(sandbox)
-    led.commit(led.change_isr({NODE, 0}))
+    led.commit(led.change_isr({NODE, FOLLOWER}))
     del led.handlers[BrokerHeartbeatRequest]
-    beyond = led.fetch_at(CONSUMER, 99, last_fetched_epoch=-1, current_leader_epoch=-1)
+    beyond = led.fetch_at(CONSUMER, BEYOND_THE_END, last_fetched_epoch=NO_EPOCH, current_leader_epoch=NO_EPOCH)
+    # While the ISR is large enough, its word suffices.
     led.client.send(beyond)
-    _confirm(led, 0)
+    _confirm(led, FOLLOWER)
     expect_error(
         sandbox, "a fetch that the ISR has confirmed", led.client.receive(SOON_MS), ErrorCode.OFFSET_OUT_OF_RANGE
     )
-    led.commit(topic_setting("min.insync.replicas", 3))
+    # While it is too small, only a later heartbeat counts that shows the leader as caught up and not fenced.
+    led.commit(topic_setting("min.insync.replicas", len(BROKERS) + 1))
     for _ in range(2):
         led.client.send(beyond)
         led.expect_none(BrokerHeartbeatRequest)
-        _confirm(led, 0)
+        _confirm(led, FOLLOWER)
         led.peek(BrokerHeartbeatRequest, SOON_MS)
         for is_caught_up, is_fenced in ((True, True), (False, False), (True, False)):
-            heartbeat = led.take(BrokerHeartbeatRequest, 200)
+            heartbeat = led.take(BrokerHeartbeatRequest, 2 * HEARTBEAT_RETRY_MS)
             led.client.expect_waiting("a fetch that the controller has not confirmed")
             heartbeat.respond(BrokerHeartbeatResponse(is_caught_up=is_caught_up, is_fenced=is_fenced))
         expect_error(sandbox, "a fetch after a heartbeat", led.client.receive(SOON_MS), ErrorCode.OFFSET_OUT_OF_RANGE)
+    # A new leader ends the wait of a follower at once, and that of a consumer with the next attempt to confirm.
     follower = Caller(led.node, PORT)
-    follower.send(led.fetch_at(0, 0, min_bytes=1, max_wait_ms=900))
+    follower.send(led.fetch_at(FOLLOWER, offset=0, min_bytes=1, max_wait_ms=FETCH_WAIT_MS))
     led.client.send(beyond)
     follower.expect_waiting("a fetch at the end of the log")
-    led.commit(led.change_isr(led.isr, leader=0))
-    expect_error(sandbox, "a follower of a replaced leader", follower.receive(0), ErrorCode.NOT_LEADER_OR_FOLLOWER)
-    expect_error(sandbox, "a consumer of a replaced leader", led.client.receive(200), ErrorCode.NOT_LEADER_OR_FOLLOWER)
+    led.commit(led.change_isr(led.isr, leader=FOLLOWER))
+    expect_error(sandbox, "a follower of a replaced leader", follower.receive(ms=0), ErrorCode.NOT_LEADER_OR_FOLLOWER)
+    expect_error(
+        sandbox,
+        "a consumer of a replaced leader",
+        led.client.receive(2 * CONFIRMATION_RETRY_MS),
+        ErrorCode.NOT_LEADER_OR_FOLLOWER,
+    )
 
 
 def _expect_offsets(client: Caller, promised: dict[int, int | None], when: str, *, committed: bool) -> None:
@@ -476,7 +528,7 @@ def _expect_offsets(client: Caller, promised: dict[int, int | None], when: str, 
     None if the leader must report that it does not know the offset yet."""
     for timestamp, offset in promised.items():
         lowest = max(SPECIAL_SINCE.get(timestamp, 1), ISOLATION_SINCE if committed else 0)
-        for version in (lowest, OFFSET_NOT_AVAILABLE_SINCE - 1, OFFSET_NOT_AVAILABLE_SINCE, 11):
+        for version in (lowest, OFFSET_NOT_AVAILABLE_SINCE - 1, OFFSET_NOT_AVAILABLE_SINCE, LIST_OFFSETS_HIGHEST):
             if version < lowest:
                 continue
             request = messages.list_offsets([PARTITION], timestamp)
@@ -506,6 +558,7 @@ def _new_leader_withholds_offsets(sandbox: Sandbox) -> None:
     if sandbox.happens():
         led.append()  # The leader need not wait for the commit of this batch.
     after_all_ms = sandbox.now_ms
+    # The followers take the high watermark from the start of the log, over an old batch, to the start of the epoch.
     for high_watermark in (0, *sandbox.rng.sample(list(offsets_by_time.values())[1:], 1), epoch_start):
         for node in BROKERS:
             led.client.expect(led.fetch_at(node, high_watermark))
@@ -523,11 +576,12 @@ def _stable_offset_waits_for_the_producers(sandbox: Sandbox) -> None:
     """After a long truncation, a replica reads the state of its producers from the log again. If it is elected
     meanwhile, it does not know the last stable offset yet, and must not report a lower one than its predecessor."""
     controller = ScriptedController(sandbox, {}, {"producer_undos": 1})
-    previous_leader = controller.brokers[0]
-    controller.create_topic(0)
+    previous_leader = controller.brokers[FOLLOWER]
+    controller.create_topic(leader=FOLLOWER)
     written_ms = sandbox.now_ms
     stable = sandbox.rng.randint(1, 3)
     end = stable + 1
+    # The batch at `stable` opens a transaction. The truncation to `end` takes more batches than the log can undo.
     batches = [
         build(
             [Record(offset, written_ms + offset, None, b"value")],
@@ -541,7 +595,7 @@ def _stable_offset_waits_for_the_producers(sandbox: Sandbox) -> None:
         for offset in range(end + 3)
     ]
     for batch in batches:  # One at a time, because a replica can undo all appends that are not written yet.
-        response = fetch_response(0, 0, topic_id=TOPIC_ID, records=bytes(batch), high_watermark=end)
+        response = fetch_response(FOLLOWER, epoch=0, topic_id=TOPIC_ID, records=bytes(batch), high_watermark=end)
         previous_leader.take(FetchRequest).respond(response)
     request = previous_leader.take(FetchRequest)
     sandbox.sleep(SOON_MS)
@@ -552,7 +606,9 @@ def _stable_offset_waits_for_the_producers(sandbox: Sandbox) -> None:
             disk.hung_until = sandbox.world.now + REBUILD_MS * MS
 
     controller.node.host.on_note = hang_after_the_copy
-    request.respond(fetch_response(0, 0, topic_id=TOPIC_ID, diverging_epoch=EpochEndOffset(epoch=0, end_offset=end)))
+    request.respond(
+        fetch_response(FOLLOWER, epoch=0, topic_id=TOPIC_ID, diverging_epoch=EpochEndOffset(epoch=0, end_offset=end))
+    )
     sandbox.sleep(SOON_MS)
     disk.hung_until = 0  # Only the operations of the truncation are late, so the node can store the election.
     controller.commit(partition_change(leader=NODE, isr=(NODE,)))
@@ -563,6 +619,7 @@ def _stable_offset_waits_for_the_producers(sandbox: Sandbox) -> None:
         written_ms: 0,
         written_ms + stable: -1,
     }
+    # Only the requests with `read_committed` depend on the producers, and get their offsets when those are read.
     _expect_offsets(client, dict.fromkeys(promised), "while the producers are read", committed=True)
     _expect_offsets(client, {messages.LATEST: end}, "while the producers are read", committed=False)
     sandbox.sleep(REBUILD_MS)

@@ -2,9 +2,8 @@
 replicas, the ELR) and the manual's section "A partition waits"."""
 
 from collections.abc import Sequence, Set
-from typing import Final
 
-NO_LEADER: Final = -1
+from odradek.sim.walkthroughs.kafka_numbers import NO_LEADER
 
 
 class ModelPartition:

@@ -12,12 +12,18 @@ from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients.contents import filled
 from odradek.sim.clients.operators import alteration
 from odradek.sim.plans.plan import PORT
-from odradek.sim.walkthroughs.replication.partition_model import NO_LEADER, ModelPartition
+from odradek.sim.walkthroughs.kafka_numbers import EMPTY_DISK, NO_LEADER, UNCLEAN_SHUTDOWN, UNKNOWN_ELECTION
+from odradek.sim.walkthroughs.replication.partition_model import ModelPartition
 from odradek.sim.walkthroughs.replication.peers import Caller, RealNode, first_error
 from odradek.sim.walkthroughs.replication.scripted_brokers import ScriptedBroker, assigned_topic
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
 BROKERS: Final = (0, 2, 3, 4)
+UNREGISTERED: Final = 9
+ANY_BROKER: Final = BROKERS[1]
+REPLICAS: Final = 3
+MIN_ISR: Final = 2
+SNAPSHOT_BYTES: Final = 3000
 TOPICS: Final = ("replicated", "sync", "unclean")
 """Each topic is named after the setting that distinguishes it."""
 PARTITIONS: Final = 3
@@ -25,9 +31,6 @@ PER_REQUEST: Final = 3
 """The most partitions that one request may change."""
 UNKNOWN_PARTITIONS: Final = (("sync", -1), ("sync", PARTITIONS), ("unknown", 0))
 LOST_DIRECTORY: Final = (1).to_bytes(16, "big")
-UNCLEAN_SHUTDOWN: Final = -1
-EMPTY_DISK: Final = -2
-"""These two are values of `previous_broker_epoch`."""
 
 
 class ModelledController:
@@ -36,21 +39,23 @@ class ModelledController:
     def __init__(self, sandbox: Sandbox) -> None:
         self.sandbox = sandbox
         self.rng = rng = sandbox.rng
-        self.node = RealNode(sandbox, {}, {"partitions_per_request": PER_REQUEST, "metadata_snapshot_bytes": 3000})
+        self.node = RealNode(
+            sandbox, {}, {"partitions_per_request": PER_REQUEST, "metadata_snapshot_bytes": SNAPSHOT_BYTES}
+        )
         self.admin = Caller(self.node, PORT)
         self.brokers = {node: ScriptedBroker(self.node, node).join() for node in BROKERS}
         self.live = set(BROKERS)
         self.partitions: dict[NamedPartition, ModelPartition] = {}
         for name in TOPICS:
-            assignment = [rng.sample(BROKERS, 3) for _ in range(PARTITIONS)]
+            assignment = [rng.sample(BROKERS, REPLICAS) for _ in range(PARTITIONS)]
             settings = {
-                "min.insync.replicas": 2,
+                "min.insync.replicas": MIN_ISR,
                 "durability": "sync" if name == "sync" else "replicated",
                 "unclean.leader.election.enable": str(name == "unclean").lower(),
             }
             self.admin.expect(assigned_topic(name, assignment, settings))
             for index, replicas in enumerate(assignment):
-                self.partitions[name, index] = ModelPartition(replicas, 2, name == "unclean")
+                self.partitions[name, index] = ModelPartition(replicas, MIN_ISR, allows_unclean=name == "unclean")
 
     def compare(self, operation: str) -> None:
         for topic in self.admin.call(DescribeTopicPartitionsRequest(cursor=None)).topics:
@@ -90,12 +95,14 @@ class ModelledController:
             self._elect_missing_leaders()
 
     def restart_broker(self) -> None:
+        """After an unclean shutdown, a replica stays complete only in the topic that syncs before it acknowledges."""
         broker = self.brokers[self.rng.choice(BROKERS)]
         is_clean = self.sandbox.happens(0.3)
         broker.register(previous_broker_epoch=broker.epoch if is_clean else UNCLEAN_SHUTDOWN)
         self._leave(broker.node, TOPICS if is_clean else ("sync",))
 
     def empty_disk(self) -> None:
+        """A broker that returns with an empty disk may lead only when it has copied from another."""
         node = self.rng.choice(BROKERS)
         self.brokers[node].register(previous_broker_epoch=EMPTY_DISK)
         self.live.discard(node)
@@ -106,6 +113,7 @@ class ModelledController:
                 model.elect(self.live)
 
     def unregister(self) -> None:
+        """Only a fenced broker can be unregistered. Its replicas then no longer count as complete."""
         node = self.rng.choice(BROKERS)
         error = first_error((node in self.live, ErrorCode.INVALID_REQUEST))
         self.admin.expect(UnregisterBrokerRequest(broker_id=node), error)
@@ -116,6 +124,7 @@ class ModelledController:
 
     def crash_controller(self) -> None:
         """Write enough settings to cause a snapshot, from which the next process must restore the partitions."""
+        # Each of these values has more than a third of `SNAPSHOT_BYTES`.
         for _ in range(3):
             replicas = ",".join(f"0:{self.rng.randrange(10**9)}" for _ in range(99))
             self.admin.expect(alteration(TOPIC_RESOURCE, "sync", {"leader.replication.throttled.replicas": replicas}))
@@ -144,6 +153,7 @@ class ModelledController:
                 self._alter_isr(name, index, model)
 
     def _alter_isr(self, name: str, index: int, model: ModelPartition) -> None:
+        """An ISR may have only live brokers. A leader that leaves its own ISR is replaced."""
         leader = model.leader
         isr = [node for node in model.replicas if self.sandbox.happens(0.85 if node in self.live else 0.1)] or [leader]
         recovering = self.sandbox.happens(0.15)
@@ -171,6 +181,7 @@ class ModelledController:
             )
 
     def report_damage(self) -> None:
+        """A replica that reports its log as lost must copy it again, unless it is the only complete one."""
         (name, index), model = self.rng.choice(list(self.partitions.items()))
         node = self.rng.choice([*model.replicas, self.rng.choice(BROKERS)])
         is_lost = self.sandbox.happens(0.8)
@@ -202,6 +213,7 @@ class ModelledController:
             model.elect(self.live, unclean=False)
 
     def cancel_reassignment(self) -> None:
+        """A reassignment can be cancelled only if one of its original replicas may lead."""
         partition, model = self.rng.choice(list(self.partitions.items()))
         error = first_error(
             (not model.adding | model.removing, ErrorCode.NO_REASSIGNMENT_IN_PROGRESS),
@@ -231,6 +243,7 @@ class ModelledController:
         self.sandbox.expect("the reassignments", listed, promised)
 
     def elect_leaders(self) -> None:
+        """Each partition gets its own result, unless the request would elect in more than `PER_REQUEST` of them."""
         unclean = self.sandbox.happens(0.4)
         name = self.rng.choice([*TOPICS, None])
         errors = {
@@ -293,13 +306,13 @@ class ModelledController:
 
     def send_invalid_isr_changes(self) -> None:
         """Every partition must still be in its first epochs."""
-        model = self.partitions["sync", 2]
+        model = self.partitions["sync", PARTITIONS - 1]
         leader = self.brokers[model.leader]
         follower = self.brokers[model.replicas[1]]
         (outsider,) = set(BROKERS) - model.isr
         mistakes: list[tuple[dict[str, Any], ErrorCode]] = [
             ({"broker_epoch": leader.epoch + 1}, ErrorCode.STALE_BROKER_EPOCH),
-            ({"broker_id": 9}, ErrorCode.STALE_BROKER_EPOCH),
+            ({"broker_id": UNREGISTERED}, ErrorCode.STALE_BROKER_EPOCH),
             ({"topic_id": self.rng.randbytes(16)}, ErrorCode.UNKNOWN_TOPIC_ID),
             ({"partition_index": -1}, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
             ({"partition_index": PARTITIONS}, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
@@ -313,24 +326,32 @@ class ModelledController:
             ({"leader_recovery_state": 1}, ErrorCode.INVALID_REQUEST),
         ]
         for changes, error in mistakes:
-            leader.caller.expect(leader.isr_change("sync", 2, {leader.node: leader.epoch}, 2, **changes), error, 2)
+            leader.caller.expect(
+                leader.isr_change("sync", PARTITIONS - 1, {leader.node: leader.epoch}, version=2, **changes),
+                error,
+                version=2,
+            )
+        # The version with broker epochs also refuses a follower that has restarted since its last fetch.
         restarted = {leader.node: leader.epoch, follower.node: follower.epoch - 1}
-        leader.caller.expect(leader.isr_change("sync", 2, restarted, 3), ErrorCode.INELIGIBLE_REPLICA)
+        leader.caller.expect(
+            leader.isr_change("sync", PARTITIONS - 1, restarted, version=3), ErrorCode.INELIGIBLE_REPLICA
+        )
 
     def send_invalid_admin_requests(self) -> None:
+        """Unknown partitions, invalid replicas, too many partitions and an unknown type of election are refused."""
         unknown = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         for name, index in UNKNOWN_PARTITIONS:
-            self.admin.expect(_reassignment((name, index), (2,)), unknown)
+            self.admin.expect(_reassignment((name, index), (ANY_BROKER,)), unknown)
             self.admin.expect(filled(placement.ElectLeadersRequest, 2, topic=name, partitions=(index,)), unknown)
-            self._assign_directory(2, (name, index), LOST_DIRECTORY, unknown)
-        for replicas in ((), (2, 2), (2, 9)):
+            self._assign_directory(ANY_BROKER, (name, index), LOST_DIRECTORY, unknown)
+        for replicas in ((), (ANY_BROKER, ANY_BROKER), (ANY_BROKER, UNREGISTERED)):
             self.admin.expect(_reassignment(("sync", 0), replicas), ErrorCode.INVALID_REPLICA_ASSIGNMENT)
         for count, error in ((PER_REQUEST, unknown), (PER_REQUEST + 1, ErrorCode.POLICY_VIOLATION)):
-            request = _reassignment(("unknown", 0), (2,))
+            request = _reassignment(("unknown", 0), (ANY_BROKER,))
             request.topics *= count
             self.admin.expect(request, error)
         for fields in ({"topic": "sync"}, {"topic_partitions": None}):
-            request = filled(placement.ElectLeadersRequest, 2, election_type=2, **fields)
+            request = filled(placement.ElectLeadersRequest, 2, election_type=UNKNOWN_ELECTION, **fields)
             results = self.admin.expect(request, ErrorCode.INVALID_REQUEST).replica_election_results
             self.sandbox.expect("the topics of a refused election", len(results), len(request.topic_partitions or ()))
 

@@ -30,6 +30,8 @@ NEVER_MS: Final = 100_000_000
 """A timeout that no walkthrough reaches."""
 SOON_MS: Final = 30
 """A time that suffices for a few round trips and syncs. What happens within it has waited for no timer."""
+UNTRUSTED_AFTER_MS: Final = 1100
+"""A node trusts for a second what it has written. After this time, it reads and checks records before it sends them."""
 ONLY_CONTROLLER: Final[Settings] = {"process.roles": "controller", "listeners": f"CONTROLLER://{HOST}:{QUORUM_PORT}"}
 ONLY_BROKER: Final[Settings] = {"process.roles": "broker", "listeners": f"PLAINTEXT://{HOST}:{PORT}"}
 WITHOUT_TIMERS: Final[Settings] = {
@@ -140,7 +142,7 @@ class Caller:
             self.sandbox.run_until(lambda: dialled)
             self.sandbox.require(any(dialled), f"{self._host.name} accepts no connection at port {self._port}")
             self._channel.conn = dialled[0]
-        self._channel.send_request(0, body, version, True)
+        self._channel.send_request(0, body, version, expects_response=True)
 
     def receive(self, ms: int = WAIT_MS) -> Any:
         """Return the next response, which must arrive within `ms`."""
@@ -193,7 +195,7 @@ class Incoming:
         frame = payload(encode_response(self.key, self.version, self.correlation_id, body))
         self.response = len(frame).to_bytes(4, "big") + frame
         while self._unanswered and self._unanswered[0].response:
-            self.conn.send(False, self._unanswered.popleft().response)
+            self.conn.send(to_server=False, data=self._unanswered.popleft().response)
 
     def disconnect(self) -> None:
         """Close the connection instead of responding."""

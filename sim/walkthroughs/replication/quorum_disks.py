@@ -15,16 +15,25 @@ from odradek.core.raft.election_store import ELECTION_FILE
 from odradek.core.raft.ports import FETCH_WAIT_MS, SnapshotId
 from odradek.core.raft.voting import REFUSES_STATIC_QUORUM
 from odradek.core.records.build import Record, build
+from odradek.core.security.acl import Operation, PatternType, Permission, ResourceType
 from odradek.core.security.records import AccessControlEntryRecord
 from odradek.core.wire import fetch, quorum
 from odradek.sim.plans.plan import QUORUM_PORT
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.replication.disk_faults import delay_file, make_unreadable
 from odradek.sim.walkthroughs.replication.peers import HOST, NODE, ONLY_CONTROLLER, SOON_MS, Caller, RealNode, in_turn
-from odradek.sim.walkthroughs.replication.quorum_follower import FETCH_MS, LEADER, OTHERS, ModelledFollower
+from odradek.sim.walkthroughs.replication.quorum_follower import (
+    CHUNK_BYTES,
+    FETCH_MS,
+    LEADER,
+    OTHER_VOTER,
+    OTHERS,
+    ModelledFollower,
+)
 from odradek.sim.walkthroughs.replication.quorum_leader import ModelledLeader
 from odradek.sim.walkthroughs.replication.scripted_quorum import (
     BACKOFF_MS,
+    DYNAMIC_VOTERS,
     ELECTION_TIMEOUT,
     FETCH_TIMEOUT,
     NO_DIRECTORY,
@@ -44,6 +53,17 @@ from odradek.sim.walkthroughs.replication.scripted_quorum import (
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
 SLOW_MS: Final = 500
+HISTORY_END: Final = 9
+"""The end offset of the leaders' log."""
+SNAPSHOT_END: Final = 5
+"""The end offset of the snapshot that the follower is storing when something else happens."""
+BEFORE_SNAPSHOT: Final = SNAPSHOT_END - 2
+BEYOND_SNAPSHOT: Final = SNAPSHOT_END + 2
+FULL_RETRY_MS: Final = 100
+SHORT_FETCH_TIMEOUT_MS: Final = 200
+LONG_ELECTION_TIMEOUT_MS: Final = 5000
+KRAFT_VOTERS: Final = 6
+"""The type of the control record that lists the voters."""
 MEETING_MS: Final = 6_000
 """The time in which a quorum, which has just started, connects to all its voters."""
 
@@ -55,7 +75,7 @@ class SnapshotFollower(ModelledFollower):
         super().__init__(sandbox)
         self.host = self.node.host
         self.first_epoch = self.epoch
-        self.history = [self.new_topic() for _ in range(9)]
+        self.history = [self.new_topic() for _ in range(HISTORY_END)]
 
     def file_of(self, end: int) -> str:
         return snapshots.file_of(SnapshotId(end, self.first_epoch))
@@ -63,17 +83,17 @@ class SnapshotFollower(ModelledFollower):
     def send_snapshot(self, end: int, write_ms: int = 0) -> None:
         """Send the snapshot that ends at this offset. The follower's disk takes `write_ms` to store it."""
         snapshot = SnapshotId(end, self.first_epoch)
-        data = snapshots.encode(snapshot, voters_with(self.directory_id, OTHERS), 1, self.history[:end])
+        data = snapshots.encode(snapshot, voters_with(self.directory_id, OTHERS), DYNAMIC_VOTERS, self.history[:end])
         delay_file(self.host, self.file_of(end), write_ms)
         self.offer(snapshot)
-        self.send_chunk(snapshot, data, 0, len(data))
+        self.send_chunk(snapshot, data, start=0, end=len(data))
         self.sandbox.sleep(SOON_MS)
 
     def expect_snapshot(self, end: int) -> None:
         self.log = ScriptedLog(end, self.first_epoch)
         self.high_watermark = end
         self.topics = {offset: topic.name for offset, topic in enumerate(self.history[:end])}
-        self.compare(f"the snapshot that ends at {end}", 0, FETCH_MS // 2)
+        self.compare(f"the snapshot that ends at {end}", least_ms=0, most_ms=FETCH_MS // 2)
         files = [name for name, _ in self.host.disk.listing() if name.endswith(".checkpoint")]
         self.sandbox.expect("the snapshots on the disk", files, [self.file_of(end)])
 
@@ -84,20 +104,20 @@ class SnapshotFollower(ModelledFollower):
             self.topics[offset] = self.history[offset].name
         self.high_watermark = high_watermark
         self.respond(records=self.log.read(start), high_watermark=high_watermark)
-        self.compare("records", 0)
+        self.compare("records", least_ms=0)
 
 
 def _two_snapshots_meet(second_end: int, second_write_ms: int, sandbox: Sandbox) -> None:
     """While a follower stores a snapshot, a new leader sends another. The later of the two counts."""
     follower = SnapshotFollower(sandbox)
-    follower.send_snapshot(5, SLOW_MS)
+    follower.send_snapshot(SNAPSHOT_END, SLOW_MS)
     follower.begin_epoch()
     follower.send_snapshot(second_end, second_write_ms)
     sandbox.sleep(2 * SLOW_MS)
     if follower.leader.waiting(fetch.FetchRequest):
         follower.respond()  # This fetch may be from before the second write ended.
-    follower.expect_snapshot(max(5, second_end))
-    follower.send_records(9, high_watermark=8)
+    follower.expect_snapshot(max(SNAPSHOT_END, second_end))
+    follower.send_records(HISTORY_END, high_watermark=HISTORY_END - 1)
     follower.restart()
 
 
@@ -105,23 +125,23 @@ def _records_overtake_a_snapshot(high_watermark: int, sandbox: Sandbox) -> None:
     """While a follower stores a snapshot, a new leader sends records beyond it. The follower has acknowledged those, so
     it must keep them."""
     follower = SnapshotFollower(sandbox)
-    follower.send_snapshot(5, SLOW_MS)
+    follower.send_snapshot(SNAPSHOT_END, SLOW_MS)
     follower.begin_epoch()
-    follower.send_records(7, high_watermark)
+    follower.send_records(BEYOND_SNAPSHOT, high_watermark)
     sandbox.sleep(SLOW_MS)
-    follower.send_records(9, high_watermark=9)
+    follower.send_records(HISTORY_END, high_watermark=HISTORY_END)
 
 
 def _snapshot_ends_a_download(sandbox: Sandbox) -> None:
     """A follower that has stored a snapshot ignores the chunk that it has meanwhile requested from a new leader."""
     follower = SnapshotFollower(sandbox)
-    follower.send_snapshot(5, SLOW_MS)
+    follower.send_snapshot(SNAPSHOT_END, SLOW_MS)
     follower.begin_epoch()
-    older = SnapshotId(3, follower.first_epoch)
+    older = SnapshotId(BEFORE_SNAPSHOT, follower.first_epoch)
     follower.offer(older)
     sandbox.sleep(SLOW_MS)
-    follower.send_chunk(older, bytes(20), 0, 10)
-    follower.expect_snapshot(5)
+    follower.send_chunk(older, bytes(2 * CHUNK_BYTES), start=0, end=CHUNK_BYTES)
+    follower.expect_snapshot(SNAPSHOT_END)
 
 
 def _snapshot_revokes_a_right(sandbox: Sandbox) -> None:
@@ -129,40 +149,51 @@ def _snapshot_revokes_a_right(sandbox: Sandbox) -> None:
     follower = SnapshotFollower(sandbox)
     right_to_read = AccessControlEntryRecord(
         id=bytes(range(16)),
-        resource_type=2,
+        resource_type=ResourceType.TOPIC,
         resource_name="orders",
-        pattern_type=3,
+        pattern_type=PatternType.LITERAL,
         principal="User:a",
         host="*",
-        operation=3,
-        permission_type=3,
+        operation=Operation.READ,
+        permission_type=Permission.ALLOW,
     )
     follower.respond(records=metadata_batch(0, follower.epoch, right_to_read), high_watermark=1)
-    sandbox.eventually("the number of ACLs", lambda: len(follower.node.image.access.acls), 1)
-    follower.send_snapshot(5)
-    follower.expect_snapshot(5)
+    sandbox.eventually("the number of ACLs", lambda: len(follower.node.image.access.acls), promised=1)
+    follower.send_snapshot(SNAPSHOT_END)
+    follower.expect_snapshot(SNAPSHOT_END)
     sandbox.expect("the number of ACLs after a snapshot", len(follower.node.image.access.acls), 0)
 
 
 def _stop_meets_a_snapshot(sandbox: Sandbox) -> None:
     """A node that stops while it stores a snapshot begins with that snapshot."""
     follower = SnapshotFollower(sandbox)
-    follower.send_records(2, high_watermark=1)
-    follower.send_snapshot(5, SLOW_MS)
+    follower.send_records(end=2, high_watermark=1)
+    follower.send_snapshot(SNAPSHOT_END, SLOW_MS)
+    # The mark of a clean stop is slower than the snapshot, so the snapshot is stored before the process ends.
     delay_file(follower.host, "clean", 2 * SLOW_MS)
     follower.node.restart()
-    follower.log = ScriptedLog(5, follower.first_epoch)
-    follower.topics = {offset: topic.name for offset, topic in enumerate(follower.history[:5])}
-    follower.send_records(7, high_watermark=7)
+    follower.log = ScriptedLog(SNAPSHOT_END, follower.first_epoch)
+    follower.topics = {offset: topic.name for offset, topic in enumerate(follower.history[:SNAPSHOT_END])}
+    follower.send_records(BEYOND_SNAPSHOT, high_watermark=BEYOND_SNAPSHOT)
 
 
 def slow_snapshots_lose_nothing(sandbox: Sandbox) -> None:
     """A follower of the quorum ends with the right log and metadata, whatever happens while it stores a snapshot."""
-    seconds = ((3, SLOW_MS), (3, 0), (5, SLOW_MS), (7, SLOW_MS), (7, 0))
+    # The second snapshot ends before, at or beyond the first one, and is stored after or before it.
+    second_snapshots = (
+        (BEFORE_SNAPSHOT, SLOW_MS),
+        (BEFORE_SNAPSHOT, 0),
+        (SNAPSHOT_END, SLOW_MS),
+        (BEYOND_SNAPSHOT, SLOW_MS),
+        (BEYOND_SNAPSHOT, 0),
+    )
     in_turn(
         sandbox,
-        *(partial(_two_snapshots_meet, end, write_ms) for end, write_ms in seconds),
-        *(partial(_records_overtake_a_snapshot, high_watermark) for high_watermark in (2, 5)),
+        *(partial(_two_snapshots_meet, end, write_ms) for end, write_ms in second_snapshots),
+        *(
+            partial(_records_overtake_a_snapshot, high_watermark)
+            for high_watermark in (BEFORE_SNAPSHOT - 1, SNAPSHOT_END)
+        ),
         _snapshot_ends_a_download,
         _snapshot_revokes_a_right,
         _stop_meets_a_snapshot,
@@ -182,17 +213,22 @@ def _fill_disk_for(voter: ScriptedQuorum, ms: int) -> None:
 
 def _record_at(offset: int, sandbox: Sandbox) -> bytes:
     """Build a batch of epoch 1. It has the present time, so that the next batch goes into the same segment."""
-    return batch_of([records.encode(records.NoOpRecord())], offset, 1, sandbox.now_ms)
+    return batch_of([records.encode(records.NoOpRecord())], offset, epoch=1, now_ms=sandbox.now_ms)
 
 
 def _voter_with_a_record(sandbox: Sandbox) -> ScriptedQuorum:
-    """Start a follower that has one record, and runs for election when its leader is silent for 200 ms."""
-    voter = ScriptedQuorum(sandbox, OTHERS, {FETCH_TIMEOUT: 200, ELECTION_TIMEOUT: 5000}, {"full_retry_ms": 100})
-    voter.announce(LEADER, 1)
+    """Start a follower that has one record, and runs for election when its leader is silent for a short while."""
+    voter = ScriptedQuorum(
+        sandbox,
+        OTHERS,
+        {FETCH_TIMEOUT: SHORT_FETCH_TIMEOUT_MS, ELECTION_TIMEOUT: LONG_ELECTION_TIMEOUT_MS},
+        {"full_retry_ms": FULL_RETRY_MS},
+    )
+    voter.announce(LEADER, epoch=1)
     sandbox.sleep(SOON_MS)
     leader = voter.peers[LEADER]
     while leader.waiting(fetch.FetchRequest):
-        leader.take(fetch.FetchRequest).respond(fetch_response(LEADER, 1, records=_record_at(0, sandbox)))
+        leader.take(fetch.FetchRequest).respond(fetch_response(LEADER, epoch=1, records=_record_at(0, sandbox)))
     sandbox.sleep(SOON_MS)
     for peer in voter.peers.values():
         if peer is not leader:
@@ -203,11 +239,15 @@ def _voter_with_a_record(sandbox: Sandbox) -> ScriptedQuorum:
 def _candidate_loses_its_records(sandbox: Sandbox) -> None:
     """A candidate whose last record did not fit on its disk must not lead with the votes for the longer log."""
     voter = _voter_with_a_record(sandbox)
+    # The candidate asks for votes with a second record that is still being written.
     delay_file(voter.node.host, _log_file(voter), SLOW_MS)
-    voter.peers[LEADER].take(fetch.FetchRequest).respond(fetch_response(LEADER, 1, records=_record_at(1, sandbox)))
-    cast_vote(voter.peers[2].take(quorum.VoteRequest))
-    request = voter.peers[2].take(quorum.VoteRequest)
+    voter.peers[LEADER].take(fetch.FetchRequest).respond(
+        fetch_response(LEADER, epoch=1, records=_record_at(1, sandbox))
+    )
+    cast_vote(voter.peers[OTHER_VOTER].take(quorum.VoteRequest))
+    request = voter.peers[OTHER_VOTER].take(quorum.VoteRequest)
     sandbox.expect("the end of the candidate's log", result_of(request.body).last_offset, 2)
+    # That write fails, and only then does the deciding vote arrive.
     _fill_disk_for(voter, SLOW_MS)
     sandbox.sleep(SLOW_MS)
     cast_vote(request)
@@ -218,29 +258,32 @@ def _leader_loses_its_first_record(sandbox: Sandbox) -> None:
     """A leader can commit nothing without the first record of its epoch. If that does not fit, it resigns."""
     voter = _voter_with_a_record(sandbox)
     delay_file(voter.node.host, _log_file(voter), SLOW_MS)
-    for _ in range(2):
-        cast_vote(voter.peers[2].take(quorum.VoteRequest))
+    for _ in range(2):  # The pre-vote and the vote.
+        cast_vote(voter.peers[OTHER_VOTER].take(quorum.VoteRequest))
     voter.expect_role("Leader", "its election")
     refusal = quorum.BeginQuorumEpochResponse(error_code=ErrorCode.UNKNOWN_SERVER_ERROR)
-    voter.peers[2].take(quorum.BeginQuorumEpochRequest).respond(refusal)
+    voter.peers[OTHER_VOTER].take(quorum.BeginQuorumEpochRequest).respond(refusal)
     voter.node.host.disk.capacity = 0
-    for _ in range(SLOW_MS // 100):  # These fetches keep the leader from resigning for the lack of a majority.
-        voter.caller.call(metadata_fetch(2, 2, 1, 1))
-        sandbox.sleep(100)
+    # These fetches keep the leader from resigning for the lack of a majority.
+    interval_ms = SHORT_FETCH_TIMEOUT_MS // 2
+    for _ in range(SLOW_MS // interval_ms):
+        voter.caller.call(metadata_fetch(OTHER_VOTER, epoch=2, offset=1, last_epoch=1))
+        sandbox.sleep(interval_ms)
     voter.expect_role("Resigned", "the loss of its first record")
 
 
 def _lagging_fetch_waits_for_its_records(sandbox: Sandbox) -> None:
     """A leader must first read old records from its disk to check them. A fetch of those waits meanwhile, although its
     high watermark is outdated: an empty response would only make the voter fetch again at once."""
+    up_to_date, lagging = OTHERS
     leader = ModelledLeader(sandbox, OTHERS)
-    leader.catch_up(0)
+    leader.catch_up(up_to_date)
     leader.crash()
     leader.begin_epoch()
-    leader.catch_up(0)
+    leader.catch_up(up_to_date)
     sandbox.sleep(2 * Limits().fetch_trust_ms)
     delay_file(leader.node.host, _log_file(leader), SLOW_MS)
-    response = leader.caller.expect(leader.fetch_at(2, 0, max_wait_ms=2 * SLOW_MS, high_watermark=0))
+    response = leader.caller.expect(leader.fetch_at(lagging, offset=0, max_wait_ms=2 * SLOW_MS, high_watermark=0))
     sandbox.require(result_of(response).records, "a lagging voter gets no records before its fetch has timed out")
 
 
@@ -248,15 +291,18 @@ def _committed_records_stay(sandbox: Sandbox) -> None:
     """A follower refuses a feature level that it does not know, and skips such control records. If its leader
     lacks committed records, it keeps them and reports that."""
     follower = SnapshotFollower(sandbox)
-    follower.send_records(4, high_watermark=3)
+    follower.send_records(end=4, high_watermark=3)
+    # The follower does not append a feature level that it does not know, and backs off.
     too_new = records.FeatureLevelRecord(name=level.FEATURE, feature_level=level.NEWEST + 1)
     follower.respond(records=metadata_batch(4, follower.epoch, too_new))
     follower.compare("the feature level of a later release", BACKOFF_MS)
-    voters_key = bytes((0, 0, 0, 6))
+    # It appends control records whose key or value is missing, or whose key is too short.
+    voters_key = bytes((0, 0, 0, KRAFT_VOTERS))
     unknown = [Record(4, 0, None, b""), Record(5, 0, voters_key, None), Record(6, 0, voters_key[1:], b"")]
     follower.log.extend(bytes(build(unknown, base_offset=4, leader_epoch=follower.epoch, control=True)))
     follower.respond(records=follower.log.read(4))
-    follower.compare("control records of an unknown form", 0)
+    follower.compare("control records of an unknown form", least_ms=0)
+    # It does not truncate below its high watermark, and reports the leader that asks for that.
     follower.respond(diverging_epoch=fetch.EpochEndOffset(epoch=follower.epoch, end_offset=2))
     follower.compare("a divergence below the high watermark", FETCH_WAIT_MS)
     reported = follower.node.running[HOST].broker.observations.current
@@ -268,16 +314,18 @@ def _truncation_takes_back_the_version(sandbox: Sandbox) -> None:
     voter = ScriptedQuorum(sandbox, OTHERS, {FETCH_TIMEOUT: SLOW_MS}, elects=True, is_static=True)
     leader = voter.peers[LEADER]
     sandbox.sleep(SOON_MS)
-    voter.announce(LEADER, 1)
+    voter.announce(LEADER, epoch=1)
     del leader.handlers[fetch.FetchRequest]
+    # The leader sends the record that allows changes of the voters, and then has it truncated.
     version = bytes(build_control((KRaftVersionRecord(k_raft_version=1),), 1, 1, sandbox.now_ms))
-    leader.take(fetch.FetchRequest).respond(fetch_response(LEADER, 1, records=_record_at(0, sandbox) + version))
+    leader.take(fetch.FetchRequest).respond(fetch_response(LEADER, epoch=1, records=_record_at(0, sandbox) + version))
     shared = fetch.EpochEndOffset(epoch=1, end_offset=1)
-    leader.take(fetch.FetchRequest).respond(fetch_response(LEADER, 1, diverging_epoch=shared))
+    leader.take(fetch.FetchRequest).respond(fetch_response(LEADER, epoch=1, diverging_epoch=shared))
+    # The voter becomes the leader, and commits a record of its epoch. It still refuses to remove a voter.
     sandbox.eventually("the role of a voter whose leader is silent", lambda: voter.role, "Leader", 2 * SLOW_MS)
     sandbox.sleep(SOON_MS)
-    voter.caller.expect(metadata_fetch(2, 2, 2, 2))
-    removal = message(quorum.RemoveRaftVoterRequest, voter_id=2, voter_directory_id=directory_of(2))
+    voter.caller.expect(metadata_fetch(OTHER_VOTER, epoch=2, offset=2, last_epoch=2))
+    removal = message(quorum.RemoveRaftVoterRequest, voter_id=OTHER_VOTER, voter_directory_id=directory_of(OTHER_VOTER))
     voter.caller.expect(removal, ErrorCode.UNSUPPORTED_VERSION)
 
 
@@ -285,19 +333,21 @@ def _unreadable_files_stop_the_start(sandbox: Sandbox) -> None:
     """A voter does not start if it cannot read its vote or its snapshot, and loses nothing by the attempt. If the file
     of its vote is missing, it takes the epoch from its log."""
     follower = SnapshotFollower(sandbox)
-    follower.send_snapshot(3)
-    follower.expect_snapshot(3)
-    follower.send_records(6, high_watermark=3)
+    follower.send_snapshot(end=3)
+    follower.expect_snapshot(end=3)
+    follower.send_records(end=6, high_watermark=3)
     files = (ELECTION_FILE, follower.file_of(3))
     follower.node.stop()
     follower.node.may_halt = True
+    # The node halts at each unreadable file, and has its whole log when the disk is repaired.
     for file in files:
         make_unreadable(follower.host, file)
         follower.node.start()
         sandbox.require(follower.host.halted, f"a node does not halt although it cannot read {file}")
         follower.host.disk.unreadable.clear()
     follower.node.start()
-    follower.compare("the repair of the disk", 0)
+    follower.compare("the repair of the disk", least_ms=0)
+    # Without the file of its vote, it starts in the epoch of its last record.
     follower.node.stop()
     follower.host.disk.remove(ELECTION_FILE)
     follower.node.start()
@@ -315,8 +365,15 @@ def _empty_node_is_no_static_voter(sandbox: Sandbox) -> None:
     node = RealNode(sandbox, {**ONLY_CONTROLLER, **PATIENT, **voters})
     caller = Caller(node)
     vote = partial(
-        message, quorum.VoteRequest, voter_id=NODE, replica_id=2, replica_epoch=3, last_offset=9, last_offset_epoch=2
+        message,
+        quorum.VoteRequest,
+        voter_id=NODE,
+        replica_id=OTHER_VOTER,
+        replica_epoch=3,
+        last_offset=9,
+        last_offset_epoch=2,
     )
+    # A static quorum names no directory ids. A candidate that names this node's directory does get its vote.
     for pre_vote in (True, False):
         caller.expect(vote(voter_directory_id=NO_DIRECTORY, pre_vote=pre_vote), ErrorCode.INVALID_VOTER_KEY)
     sandbox.expect("the warnings about a static quorum", len(node.logged(REFUSES_STATIC_QUORUM)), 1)
@@ -340,7 +397,7 @@ def _two_histories_keep_serving(sandbox: Sandbox) -> None:
     cluster = SandboxCluster(sandbox, name="grown", nodes=3)
     first, *others = cluster.hosts.values()
     first.wipe()
-    cluster.reconfigure({"controller.quorum.voters": f"1@{first.name}:{QUORUM_PORT}"}, first.name)
+    cluster.reconfigure({"controller.quorum.voters": f"{NODE}@{first.name}:{QUORUM_PORT}"}, first.name)
     for host in others:
         host.kill()  # A leader could otherwise make the empty node its follower, before that has founded anything.
     first.start()
@@ -351,7 +408,7 @@ def _two_histories_keep_serving(sandbox: Sandbox) -> None:
     sandbox.eventually("whether both clusters serve", lambda: all(host.ready for host in cluster.hosts.values()))
     reported = {key for node in cluster.running.values() for key in node.broker.observations.current}
     foreign = {node for node, fault in reported if fault == OTHER_HISTORY.name}
-    sandbox.require(1 in foreign and len(foreign) > 1, f"only the nodes {foreign} are reported with another history")
+    sandbox.require(NODE in foreign and len(foreign) > 1, f"only the nodes {foreign} are reported with another history")
 
 
 def voter_claims_only_what_it_has(sandbox: Sandbox) -> None:

@@ -16,9 +16,11 @@ from odradek.core.wire.snapshots import (
     LeaderIdAndEpoch,
 )
 from odradek.sim.plans.plan import QUORUM_PORT
+from odradek.sim.walkthroughs.kafka_numbers import NO_EPOCH, NO_LEADER
 from odradek.sim.walkthroughs.replication.peers import NODE, SOON_MS, expect_delay, in_turn
 from odradek.sim.walkthroughs.replication.scripted_quorum import (
     BACKOFF_MS,
+    DYNAMIC_VOTERS,
     FETCH_TIMEOUT,
     ScriptedLog,
     ScriptedQuorum,
@@ -33,10 +35,18 @@ from odradek.sim.walkthroughs.replication.scripted_quorum import (
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
 LEADER: Final = 0
-OTHERS: Final = (LEADER, 2)
+OTHER_VOTER: Final = 2
+OTHERS: Final = (LEADER, OTHER_VOTER)
 FETCH_MS: Final = 10_000
+"""The fetch timeout. After a snapshot that it cannot use, a follower pauses for half of it."""
 SNAPSHOT_BYTES_MAX: Final = 2000
 UPDATE_VOTER_MS: Final = 6000
+"""The least time between two reports of a voter's address."""
+CHUNK_BYTES: Final = 10
+STRANGER: Final = 9
+"""A node that is in no voter set."""
+SNAPSHOT_DAMAGE_AT: Final = (0, 11, 21, -3)
+"""Positions in a snapshot: in its magic bytes, its end offset, its number of records and its last record."""
 LENGTH_AT: Final = 8
 MAGIC_AT: Final = 16
 """These two are positions in the header of a batch."""
@@ -67,11 +77,11 @@ class ModelledFollower(ScriptedQuorum):
         """The follower must ignore the response to a fetch of its earlier epoch."""
         stale = self.leader.waiting(fetch.FetchRequest)
         self.leader.inbox.clear()
-        self.epoch += 2
+        self.epoch += 2  # The epoch between is one that the follower never sees.
         self.announce(LEADER, self.epoch)
         for request in stale:
             request.respond(fetch_response(LEADER, self.epoch, records=metadata_batch(self.log.end, self.epoch)))
-        self.compare("a new epoch", 0)
+        self.compare("a new epoch", least_ms=0)
 
     def respond(self, **fields: Any) -> None:
         self.leader.take(fetch.FetchRequest).respond(fetch_response(LEADER, self.epoch, **fields))
@@ -109,10 +119,11 @@ class ModelledFollower(ScriptedQuorum):
                 self.topics[self.log.end] = topic.name
                 self.log.extend(metadata_batch(self.log.end, self.epoch, topic))
         beginning = metadata_batch(self.log.end, self.epoch)[: self.rng.choice((0, 20, -1))]
+        # The follower takes the leader's high watermark only as far as its own log goes, and never lowers it.
         reported = self.rng.choice((0, 0, start, self.log.end - 1, self.log.end + 5))
         self.high_watermark = max(self.high_watermark, min(reported, self.log.end))
         self.respond(records=self.log.read(start) + beginning, high_watermark=reported)
-        self.compare("records", 0)
+        self.compare("records", least_ms=0)
 
     def diverge(self) -> None:
         """Begin an epoch whose leader lacks some uncommitted records. It may instead have more records of the last
@@ -137,9 +148,10 @@ class ModelledFollower(ScriptedQuorum):
     def restart(self) -> None:
         self.crash()
         self.high_watermark = self.log.start
-        self.compare("a crash", 0)
+        self.compare("a crash", least_ms=0)
 
     def send_bad_responses(self) -> None:
+        """The follower appends nothing of a response that is damaged, has an error, or is not from its leader."""
         end = self.log.end
         valid = metadata_batch(end, self.epoch)
         damaged = {
@@ -156,18 +168,26 @@ class ModelledFollower(ScriptedQuorum):
         for what, data in damaged.items():
             self.respond(records=data)
             self.compare(what, BACKOFF_MS)
+        # The records beside an error are not appended.
         for error in (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.UNKNOWN_SERVER_ERROR):
             self.respond(records=valid, error_code=error)
             self.compare(error.name, BACKOFF_MS)
-        for leader, epoch in ((LEADER, self.epoch - 1), (-1, -1), (-1, self.epoch), (2, self.epoch)):
+        # Neither are those of a response that names another leader or none. Only an earlier epoch causes a backoff.
+        for leader, epoch in (
+            (LEADER, self.epoch - 1),
+            (NO_LEADER, NO_EPOCH),
+            (NO_LEADER, self.epoch),
+            (OTHER_VOTER, self.epoch),
+        ):
             self.leader.take(fetch.FetchRequest).respond(fetch_response(leader, epoch, records=valid))
             self.compare(f"records of the leader {leader} in epoch {epoch}", BACKOFF_MS if epoch < self.epoch else 0)
         failed = fetch_response(LEADER, self.epoch, records=valid)
         failed.error_code = ErrorCode.UNKNOWN_SERVER_ERROR
         self.leader.take(fetch.FetchRequest).respond(failed)
         self.compare("a top-level error", BACKOFF_MS)
+        # An incomplete batch is no fault, because a response may end in one.
         self.respond(records=valid[:-1])
-        self.compare("an incomplete batch", 0)
+        self.compare("an incomplete batch", least_ms=0)
 
     def offer(self, snapshot: SnapshotId) -> None:
         self.respond(snapshot_id=fetch.SnapshotId(end_offset=snapshot.end, epoch=snapshot.epoch))
@@ -196,16 +216,20 @@ def _metadata_follows_the_leader(sandbox: Sandbox) -> None:
         follower.replicate()
         follower.restart()
     follower.send_bad_responses()
+    # The voter reports its address only when the voter set has a wrong one.
     sandbox.sleep(UPDATE_VOTER_MS)
     follower.replicate()
     follower.append_voters(port=1)
     follower.respond(records=follower.log.batches[-1].data)
-    follower.compare("an outdated address", 0)
+    follower.compare("an outdated address", least_ms=0)
     sandbox.sleep(UPDATE_VOTER_MS)
     follower.respond()
     update = follower.leader.take(quorum.UpdateRaftVoterRequest, SOON_MS)
     sandbox.expect("the port in UpdateRaftVoter", update.body.listeners[0].port, QUORUM_PORT)
-    successor = quorum.CurrentLeader(leader_id=9, leader_epoch=follower.epoch + 1, host="peer0", port=QUORUM_PORT)
+    # The response names a new leader with its address, and the voter fetches there.
+    successor = quorum.CurrentLeader(
+        leader_id=STRANGER, leader_epoch=follower.epoch + 1, host="peer0", port=QUORUM_PORT
+    )
     update.respond(quorum.UpdateRaftVoterResponse(error_code=ErrorCode.FENCED_LEADER_EPOCH, current_leader=successor))
     position = result_of(follower.leader.take(fetch.FetchRequest).body)
     sandbox.expect(
@@ -216,33 +240,35 @@ def _metadata_follows_the_leader(sandbox: Sandbox) -> None:
 
 
 def _send_bad_snapshots(follower: ModelledFollower, snapshot: SnapshotId, data: bytes) -> None:
+    """The follower installs no snapshot that is needless, has a wrong chunk, is damaged, or does not fit its disk."""
     log = follower.log
+    # These snapshots have no valid id, or end where the follower has the records already.
     for end, epoch in ((0, -1), (-1, 0), (log.end + 1, -1), (follower.high_watermark, 99), (log.end, log.last_epoch)):
         follower.offer(SnapshotId(end, epoch))
         follower.compare(f"the offer of the needless snapshot {end, epoch}", BACKOFF_MS)
+    # The second chunk has an error, belongs elsewhere, is empty, exceeds the size, or exceeds `SNAPSHOT_BYTES_MAX`.
     mistakes: list[dict[str, Any]] = [
         {"error_code": ErrorCode.SNAPSHOT_NOT_FOUND},
         {"error_code": ErrorCode.POSITION_OUT_OF_RANGE},
         {"snapshot_id": FetchSnapshotResponseSnapshotId(end_offset=snapshot.end + 1, epoch=snapshot.epoch)},
-        {"position": 11},
+        {"position": CHUNK_BYTES + 1},
         {"unaligned_records": b""},
-        {"size": 19},
-        {"size": 9999, "unaligned_records": bytes(SNAPSHOT_BYTES_MAX - 9)},
+        {"size": 2 * CHUNK_BYTES - 1},
+        {"size": 9999, "unaligned_records": bytes(SNAPSHOT_BYTES_MAX - (CHUNK_BYTES - 1))},
     ]
     for changes in mistakes:
         follower.offer(snapshot)
-        follower.send_chunk(snapshot, data, 0, 10)
-        follower.send_chunk(snapshot, data, 10, 20, **changes)
+        follower.send_chunk(snapshot, data, start=0, end=CHUNK_BYTES)
+        follower.send_chunk(snapshot, data, CHUNK_BYTES, 2 * CHUNK_BYTES, **changes)
         follower.compare(f"a chunk with a wrong {list(changes)}", BACKOFF_MS)
-    # The flipped bits are in the magic bytes, the end offset, the number of records, and the last record.
-    for damaged in (data[:9], *(_flipped(data, at) for at in (0, 11, 21, -3))):
+    for damaged in (data[:9], *(_flipped(data, at) for at in SNAPSHOT_DAMAGE_AT)):
         follower.offer(snapshot)
-        follower.send_chunk(snapshot, damaged, 0, len(damaged))
+        follower.send_chunk(snapshot, damaged, start=0, end=len(damaged))
         follower.compare("a damaged snapshot", FETCH_MS // 2)
     disk = follower.node.host.disk
     disk.capacity = 0
     follower.offer(snapshot)
-    follower.send_chunk(snapshot, data, 0, len(data))
+    follower.send_chunk(snapshot, data, start=0, end=len(data))
     follower.sandbox.sleep(SOON_MS)
     disk.capacity = follower.node.host.capacity
     follower.compare("a snapshot that did not fit on the disk", FETCH_MS // 2 - SOON_MS)
@@ -255,17 +281,19 @@ def _commit_records_of_many_kinds(follower: ModelledFollower) -> None:
     topic.name = follower.topics[log.end] = "soon.gone"
     changes = (
         topic,
-        records.PartitionRecord(topic_id=topic.topic_id, partition_id=0, replicas=(2,), isr=(2,), leader=2),
+        records.PartitionRecord(
+            topic_id=topic.topic_id, partition_id=0, replicas=(OTHER_VOTER,), isr=(OTHER_VOTER,), leader=OTHER_VOTER
+        ),
         records.ConfigRecord(resource_type=BROKER_RESOURCE, name="min.insync.replicas", value="2"),
-        records.RegisterBrokerRecord(broker_id=2),
-        records.RegisterControllerRecord(controller_id=2),
+        records.RegisterBrokerRecord(broker_id=OTHER_VOTER),
+        records.RegisterControllerRecord(controller_id=OTHER_VOTER),
         records.FeatureLevelRecord(name="group.version", feature_level=1),
         records.ProducerIdsRecord(next_producer_id=1000),
     )
     log.extend(metadata_batch(log.end, follower.epoch, *changes))
     follower.high_watermark = log.end
     follower.respond(records=log.batches[-1].data, high_watermark=log.end)
-    follower.compare("records of many kinds", 0)
+    follower.compare("records of many kinds", least_ms=0)
 
 
 def _snapshot_replaces_the_log(sandbox: Sandbox) -> None:
@@ -277,28 +305,30 @@ def _snapshot_replaces_the_log(sandbox: Sandbox) -> None:
         _commit_records_of_many_kinds(follower)
         follower.log.extend(metadata_batch(follower.log.end, follower.epoch))
         follower.respond(records=follower.log.batches[-1].data)
-        follower.compare("an uncommitted record", 0)
+        follower.compare("an uncommitted record", least_ms=0)
         if number:
             follower.begin_epoch()
         # The last snapshot ends where the follower's log does, but in another epoch.
         snapshot = SnapshotId(follower.log.end + (1, 50, 0)[number], follower.epoch)
         topic = follower.new_topic()
         others = (*OTHERS, 100 + number)
-        data = snapshots.encode(snapshot, voters_with(follower.directory_id, others), 1, (topic,))
+        data = snapshots.encode(snapshot, voters_with(follower.directory_id, others), DYNAMIC_VOTERS, (topic,))
         if not number:
             _send_bad_snapshots(follower, snapshot, data)
         follower.offer(snapshot)
+        # After a response without a usable chunk, the follower backs off, and goes on with the same snapshot.
         for changes in ({"topics": ()}, {"current_leader": None}, {"error_code": ErrorCode.NOT_LEADER_OR_FOLLOWER}):
-            follower.send_chunk(snapshot, data, 0, 10, **changes)
+            follower.send_chunk(snapshot, data, start=0, end=CHUNK_BYTES, **changes)
             follower.leader.expect_none(FetchSnapshotRequest, BACKOFF_MS - SOON_MS // 2)
+        # A snapshot in two chunks replaces the log, the voters and all of the metadata.
         middle = sandbox.rng.randrange(1, len(data))
-        follower.send_chunk(snapshot, data, 0, middle)
+        follower.send_chunk(snapshot, data, start=0, end=middle)
         follower.send_chunk(snapshot, data, middle, len(data))
         follower.log = ScriptedLog(snapshot.end, snapshot.epoch)
         follower.high_watermark = snapshot.end
         follower.topics = {0: topic.name}
         follower.voter_sets = {0: others}
-        follower.compare("a snapshot", 0)
+        follower.compare("a snapshot", least_ms=0)
         image = follower.node.image
         sandbox.expect(
             "the metadata after a snapshot",
@@ -312,6 +342,7 @@ def _snapshot_replaces_the_log(sandbox: Sandbox) -> None:
             image.preferred_leader_counts,
         )
         sandbox.require(not any(derived), f"a snapshot leaves {derived} of the earlier metadata")
+        # The older snapshot is removed from the disk.
         sandbox.sleep(1000)
         files = [name for name, _ in follower.node.host.disk.listing() if name.endswith(".checkpoint")]
         sandbox.expect("the snapshots on the disk", files, [snapshots.file_of(snapshot)])

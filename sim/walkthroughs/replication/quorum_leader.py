@@ -5,6 +5,7 @@ from typing import Any, Final
 from odradek.core.errors import ErrorCode
 from odradek.core.wire import quorum
 from odradek.core.wire.cluster import DescribeClusterRequest
+from odradek.sim.walkthroughs.kafka_numbers import BROKER_ENDPOINTS, UNKNOWN_ENDPOINTS
 from odradek.sim.walkthroughs.replication.peers import (
     HOST,
     NODE,
@@ -26,6 +27,15 @@ from odradek.sim.walkthroughs.sandbox import Sandbox
 OBSERVERS: Final = (5, 6, 7)
 OBSERVERS_MAX: Final = 2
 OBSERVER_SESSION_MS: Final = 300_000
+"""The time after its last fetch at which a leader forgets an observer."""
+SCRIPTED_VOTERS: Final = (0, 2, 3, 4)
+ANY_VOTER: Final = SCRIPTED_VOTERS[1]
+LATE_OBSERVER: Final = 8
+NEW_CONTROLLER: Final = 9
+ELECTION_MS: Final = 200
+FETCH_WAIT_MS: Final = 700
+DESCRIBED_MAX: Final = 200
+"""A DescribeQuorum request must name fewer topics and partitions together than this."""
 ANONYMOUS: Final = -1
 """The replica id of a reader whose progress the leader does not track."""
 
@@ -45,7 +55,7 @@ class ModelledLeader(ScriptedQuorum):
         super().__init__(
             sandbox,
             others,
-            {ELECTION_TIMEOUT: 200},
+            {ELECTION_TIMEOUT: ELECTION_MS},
             {"raft_observers": OBSERVERS_MAX},
             elects=True,
             is_static=is_static,
@@ -56,7 +66,9 @@ class ModelledLeader(ScriptedQuorum):
         self.begin_epoch()
 
     def begin_epoch(self) -> None:
-        self.sandbox.eventually("the error of DescribeQuorum", lambda: self.describe().error_code, 0, 2000)
+        self.sandbox.eventually(
+            "the error of DescribeQuorum", lambda: self.describe().error_code, promised=0, ms=10 * ELECTION_MS
+        )
         self.epoch: int = self.describe().leader_epoch
         self.epoch_start = self.log.end
         self.high_watermark = 0
@@ -78,6 +90,7 @@ class ModelledLeader(ScriptedQuorum):
         return self.progress.get(node, Progress())
 
     def fetch(self, node: int, offset: int) -> None:
+        """Fetch as a replica. The response must have the high watermark of the model, and at least one whole batch."""
         progress = self._track(node)
         if offset == self.log.end:
             progress.caught_up_ms = self.sandbox.now_ms
@@ -127,14 +140,15 @@ class ModelledLeader(ScriptedQuorum):
     def decide(self) -> None:
         """The leader acts as the controller only when a record of its epoch is committed."""
         if self.high_watermark <= self.epoch_start:
-            self.caller.expect(controller_registration(9), ErrorCode.NOT_CONTROLLER)
+            self.caller.expect(controller_registration(NEW_CONTROLLER), ErrorCode.NOT_CONTROLLER)
             return
         caller = Caller(self.node)
-        caller.send(controller_registration(9))
+        caller.send(controller_registration(NEW_CONTROLLER))
         self.read_log()
         self.decisions[caller] = self.log.end
 
     def compare(self) -> None:
+        """Exactly the committed decisions have their responses, and DescribeQuorum shows the progress of the model."""
         expect = self.sandbox.expect
         for caller, end in self.decisions.items():
             errors = [response.error_code for response in caller.responses]
@@ -161,29 +175,33 @@ def quorum_commits_with_a_majority(sandbox: Sandbox) -> None:
     """The high watermark is the offset that a majority of the voters has, once that includes a record of the leader's
     epoch, and a decision is answered just then. Observers, invalid fetches and diverging logs do not count.
     DescribeQuorum shows each replica's progress. A fetch waits for records, a commit or its timeout."""
-    leader = ModelledLeader(sandbox, (0, 2, 3, 4)[: sandbox.rng.randint(2, 4)])
+    leader = ModelledLeader(sandbox, SCRIPTED_VOTERS[: sandbox.rng.randint(2, 4)])
     operations = (leader.fetch_some, leader.fetch_diverging, leader.decide)
     for term in range(3):
         if term:
             leader.crash()
             leader.begin_epoch()
+        # A majority at the start of the epoch commits nothing yet.
         for node in leader.peers:
             leader.fetch(node, leader.epoch_start)
         for operation in sandbox.rng.choices(operations, (5, 2, 2), k=35):
             operation()
             leader.compare()
+    # The leader tracks only `OBSERVERS_MAX` observers, and invalid requests change no progress.
     leader.catch_up(*OBSERVERS)
     _send_invalid_requests(leader)
     leader.compare()
+    # It forgets silent observers, so there is space for a new one.
     sandbox.sleep(OBSERVER_SESSION_MS + SOON_MS)
     leader.progress = {node: progress for node, progress in leader.progress.items() if node in leader.voters}
-    leader.catch_up(8, *leader.peers, *leader.peers)
+    leader.catch_up(LATE_OBSERVER, *leader.peers, *leader.peers)
     leader.compare()
     _check_waiting_fetches(leader)
     sandbox.require((HOST, HOST) not in sandbox.net.dialled, "the leader connects to itself")
 
 
 def _send_invalid_requests(leader: ModelledLeader) -> None:
+    """Each invalid Fetch, DescribeQuorum and DescribeCluster gets Kafka's error."""
     expect = leader.caller.expect
     mistakes = (
         ("max_wait_ms", -1),
@@ -192,46 +210,53 @@ def _send_invalid_requests(leader: ModelledLeader) -> None:
         ("last_fetched_epoch", leader.epoch + 1),
     )
     for field, value in mistakes:
-        expect(leader.fetch_at(2, leader.log.end, **{field: value}), ErrorCode.INVALID_REQUEST)
-    expect(leader.fetch_at(NODE, 0), ErrorCode.INVALID_REQUEST)
-    expect(leader.fetch_at(2, 0, current_leader_epoch=leader.epoch - 1), ErrorCode.FENCED_LEADER_EPOCH)
-    expect(leader.fetch_at(2, 0, current_leader_epoch=leader.epoch + 1), ErrorCode.UNKNOWN_LEADER_EPOCH)
-    expect(leader.fetch_at(ANONYMOUS, 0, replica_state=None), version=13)
+        expect(leader.fetch_at(ANY_VOTER, leader.log.end, **{field: value}), ErrorCode.INVALID_REQUEST)
+    expect(leader.fetch_at(NODE, offset=0), ErrorCode.INVALID_REQUEST)
+    expect(leader.fetch_at(ANY_VOTER, offset=0, current_leader_epoch=leader.epoch - 1), ErrorCode.FENCED_LEADER_EPOCH)
+    expect(leader.fetch_at(ANY_VOTER, offset=0, current_leader_epoch=leader.epoch + 1), ErrorCode.UNKNOWN_LEADER_EPOCH)
+    expect(leader.fetch_at(ANONYMOUS, offset=0, replica_state=None), version=13)
     unknown = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    # The request's one topic counts beside its partitions.
     for count, top_level in (
         (0, unknown),
         (2, ErrorCode.NONE),
-        (198, ErrorCode.NONE),
-        (199, ErrorCode.INVALID_REQUEST),
+        (DESCRIBED_MAX - 2, ErrorCode.NONE),
+        (DESCRIBED_MAX - 1, ErrorCode.INVALID_REQUEST),
     ):
         request = message(quorum.DescribeQuorumRequest)
         request.topics[0].partitions *= count
         response = expect(request, top_level or unknown)
         leader.sandbox.expect(f"the top-level error for {count} partitions", response.error_code, top_level)
-    expect(DescribeClusterRequest(endpoint_type=1), ErrorCode.MISMATCHED_ENDPOINT_TYPE)
-    expect(DescribeClusterRequest(endpoint_type=3), ErrorCode.UNSUPPORTED_ENDPOINT_TYPE)
+    expect(DescribeClusterRequest(endpoint_type=BROKER_ENDPOINTS), ErrorCode.MISMATCHED_ENDPOINT_TYPE)
+    expect(DescribeClusterRequest(endpoint_type=UNKNOWN_ENDPOINTS), ErrorCode.UNSUPPORTED_ENDPOINT_TYPE)
 
 
 def _check_waiting_fetches(leader: ModelledLeader) -> None:
+    """A fetch at the end of the log waits until its timeout, a new record or a commit."""
     sandbox = leader.sandbox
     first, second, third = (Caller(leader.node) for _ in range(3))
+    observer, second_observer, excess_observer = OBSERVERS
 
     def wait_at(caller: Caller, node: int) -> None:
-        caller.send(leader.fetch_at(node, leader.log.end, max_wait_ms=700, high_watermark=leader.high_watermark))
+        caller.send(
+            leader.fetch_at(node, leader.log.end, max_wait_ms=FETCH_WAIT_MS, high_watermark=leader.high_watermark)
+        )
         sandbox.sleep(SOON_MS)
 
-    wait_at(first, 5)
-    wait_at(second, 5)
-    first.receive(0)  # A replica's next fetch ends the wait of its last one.
+    wait_at(first, observer)
+    wait_at(second, observer)
+    first.receive(ms=0)  # A replica's next fetch ends the wait of its last one.
     sent_ms = sandbox.now_ms
-    wait_at(first, 6)
-    wait_at(third, 7)
-    third.receive(0)  # Only `OBSERVERS_MAX` fetches may wait.
+    wait_at(first, second_observer)
+    wait_at(third, excess_observer)
+    third.receive(ms=0)  # Only `OBSERVERS_MAX` fetches may wait.
     first.receive()
-    expect_delay(sandbox, "the response to an idle fetch", sent_ms, 700)
-    wait_at(first, 5)
+    expect_delay(sandbox, "the response to an idle fetch", sent_ms, FETCH_WAIT_MS)
+    wait_at(first, observer)
     leader.decide()
-    sandbox.expect("the records for a waiting fetch", result_of(first.receive(0)).records, leader.log.batches[-1].data)
-    wait_at(first, 5)
+    sandbox.expect(
+        "the records for a waiting fetch", result_of(first.receive(ms=0)).records, leader.log.batches[-1].data
+    )
+    wait_at(first, observer)
     leader.catch_up(*leader.peers)
-    sandbox.expect("the commit for a waiting fetch", result_of(first.receive(0)).high_watermark, leader.log.end)
+    sandbox.expect("the commit for a waiting fetch", result_of(first.receive(ms=0)).high_watermark, leader.log.end)

@@ -11,6 +11,7 @@ from odradek.core.wire.producers import AllocateProducerIdsRequest
 from odradek.core.wire.quorum import DescribeQuorumRequest
 from odradek.core.wire.versions import ApiVersionsRequest
 from odradek.sim.plans.plan import QUORUM_PORT
+from odradek.sim.walkthroughs.kafka_numbers import NO_EPOCH, NO_LEADER
 from odradek.sim.walkthroughs.replication.peers import (
     NODE,
     ONLY_CONTROLLER,
@@ -33,6 +34,26 @@ from odradek.sim.walkthroughs.sandbox import Sandbox
 SESSION_MS: Final = 4000
 HEARTBEAT_MS: Final = 1000
 SESSIONS: Final = {"broker.session.timeout.ms": SESSION_MS, "broker.heartbeat.interval.ms": HEARTBEAT_MS}
+PROBE_PAUSE_MS: Final = 100
+"""The pause between the two refused connections from which a controller concludes that a broker's process has ended."""
+BLOCK_SIZE: Final = 1000
+"""The number of producer ids in a block."""
+RESERVED_DIRECTORIES: Final = 100
+"""Directory ids below this number are reserved (KIP-858)."""
+BROKERS_MAX: Final = 2
+"""The limit on the registered brokers, and on the registered controllers."""
+BALANCE_MS: Final = 2000
+"""The interval at which the controller returns partitions to their preferred leaders."""
+ELECTIONS_PER_BATCH: Final = 2
+BATCH_PAUSE_MS: Final = 100
+"""The pause between two batches of such elections."""
+CREATE_TIMEOUT_MS: Final = 300
+FIRST_BROKER, SECOND_BROKER, THIRD_BROKER = 0, 2, 3
+"""The ids of the scripted brokers, in the order in which they register."""
+OLD_CONTROLLER: Final = 7
+EXCESS_CONTROLLER: Final = 8
+UNREGISTERS_CONTROLLERS_LEVEL: Final = 3
+"""The level of `odradek.version` from which on the metadata log has a record that unregisters a controller."""
 OWN_FEATURE: Final = "odradek.version"
 NEEDED_LEVELS: Final = {"transaction.version": 2, "group.version": 3, "share.version": 3, "streams.version": 3}
 """The level of `odradek.version` that each feature of Kafka needs."""
@@ -75,46 +96,61 @@ def _leaders(node: RealNode) -> list[int]:
 def _registrations_are_checked(sandbox: Sandbox) -> None:
     """A controller refuses a broker that does not fit the cluster. A new process replaces a live one only if it has
     the same directory and no older connection. Only the registered process gets producer ids, each block once."""
-    node = RealNode(sandbox, {**ONLY_CONTROLLER, **SESSIONS}, {"brokers_max": 2})
-    first = ScriptedBroker(node, 0).join()
-    broker = ScriptedBroker(node, 2)
+    node = RealNode(sandbox, {**ONLY_CONTROLLER, **SESSIONS}, {"brokers_max": BROKERS_MAX})
+    first = ScriptedBroker(node, FIRST_BROKER).join()
+    broker = ScriptedBroker(node, SECOND_BROKER)
     admin = Caller(node)
+    # A broker needs the cluster's id, its features, a listener, and one directory id of its own.
     admin.expect(broker.registration(cluster_id="other"), ErrorCode.INCONSISTENT_CLUSTER_ID)
     admin.expect(broker.registration(features=()), ErrorCode.UNSUPPORTED_VERSION)
     admin.expect(broker.registration(listeners=()), ErrorCode.INVALID_REGISTRATION)
-    for directories in ((), ((99).to_bytes(16, "big"),), (broker.directory,) * 2, (first.directory,)):
+    for directories in (
+        (),
+        ((RESERVED_DIRECTORIES - 1).to_bytes(16, "big"),),
+        (broker.directory,) * 2,
+        (first.directory,),
+    ):
         admin.expect(broker.registration(log_dirs=directories), ErrorCode.INVALID_REGISTRATION)
+    # After these refusals, the broker is still unknown.
     broker.heartbeat(ErrorCode.STALE_BROKER_EPOCH)
-    admin.expect(UnregisterBrokerRequest(broker_id=2), ErrorCode.BROKER_ID_NOT_REGISTERED)
-    admin.expect(AllocateProducerIdsRequest(broker_id=2), ErrorCode.BROKER_ID_NOT_REGISTERED)
+    admin.expect(UnregisterBrokerRequest(broker_id=broker.node), ErrorCode.BROKER_ID_NOT_REGISTERED)
+    admin.expect(AllocateProducerIdsRequest(broker_id=broker.node), ErrorCode.BROKER_ID_NOT_REGISTERED)
 
-    broker.directory = (100).to_bytes(16, "big")  # Smaller ids are reserved (KIP-858).
+    broker.directory = RESERVED_DIRECTORIES.to_bytes(16, "big")
     incarnation = sandbox.rng.randbytes(16)
     broker.register(incarnation_id=incarnation)
-    admin.expect(ScriptedBroker(node, 3).registration(), ErrorCode.INVALID_REGISTRATION)
+    # There is no space for a broker beyond `BROKERS_MAX`.
+    admin.expect(ScriptedBroker(node, THIRD_BROKER).registration(), ErrorCode.INVALID_REGISTRATION)
+    # A broker is unfenced only when it knows its own registration, and wants to serve.
     _expect_heartbeat(broker, "is_fenced", current_metadata_offset=broker.epoch - 1)
     _expect_heartbeat(broker, "is_caught_up is_fenced", want_fence=True)
     _expect_heartbeat(broker, "is_caught_up is_fenced should_shut_down", want_shut_down=True)
     _expect_heartbeat(broker, "is_caught_up", current_metadata_offset=broker.epoch)
+    # A process that repeats its registration keeps its epoch, and stays unfenced.
     repeated = admin.expect(broker.registration(incarnation_id=incarnation))
     sandbox.expect("a repeated registration", (repeated.broker_epoch, _is_fenced(broker)), (broker.epoch, False))
 
+    # A live broker is replaced neither from another disk, nor over an older connection.
     duplicate = ErrorCode.DUPLICATE_BROKER_REGISTRATION
     new_disk = (sandbox.rng.randbytes(16),)
     broker.caller.expect(broker.registration(log_dirs=new_disk), duplicate)
     broker.caller.close()
     sandbox.sleep(SOON_MS)
     admin.expect(broker.registration(), duplicate)  # The admin's connection is older than the broker's.
+    # A new process on the same disk replaces it, and the old epoch no longer counts.
     broker.join()
     broker.heartbeat(ErrorCode.STALE_BROKER_EPOCH, broker_epoch=repeated.broker_epoch)
-    admin.expect(assigned_topic("orders", [(2, 0)], {"min.insync.replicas": 2}))
+    admin.expect(assigned_topic("orders", [(broker.node, first.node)], {"min.insync.replicas": 2}))
+    # When the session has ended, a new disk may take the broker's id, but does not lead with the old disk's logs.
     sandbox.sleep(SESSION_MS + SOON_MS)
     admin.expect(broker.registration(), duplicate)
     broker.epoch = admin.expect(broker.registration(log_dirs=new_disk)).broker_epoch
     broker.heartbeat()
-    sandbox.expect("the leader while only a replica with a new disk runs", _leaders(node), [-1])
+    sandbox.expect("the leader while only a replica with a new disk runs", _leaders(node), [NO_LEADER])
 
-    admin.expect(AllocateProducerIdsRequest(broker_id=2, broker_epoch=broker.epoch - 1), ErrorCode.STALE_BROKER_EPOCH)
+    admin.expect(
+        AllocateProducerIdsRequest(broker_id=broker.node, broker_epoch=broker.epoch - 1), ErrorCode.STALE_BROKER_EPOCH
+    )
     _check_producer_ids(broker, admin)
 
 
@@ -125,10 +161,12 @@ def _check_producer_ids(broker: ScriptedBroker, admin: Caller) -> None:
     starts: list[int] = []
     for _ in range(3):
         for _ in range(2):
-            block = admin.expect(AllocateProducerIdsRequest(broker_id=2, broker_epoch=broker.epoch))
+            block = admin.expect(AllocateProducerIdsRequest(broker_id=broker.node, broker_epoch=broker.epoch))
             start = block.producer_id_start
-            node.sandbox.expect("the size of a block of producer ids", block.producer_id_len, 1000)
-            node.sandbox.expect("the blocks that it overlaps", [old for old in starts if abs(old - start) < 1000], [])
+            node.sandbox.expect("the size of a block of producer ids", block.producer_id_len, BLOCK_SIZE)
+            node.sandbox.expect(
+                "the blocks that it overlaps", [old for old in starts if abs(old - start) < BLOCK_SIZE], []
+            )
             starts.append(start)
             node.maybe_crash()
         node.host.kill()
@@ -140,18 +178,21 @@ def _silent_brokers_are_fenced(sandbox: Sandbox) -> None:
     """A broker is fenced when its session ends. Closed connections end it early only if its address refuses new
     ones. A new controller gives each broker a whole session."""
     node = RealNode(sandbox, SESSIONS)
-    broker = ScriptedBroker(node, 0).join()
-    other = ScriptedBroker(node, 2).join()
+    broker = ScriptedBroker(node, FIRST_BROKER).join()
+    other = ScriptedBroker(node, SECOND_BROKER).join()
     joined_ms = sandbox.now_ms
-    sandbox.sleep(sandbox.rng.randint(200, 2000))
+    # Each session ends exactly `SESSION_MS` after its last heartbeat.
+    sandbox.sleep(sandbox.rng.randint(SESSION_MS // 20, SESSION_MS // 2))
     broker.heartbeat()
     renewed_ms = sandbox.now_ms
     _expect_fencing(other, "without heartbeats", joined_ms, SESSION_MS)
     _expect_fencing(broker, "after its last heartbeat", renewed_ms, SESSION_MS)
+    # A fenced broker is unfenced only when it knows the record that fenced it.
     fencing_offset = _fetch_metadata(broker) - 1
     _expect_heartbeat(broker, "", current_metadata_offset=fencing_offset - 1)
     _expect_heartbeat(broker, "is_caught_up", current_metadata_offset=fencing_offset)
 
+    # A broker that moves to a new connection stays, whether it closes the old one before or after that.
     for closes_first in (False, True):
         old_connection, broker.caller = broker.caller, Caller(node)
         if closes_first:
@@ -161,16 +202,19 @@ def _silent_brokers_are_fenced(sandbox: Sandbox) -> None:
         old_connection.close()
         sandbox.sleep(HEARTBEAT_MS)
         sandbox.require(not _is_fenced(broker), "a broker is fenced that fetches on a new connection")
+    # Without any connection, it keeps its whole session as long as its address accepts new ones.
     broker.heartbeat()
     broker.caller.close()
     _expect_fencing(broker, "whose connection has closed", sandbox.now_ms, SESSION_MS)
+    # If its address refuses them, it is fenced after the second refusal.
     other.heartbeat()
     _fetch_metadata(other)
     other.listener.is_up = False
     other.listener.disconnect()
     other.caller.close()
-    _expect_fencing(other, "whose process has ended", sandbox.now_ms, 100)
+    _expect_fencing(other, "whose process has ended", sandbox.now_ms, PROBE_PAUSE_MS)
 
+    # A new controller counts each session from its own election. A fetch does not renew one.
     other.listener.is_up = True
     for each in (broker, other):
         each.heartbeat()
@@ -193,51 +237,72 @@ def leadership_is_handed_over(sandbox: Sandbox) -> None:
     """A change of a topic is answered when every live broker knows it, or at its timeout. A broker may shut down when
     the others know its successors. When it is back in sync, the next periodic check returns its partitions to it, in
     batches, unless `auto.leader.rebalance.enable` is false."""
-    settings = {"leader.imbalance.check.interval.seconds": 2, "auto.leader.rebalance.enable": "false"}
-    node = RealNode(sandbox, {**ONLY_CONTROLLER, **settings}, {"elections_per_balance": 2})
-    leaving, successor, idle = brokers = [ScriptedBroker(node, number).join() for number in (0, 2, 3)]
+    settings = {"leader.imbalance.check.interval.seconds": BALANCE_MS // 1000, "auto.leader.rebalance.enable": "false"}
+    node = RealNode(sandbox, {**ONLY_CONTROLLER, **settings}, {"elections_per_balance": ELECTIONS_PER_BATCH})
+    leaving, successor, idle = brokers = [
+        ScriptedBroker(node, number).join() for number in (FIRST_BROKER, SECOND_BROKER, THIRD_BROKER)
+    ]
     admin = Caller(node)
+    # A creation that no broker learns of is answered at its timeout, and a refusal at once.
     sent_ms = sandbox.now_ms
-    admin.expect(assigned_topic("unnoticed", [(2,)], timeout_ms=300))
-    expect_delay(sandbox, "the response about a topic that no broker knows", sent_ms, 300)
-    admin.send(assigned_topic("unnoticed", [(2,)], timeout_ms=300))
+    admin.expect(assigned_topic("unnoticed", [(successor.node,)], timeout_ms=CREATE_TIMEOUT_MS))
+    expect_delay(sandbox, "the response about a topic that no broker knows", sent_ms, CREATE_TIMEOUT_MS)
+    admin.send(assigned_topic("unnoticed", [(successor.node,)], timeout_ms=CREATE_TIMEOUT_MS))
     admin.receive(SOON_MS)
-    admin.send(assigned_topic("orders", [(0, 2)] * 4, timeout_ms=5000))
+    # A creation is answered as soon as the last live broker knows all of its records.
+    admin.send(assigned_topic("orders", [(leaving.node, successor.node)] * 4, timeout_ms=5000))
     sandbox.sleep(SOON_MS)
-    for broker in sandbox.rng.sample(brokers, 3):
+    for broker in sandbox.rng.sample(brokers, len(brokers)):
         _fetch_metadata(broker, lag=1)
         admin.expect_waiting("a CreateTopics that a live broker does not know")
         _fetch_metadata(broker)
     admin.receive(SOON_MS)
 
+    # A broker that leads nothing may shut down at once.
     _expect_heartbeat(idle, "is_caught_up")
     _expect_heartbeat(idle, "is_caught_up is_fenced should_shut_down", want_shut_down=True)
-    both = {0: -1, 2: -1}
+    # Another one hands over at once, but may go only when its successor knows that. It cannot rejoin an ISR.
+    both = {leaving.node: NO_EPOCH, successor.node: NO_EPOCH}
     for lag in (2, 1, 0):
         _expect_heartbeat(leaving, "is_caught_up", want_shut_down=True)
-        sandbox.expect("the leaders during a controlled shutdown", _leaders(node), [2] * 4)
-        successor.caller.expect(successor.isr_change("orders", 0, both, 3), ErrorCode.INELIGIBLE_REPLICA)
+        sandbox.expect("the leaders during a controlled shutdown", _leaders(node), [successor.node] * 4)
+        successor.caller.expect(successor.isr_change("orders", 0, both, version=3), ErrorCode.INELIGIBLE_REPLICA)
         _fetch_metadata(successor, lag)
     _expect_heartbeat(leaving, "is_caught_up is_fenced should_shut_down", want_shut_down=True)
     _expect_heartbeat(leaving, "is_caught_up is_fenced")
-    admin.expect(UnregisterBrokerRequest(broker_id=0))
-    successor.caller.expect(successor.isr_change("orders", 0, both, 3), ErrorCode.INELIGIBLE_REPLICA)
+    admin.expect(UnregisterBrokerRequest(broker_id=leaving.node))
+    successor.caller.expect(successor.isr_change("orders", 0, both, version=3), ErrorCode.INELIGIBLE_REPLICA)
 
-    leaving.join()
+    _check_balancing(node, leaving, successor)
+
+
+def _check_balancing(node: RealNode, preferred: ScriptedBroker, successor: ScriptedBroker) -> None:
+    """The successor leads four partitions. Each returns at the first periodic check that finds its preferred leader
+    in sync."""
+    sandbox = node.sandbox
+    both = {preferred.node: NO_EPOCH, successor.node: NO_EPOCH}
+    away, back = successor.node, preferred.node
+    preferred.join()
     for index in (1, 2, 3):
-        successor.caller.expect(successor.isr_change("orders", index, both, 3))
-    sandbox.sleep(2100)
+        successor.caller.expect(successor.isr_change("orders", index, both, version=3))
+    # Nothing returns in a whole interval while balancing is off, nor before the first check when it is on.
+    sandbox.sleep(BALANCE_MS + BATCH_PAUSE_MS)
     node.restart(settings={"auto.leader.rebalance.enable": "true"})
-    sandbox.sleep(1800)
-    sandbox.expect("the leaders before the first check", _leaders(node), [2] * 4)
-    for leaders in ([2, 0, 0, 2], [2, 0, 0, 0]):
-        sandbox.eventually("the leaders after a batch of elections", lambda: _leaders(node), leaders, 250)
+    sandbox.sleep(BALANCE_MS - 2 * BATCH_PAUSE_MS)
+    sandbox.expect("the leaders before the first check", _leaders(node), [away] * 4)
+    # That check returns the three partitions that are in sync, in two batches.
+    for leaders in ([away, back, back, away], [away, back, back, back]):
+        sandbox.eventually(
+            "the leaders after a batch of elections", lambda: _leaders(node), leaders, BATCH_PAUSE_MS * 5 // 2
+        )
+    # A partition that comes into sync just after a check waits for the next one, and a later check elects nothing.
     sandbox.sleep(SOON_MS)
-    successor.caller.expect(successor.isr_change("orders", 0, both, 3))
-    sandbox.sleep(1700)
-    sandbox.expect("the leaders between two checks", _leaders(node), [2, 0, 0, 0])
-    sandbox.sleep(2500)
-    sandbox.expect("the logged elections", [line["partitions"] for line in node.logged("leaders elected")], [2, 1, 1])
+    successor.caller.expect(successor.isr_change("orders", 0, both, version=3))
+    sandbox.sleep(BALANCE_MS - 3 * BATCH_PAUSE_MS)
+    sandbox.expect("the leaders between two checks", _leaders(node), [away, back, back, back])
+    sandbox.sleep(BALANCE_MS + 5 * BATCH_PAUSE_MS)
+    batches = [line["partitions"] for line in node.logged("leaders elected")]
+    sandbox.expect("the logged elections", batches, [ELECTIONS_PER_BATCH, 1, 1])
 
 
 def _release(level: int) -> dict[str, tuple[int, int]]:
@@ -251,9 +316,9 @@ class ModelledFeatures:
 
     def __init__(self, sandbox: Sandbox) -> None:
         self.sandbox = sandbox
-        self.node = RealNode(sandbox, ONLY_CONTROLLER, {"brokers_max": 2})
+        self.node = RealNode(sandbox, ONLY_CONTROLLER, {"brokers_max": BROKERS_MAX})
         self.admin = Caller(self.node)
-        self.levels = {name: highest for name, (_, highest) in _release(1).items()} | {"kraft.version": 1}
+        self.levels = {name: highest for name, (_, highest) in _release(level=1).items()} | {"kraft.version": 1}
         self.releases: dict[int, FeatureRanges] = {NODE: FEATURES}
         """The features of each registered node."""
         self.raised = 0
@@ -286,7 +351,9 @@ class ModelledFeatures:
             for step in (-1, 0, 1):
                 self.update({name: self.levels.get(name, 0) + step}, validate_only=step > 0)
         for step in (0, 1):
-            self.update({OWN_FEATURE: self.levels[OWN_FEATURE] + step}, False, SAFE_DOWNGRADE)
+            self.update(
+                {OWN_FEATURE: self.levels[OWN_FEATURE] + step}, validate_only=False, upgrade_type=SAFE_DOWNGRADE
+            )
         response = self.admin.call(ApiVersionsRequest(client_software_name="a", client_software_version="1"))
         shown = {feature.name: feature.max_version_level for feature in response.finalized_features}
         self.sandbox.expect(
@@ -301,29 +368,35 @@ def features_wait_for_every_node(sandbox: Sandbox) -> None:
     nodes out. An unregistered controller holds back no upgrade."""
     model = ModelledFeatures(sandbox)
     admin = model.admin
-    broker = ScriptedBroker(model.node, 2)
-    broker.features = model.releases[2] = _release(1)
+    broker = ScriptedBroker(model.node, SECOND_BROKER)
+    broker.features = model.releases[broker.node] = _release(level=1)
     broker.register()
     model.try_updates()
+    # A request may not name a feature twice, and the active controller may not be unregistered.
     twice = (FeatureUpdateKey(feature=OWN_FEATURE, max_version_level=1),) * 2
     admin.expect(UpdateFeaturesRequest(feature_updates=twice), ErrorCode.INVALID_REQUEST)
     admin.expect(UnregisterControllerRequest(controller_id=NODE), ErrorCode.INVALID_REQUEST)
     for level in (2, 3, 4):
         upgrade = {name: 1 for name, needed in NEEDED_LEVELS.items() if needed == level} | {OWN_FEATURE: level}
-        broker.features = model.releases[2] = _release(level)
+        broker.features = model.releases[broker.node] = _release(level)
         broker.register()
-        model.releases[7] = _release(level - 1)
-        admin.expect(controller_registration(7, model.releases[7]))
-        admin.expect(controller_registration(8), ErrorCode.INVALID_REGISTRATION)
+        # The broker supports the next level, but a controller of the release before holds it back.
+        model.releases[OLD_CONTROLLER] = _release(level - 1)
+        admin.expect(controller_registration(OLD_CONTROLLER, model.releases[OLD_CONTROLLER]))
+        admin.expect(controller_registration(EXCESS_CONTROLLER), ErrorCode.INVALID_REGISTRATION)
         model.update(upgrade, validate_only=False)
-        admin.expect(UnregisterControllerRequest(controller_id=7))
-        del model.releases[7]
+        # Without that controller the level rises, and then keeps it out.
+        admin.expect(UnregisterControllerRequest(controller_id=OLD_CONTROLLER))
+        del model.releases[OLD_CONTROLLER]
         sandbox.expect(
-            "whether a record that needs level 3 is written", 7 not in model.node.image.controllers, level > 3
+            "whether a record that needs level 3 is written",
+            OLD_CONTROLLER not in model.node.image.controllers,
+            level > UNREGISTERS_CONTROLLERS_LEVEL,
         )
         model.try_updates()
         model.update(upgrade, validate_only=False)
-        admin.expect(controller_registration(7, _release(level - 1)), ErrorCode.UNSUPPORTED_VERSION)
+        admin.expect(controller_registration(OLD_CONTROLLER, _release(level - 1)), ErrorCode.UNSUPPORTED_VERSION)
+    # The levels outlast a crash, and so does the removal of the controller.
     model.node.crash()
-    admin.expect(UnregisterControllerRequest(controller_id=7), ErrorCode.CONTROLLER_ID_NOT_REGISTERED)
+    admin.expect(UnregisterControllerRequest(controller_id=OLD_CONTROLLER), ErrorCode.CONTROLLER_ID_NOT_REGISTERED)
     model.try_updates()

@@ -10,6 +10,7 @@ from odradek.sim.clients.contents import filled
 from odradek.sim.clients.scripted.requests import topic_creation
 from odradek.sim.plans.plan import PORT
 from odradek.sim.walkthroughs.cluster import Settings
+from odradek.sim.walkthroughs.kafka_numbers import NO_EPOCH, USE_DEFAULT
 from odradek.sim.walkthroughs.replication.peers import CLUSTER_ID, Caller, Peer, RealNode, host_of
 
 CAUGHT_UP: Final = 1 << 40
@@ -33,7 +34,7 @@ def assigned_topic(
     name: str, assignment: Sequence[Sequence[int]], settings: Settings | None = None, timeout_ms: int = 0
 ) -> topics.CreateTopicsRequest:
     """Build the request that creates a topic with these replicas for each partition."""
-    request = topic_creation(name, -1, settings or {})
+    request = topic_creation(name, USE_DEFAULT, settings or {})
     request.timeout_ms = timeout_ms
     request.topics[0].assignments = tuple(
         topics.CreatableReplicaAssignment(partition_index=index, broker_ids=tuple(replicas))
@@ -52,7 +53,7 @@ class ScriptedBroker:
         self.rack = rack
         self.features = dict(FEATURES)
         self.directory = self.rng.randbytes(16)
-        self.epoch = -1
+        self.epoch = NO_EPOCH
         self.caller = Caller(controller)
         self.listener = Peer(controller.sandbox, node, PORT)
 

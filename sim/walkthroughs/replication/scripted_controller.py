@@ -10,6 +10,7 @@ from odradek.core.wire import brokers
 from odradek.core.wire.fetch import FetchRequest
 from odradek.sim.plans.plan import PORT, QUORUM_PORT
 from odradek.sim.walkthroughs.cluster import Settings
+from odradek.sim.walkthroughs.kafka_numbers import NO_EPOCH
 from odradek.sim.walkthroughs.replication.peers import (
     NODE,
     ONLY_BROKER,
@@ -68,7 +69,7 @@ class ScriptedController(Peer):
         super().__init__(sandbox, CONTROLLER)
         self.rng = sandbox.rng
         self.brokers = {node: Peer(sandbox, node, PORT) for node in BROKERS}
-        self.broker_epoch = -1
+        self.broker_epoch = NO_EPOCH
         """The epoch of the real broker."""
         self._metadata = ScriptedLog()
         self._waiting_fetch: Incoming | None = None

@@ -17,6 +17,7 @@ from odradek.core.wire.brokers import ControllerRegistrationRequest, ControllerR
 from odradek.sim.clients.contents import filled
 from odradek.sim.plans.plan import QUORUM_PORT
 from odradek.sim.walkthroughs.cluster import Settings
+from odradek.sim.walkthroughs.kafka_numbers import NO_LEADER
 from odradek.sim.walkthroughs.replication.peers import (
     CLUSTER_ID,
     NEVER_MS,
@@ -35,6 +36,9 @@ METADATA_TOPIC: Final = "__cluster_metadata"
 METADATA_TOPIC_ID: Final = (1).to_bytes(16, "big")
 NO_DIRECTORY: Final = bytes(16)
 BACKOFF_MS: Final = 100
+"""The pause of the real voter after a request that has failed."""
+DYNAMIC_VOTERS: Final = 1
+"""The level of `kraft.version` from which on the voters can change (KIP-853)."""
 ELECTION_TIMEOUT: Final = "controller.quorum.election.timeout.ms"
 ELECTION_BACKOFF: Final = "controller.quorum.election.backoff.max.ms"
 FETCH_TIMEOUT: Final = "controller.quorum.fetch.timeout.ms"
@@ -167,12 +171,12 @@ def voters_with(directory_id: bytes, others: Sequence[int], port: int = QUORUM_P
 def know_no_leader(request: Incoming) -> None:
     """Respond to a Fetch as a voter that is in the same epoch, and knows no leader."""
     epoch = result_of(request.body).current_leader_epoch
-    request.respond(fetch_response(-1, epoch, error_code=ErrorCode.NOT_LEADER_OR_FOLLOWER))
+    request.respond(fetch_response(NO_LEADER, epoch, error_code=ErrorCode.NOT_LEADER_OR_FOLLOWER))
 
 
 def cast_vote(request: Incoming, **changes: Any) -> None:
     """Respond to a Vote request, by default by granting the vote."""
-    fields = {"leader_id": -1, "leader_epoch": result_of(request.body).replica_epoch, "vote_granted": True}
+    fields = {"leader_id": NO_LEADER, "leader_epoch": result_of(request.body).replica_epoch, "vote_granted": True}
     request.respond(with_error(message(quorum.VoteResponse, **fields | changes)))
 
 
@@ -213,8 +217,10 @@ class ScriptedQuorum:
         def formatted(directory_id: bytes) -> dict[str, bytes]:
             if is_static:
                 return {}
-            first = SnapshotId(0, 0)
-            return {snapshots.file_of(first): snapshots.encode(first, voters_with(directory_id, others), 1, ())}
+            first = SnapshotId(end=0, epoch=0)
+            return {
+                snapshots.file_of(first): snapshots.encode(first, voters_with(directory_id, others), DYNAMIC_VOTERS, ())
+            }
 
         voters = {"controller.quorum.voters": None, "controller.quorum.bootstrap.servers": f"peer0:{QUORUM_PORT}"}
         if is_static:

@@ -12,10 +12,12 @@ from odradek.core.wire.quorum import RemoveRaftVoterRequest, VoteRequest
 from odradek.core.wire.snapshots import FetchSnapshotRequest, FetchSnapshotRequestSnapshotId
 from odradek.core.wire.topics import DeleteTopicsRequest
 from odradek.sim.clients.scripted.requests import topic_growth
+from odradek.sim.walkthroughs.kafka_numbers import CONSUMER
 from odradek.sim.walkthroughs.replication.peers import NODE, SOON_MS, Caller
 from odradek.sim.walkthroughs.replication.scripted_brokers import ScriptedBroker, assigned_topic
 from odradek.sim.walkthroughs.replication.scripted_quorum import (
     BACKOFF_MS,
+    DYNAMIC_VOTERS,
     ELECTION_TIMEOUT,
     ScriptedQuorum,
     message,
@@ -30,6 +32,17 @@ from odradek.sim.walkthroughs.storage.damage import flipped
 SNAPSHOT_BYTES: Final = 1500
 """The growth of the metadata log after which a snapshot is taken."""
 FULL_RETRY_MS: Final = 500
+"""The interval at which the controller tries a full disk again."""
+ELECTION_MS: Final = 200
+BROKER: Final = 2
+OBSERVER: Final = 0
+REFUSED_OBSERVER: Final = 5
+"""A replica that gets no valid response, so the leader must not list it."""
+CANDIDATE: Final = 2
+ONE_STEP_PARTITIONS_MAX: Final = 1000
+"""The snapshot of more partitions than this is encoded in several steps."""
+RECOVERY_JUMP: Final = 1000
+"""The number of offsets and of epochs that each recovery skips."""
 
 
 def _only_snapshot(cluster: ScriptedQuorum) -> tuple[SnapshotId, bytes]:
@@ -45,32 +58,36 @@ def _only_snapshot(cluster: ScriptedQuorum) -> tuple[SnapshotId, bytes]:
 
 
 def _check_serving(cluster: ScriptedQuorum) -> None:
+    """The snapshot is offered exactly to the logs that end before it, and is served in chunks from any position."""
     expect = cluster.sandbox.expect
     snapshot, data = _only_snapshot(cluster)
     epoch = cluster.describe().leader_epoch
     for position in ((0, 0), (snapshot.end - 1, snapshot.epoch), snapshot):
-        offered = result_of(cluster.caller.expect(metadata_fetch(-1, epoch, *position))).snapshot_id
+        offered = result_of(cluster.caller.expect(metadata_fetch(CONSUMER, epoch, *position))).snapshot_id
         shown = offered and (offered.end_offset, offered.epoch)
         expect(f"the snapshot for a log that ends at {position}", shown, None if position == snapshot else snapshot)
-    diverged = result_of(cluster.caller.expect(metadata_fetch(-1, epoch, snapshot.end, snapshot.epoch - 1)))
+    diverged = result_of(cluster.caller.expect(metadata_fetch(CONSUMER, epoch, snapshot.end, snapshot.epoch - 1)))
     cluster.sandbox.require(diverged.snapshot_id, "no snapshot is offered for a log that ends in an earlier epoch")
 
     def request(end: int = snapshot.end, **fields: Any) -> Any:
         wanted = FetchSnapshotRequestSnapshotId(end_offset=end, epoch=snapshot.epoch)
         return message(FetchSnapshotRequest, current_leader_epoch=epoch, snapshot_id=wanted, **fields)
 
-    cluster.caller.expect(request(snapshot.end - 1, replica_id=5), ErrorCode.SNAPSHOT_NOT_FOUND)
+    # Another snapshot, or a position outside of this one, is refused.
+    cluster.caller.expect(request(snapshot.end - 1, replica_id=REFUSED_OBSERVER), ErrorCode.SNAPSHOT_NOT_FOUND)
     for start in (-1, len(data)):
-        cluster.caller.expect(request(position=start, replica_id=5), ErrorCode.POSITION_OUT_OF_RANGE)
-    for replica, start in ((-1, 0), (NODE, cluster.rng.randrange(len(data))), (0, len(data) - 1)):
+        cluster.caller.expect(request(position=start, replica_id=REFUSED_OBSERVER), ErrorCode.POSITION_OUT_OF_RANGE)
+    for replica, start in ((CONSUMER, 0), (NODE, cluster.rng.randrange(len(data))), (OBSERVER, len(data) - 1)):
         size = cluster.rng.randint(2, 200)
         chunk = result_of(cluster.caller.expect(request(position=start, max_bytes=size, replica_id=replica)))
         shown = (chunk.size, chunk.position, bytes(chunk.unaligned_records))
         expect("a chunk of the snapshot", shown, (len(data), start, data[start : start + size]))
-    expect("the observers", [observer.replica_id for observer in cluster.describe().observers], [0])
+    # Only a valid request with the id of another node makes that node an observer.
+    expect("the observers", [observer.replica_id for observer in cluster.describe().observers], [OBSERVER])
 
 
 def _refuse_damaged_files(cluster: ScriptedQuorum) -> None:
+    """The node halts at its start if its vote or its snapshot lacks a byte, or has a wrong bit."""
     host = cluster.node.host
     snapshot_file = snapshots.file_of(_only_snapshot(cluster)[0])
     cluster.node.stop()
@@ -91,16 +108,20 @@ def snapshots_bound_the_log(sandbox: Sandbox) -> None:
     that snapshot to replicas whose logs end before it, and restores the same metadata from it after a crash. It does
     not start with a damaged snapshot or a damaged vote."""
     cluster = ScriptedQuorum(sandbox, (), limits={"metadata_snapshot_bytes": SNAPSHOT_BYTES})
-    ScriptedBroker(cluster.node, 2).join()
-    for name, partitions, is_due in (("a", 1, False), ("b", 90, True), ("c", 40, False), ("d", 870, True)):
+    ScriptedBroker(cluster.node, BROKER).join()
+    rest = ONE_STEP_PARTITIONS_MAX + 1 - (1 + 90 + 40)
+    # The topic "a" is smaller than `SNAPSHOT_BYTES`, and "b" is larger. So is "c", but it is smaller than the last
+    # snapshot. The topic "d" brings the partitions beyond `ONE_STEP_PARTITIONS_MAX`.
+    for name, partitions, is_due in (("a", 1, False), ("b", 90, True), ("c", 40, False), ("d", rest, True)):
         before = _only_snapshot(cluster)[0].end
-        cluster.caller.expect(assigned_topic(name, [(2,)] * partitions, {"retention.ms": 1000 + partitions}))
+        cluster.caller.expect(assigned_topic(name, [(BROKER,)] * partitions, {"retention.ms": 1000 + partitions}))
         promised = cluster.describe().high_watermark if is_due else before
         sandbox.expect(f"the end of the snapshot after the topic {name}", _only_snapshot(cluster)[0].end, promised)
         if name in ("b", "c"):
             _check_serving(cluster)
         if name == "c":
             _refuse_damaged_files(cluster)
+    # A new process restores the same metadata from the snapshot.
     image = cluster.node.image
     cluster.crash()
     restored = cluster.node.image
@@ -118,31 +139,39 @@ def full_controller_recovers(sandbox: Sandbox) -> None:
     """While the controller's disk is full, a change fails with KAFKA_STORAGE_ERROR and leaves no trace, and a vote is
     not sent before it is durable. With free space, the controller goes on by itself. It stops if it finds that it
     cannot read its log, and serves no damaged batch."""
-    cluster = ScriptedQuorum(sandbox, (), {ELECTION_TIMEOUT: 200}, {"full_retry_ms": FULL_RETRY_MS})
+    cluster = ScriptedQuorum(sandbox, (), {ELECTION_TIMEOUT: ELECTION_MS}, {"full_retry_ms": FULL_RETRY_MS})
     host = cluster.node.host
     admin = cluster.caller
-    ScriptedBroker(cluster.node, 2).join()
-    admin.expect(assigned_topic("orders", [(2,)]))
+    ScriptedBroker(cluster.node, BROKER).join()
+    admin.expect(assigned_topic("orders", [(BROKER,)]))
+    # The only voter cannot be removed.
     last_voter = message(RemoveRaftVoterRequest, voter_id=NODE, voter_directory_id=cluster.directory_id)
     admin.expect(last_voter, ErrorCode.VOTER_NOT_FOUND)
-    changes = (assigned_topic("new", [(2,)]), topic_growth("orders", 2), DeleteTopicsRequest(topic_names=("orders",)))
+    # Each change fails for as long as the disk is full. That it succeeds later shows that it has left no trace.
+    changes = (
+        assigned_topic("new", [(BROKER,)]),
+        topic_growth("orders", count=2),
+        DeleteTopicsRequest(topic_names=("orders",)),
+    )
     for change in changes:
         sandbox.sleep(FULL_RETRY_MS)
         host.disk.capacity = 0
         for _ in range(2):
-            admin.expect(change, ErrorCode.KAFKA_STORAGE_ERROR, 3)
+            admin.expect(change, ErrorCode.KAFKA_STORAGE_ERROR, version=3)
         host.disk.capacity = host.capacity
         sandbox.sleep(3 * FULL_RETRY_MS)
         admin.expect(change, version=3)
+    # The voter responds to a candidate only when the new epoch is on its disk.
     sandbox.sleep(FULL_RETRY_MS)
     host.disk.capacity = 0
     candidate = Caller(cluster.node)
-    candidate.send(message(VoteRequest, replica_id=2, replica_epoch=9))
+    candidate.send(message(VoteRequest, replica_id=CANDIDATE, replica_epoch=9))
     candidate.expect_waiting("a Vote request whose epoch is not durable", 2 * FULL_RETRY_MS)
     host.disk.capacity = host.capacity
     candidate.receive(FULL_RETRY_MS + SOON_MS)
+    # It is then elected again, and a crash shows that exactly the successful changes were stored.
     sandbox.sleep(3 * FULL_RETRY_MS)
-    admin.expect(assigned_topic("last", [(2,)]))
+    admin.expect(assigned_topic("last", [(BROKER,)]))
     cluster.crash()
     sandbox.expect("the topics", sorted(cluster.node.image.topics), ["last", "new"])
     _stop_at_unreadable_log(cluster)
@@ -164,7 +193,7 @@ def _stop_at_unreadable_log(cluster: ScriptedQuorum) -> None:
             disk.replace(segment, flipped(intact, parse(intact).size - 1))
         node.may_halt = True
         observer = Caller(node)
-        observer.send(metadata_fetch(5, epoch, 0, 0))
+        observer.send(metadata_fetch(REFUSED_OBSERVER, epoch, offset=0, last_epoch=0))
         sandbox.sleep(SOON_MS)
         reason = node.host.halted or ""
         sandbox.require("the metadata log cannot be used" in reason, f"after {fault}, the node stops for {reason!r}")
@@ -182,8 +211,8 @@ def recovered_voter_leads(sandbox: Sandbox) -> None:
     cluster = ScriptedQuorum(sandbox, ())
     node = cluster.node
     for recovery in range(1, 9):
-        snapshot = SnapshotId(1000 * recovery, 1000 * recovery)
-        data = snapshots.encode(snapshot, voters_with(cluster.directory_id, ()), 1, node.image.records())
+        snapshot = SnapshotId(RECOVERY_JUMP * recovery, RECOVERY_JUMP * recovery)
+        data = snapshots.encode(snapshot, voters_with(cluster.directory_id, ()), DYNAMIC_VOTERS, node.image.records())
         node.stop()
         node.host.disk.replace(snapshots.file_of(snapshot), data)
         node.start()

@@ -10,21 +10,27 @@ from odradek.core.wire import topics
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.sim.clients.scripted.requests import topic_creation, topic_growth
 from odradek.sim.plans.plan import PORT
+from odradek.sim.walkthroughs.kafka_numbers import USE_DEFAULT
 from odradek.sim.walkthroughs.replication.peers import NODE, ONLY_CONTROLLER, Caller, RealNode, first_error, in_turn
 from odradek.sim.walkthroughs.replication.scripted_brokers import ScriptedBroker, assigned_topic
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
-NAMES: Final = ("a.b", "a_b", "c.d_e", "c_d.e", "F-9", "x" * 249)
-INVALID_NAMES: Final = ("", ".", "..", "x" * 250, "a b", "\u00e4", "__cluster_metadata")
+NAME_CHARS_MAX: Final = 249
+NAMES: Final = ("a.b", "a_b", "c.d_e", "c_d.e", "F-9", "x" * NAME_CHARS_MAX)
+INVALID_NAMES: Final = ("", ".", "..", "x" * (NAME_CHARS_MAX + 1), "a b", "\u00e4", "__cluster_metadata")
+LIVE: Final = 2
 FENCED: Final = 3
-BROKERS: Final = (NODE, 2, FENCED)
-INVALID_REPLICAS: Final = ((), (2, 2), (2, 9), (FENCED,))
+UNREGISTERED: Final = 9
+BROKERS: Final = (NODE, LIVE, FENCED)
+INVALID_REPLICAS: Final = ((), (LIVE, LIVE), (LIVE, UNREGISTERED), (FENCED,))
 PER_REQUEST: Final = 4
 PER_CLUSTER: Final = 10
 """These two limit the number of partitions."""
 DEFAULT: Final = 2
 """The default number of partitions, and of replicas."""
 NO_ID: Final = bytes(16)
+CREATE_NAMES_IDS_SINCE: Final = 7
+"""The first version of CreateTopics whose response has the topic id."""
 
 
 class Shape(NamedTuple):
@@ -45,7 +51,7 @@ class ModelledTopics:
         settings = {"num.partitions": DEFAULT, "default.replication.factor": DEFAULT, "limits.partitions": PER_CLUSTER}
         self.node = RealNode(sandbox, settings, {"partitions_per_request": PER_REQUEST, "metadata_snapshot_bytes": 999})
         self.admin = Caller(self.node, PORT)
-        ScriptedBroker(self.node, 2).join()
+        ScriptedBroker(self.node, LIVE).join()
         ScriptedBroker(self.node, FENCED).register()
         self.shapes: dict[str, Shape] = {}
         self.ids: dict[str, bytes] = {}
@@ -61,7 +67,7 @@ class ModelledTopics:
         return self.rng.choice(rare if not usual or self.sandbox.happens(0.12) else usual)
 
     def _draw_assignment(self, count: int, factor: int) -> list[tuple[int, ...]]:
-        rare = (*INVALID_REPLICAS, BROKERS, (2,))
+        rare = (*INVALID_REPLICAS, BROKERS, (LIVE,))
         return [self._usually([tuple(self.rng.sample(BROKERS, factor))], rare) for _ in range(count)]
 
     def _exceeds_limits(self, draft: dict[str, Shape], added: int) -> bool:
@@ -72,20 +78,23 @@ class ModelledTopics:
     def _draw_topic(self) -> topics.CreatableTopic:
         name = self._usually([name for name in NAMES if name not in self.shapes], NAMES)
         if self.sandbox.happens():
-            count = self._usually((-1, 1, 1, PER_REQUEST), (-2, 0, PER_REQUEST + 1))
-            return topic_creation(name, count, {}, self._usually((-1, 1, 3), (-2, 0, 4))).topics[0]
+            count = self._usually((USE_DEFAULT, 1, 1, PER_REQUEST), (-2, 0, PER_REQUEST + 1))
+            return topic_creation(
+                name, count, {}, self._usually((USE_DEFAULT, 1, len(BROKERS)), (-2, 0, len(BROKERS) + 1))
+            ).topics[0]
         topic = assigned_topic(name, self._draw_assignment(self.rng.randint(1, 2), self.rng.randint(1, 2))).topics[0]
         topic.assignments[0].partition_index = self._usually((0,), (1,))
-        topic.num_partitions = self._usually((-1,), (1,))
-        topic.replication_factor = self._usually((-1,), (1,))
+        topic.num_partitions = self._usually((USE_DEFAULT,), (1,))
+        topic.replication_factor = self._usually((USE_DEFAULT,), (1,))
         return topic
 
     def _create_in(self, draft: dict[str, Shape], topic: topics.CreatableTopic) -> ErrorCode:
+        """Return the error that one entry of CreateTopics must get. Without one, add its topic to `draft`."""
         name = topic.name
         numbers = (topic.num_partitions, topic.replication_factor)
         assignment = [entry.broker_ids for entry in topic.assignments]
         indexes = [entry.partition_index for entry in topic.assignments]
-        shape = Shape(*(DEFAULT if number == -1 else number for number in numbers))
+        shape = Shape(*(DEFAULT if number == USE_DEFAULT else number for number in numbers))
         if assignment:
             shape = Shape(len(assignment), len(assignment[0]))
         error = first_error(
@@ -93,7 +102,7 @@ class ModelledTopics:
             (name in draft, ErrorCode.TOPIC_ALREADY_EXISTS),
             (name in INVALID_NAMES, ErrorCode.INVALID_TOPIC_EXCEPTION),
             (re.split("[._]", name) in [re.split("[._]", other) for other in draft], ErrorCode.INVALID_TOPIC_EXCEPTION),
-            (assignment and numbers != (-1, -1), ErrorCode.INVALID_REQUEST),
+            (assignment and numbers != (USE_DEFAULT, USE_DEFAULT), ErrorCode.INVALID_REQUEST),
             (indexes != list(range(len(indexes))), ErrorCode.INVALID_REPLICA_ASSIGNMENT),
             (_are_invalid(assignment, shape.replicas), ErrorCode.INVALID_REPLICA_ASSIGNMENT),
             (shape.replicas < 1, ErrorCode.INVALID_REPLICATION_FACTOR),
@@ -115,21 +124,23 @@ class ModelledTopics:
             topic.name: ErrorCode.INVALID_REQUEST if counts[topic.name] > 1 else self._create_in(draft, topic)
             for topic in wanted
         }
-        version = self._usually((7,), range(2, 7))
+        version = self._usually((CREATE_NAMES_IDS_SINCE,), range(2, CREATE_NAMES_IDS_SINCE))
         results = self.admin.call(request, version).topics
         self._conclude(request, results, errors, draft)
         for result in results:
-            if version == 7 and not result.error_code:
+            if version == CREATE_NAMES_IDS_SINCE and not result.error_code:
                 shown = (result.topic_id, Shape(result.num_partitions, result.replication_factor))
                 self.sandbox.expect("a created topic", shown, (self.ids.get(result.name, NO_ID), draft[result.name]))
 
     def grow(self) -> None:
+        """A topic grows only to a higher count, with one valid assignment for each new partition, and within the
+        limits."""
         names = [self._usually(list(self.shapes), NAMES) for _ in range(self.rng.randint(1, 2))]
         request = topics.CreatePartitionsRequest(validate_only=self.sandbox.happens(0.4))
         draft = dict(self.shapes)
         errors = {}
         for name in names:
-            shape = draft.get(name, Shape(1, 1))
+            shape = draft.get(name, Shape(partitions=1, replicas=1))
             added = self.rng.choice((-1, 0, 1, 1, 1, 2, 3, PER_REQUEST))
             topic = topics.CreatePartitionsTopic(name=name, count=shape.partitions + added, assignments=None)
             is_misassigned = False
@@ -190,17 +201,18 @@ def _topics_follow_the_model(sandbox: Sandbox) -> None:
     """Each topic of a CreateTopics, CreatePartitions or DeleteTopics request succeeds or gets Kafka's error on its
     own. Metadata then shows exactly the changes that succeeded without `validate_only`, also after a crash."""
     model = ModelledTopics(sandbox)
-    for count, factor in ((-2, 1), (0, 1), (1, -2), (1, 0), (1, 4)):
+    # Each invalid count, index, assignment and name is tried once, before the drawn requests.
+    for count, factor in ((-2, 1), (0, 1), (1, -2), (1, 0), (1, len(BROKERS) + 1)):
         model.create(*topic_creation("a.b", count, {}, factor).topics)
     for indexes in ((0, 0), (0, 2)):
-        (topic,) = assigned_topic("a.b", [(2,), (2,)]).topics
+        (topic,) = assigned_topic("a.b", [(LIVE,), (LIVE,)]).topics
         topic.assignments[0].partition_index, topic.assignments[1].partition_index = indexes
         model.create(topic)
-    invalid: list[list[tuple[int, ...]]] = [[(2,), BROKERS], [(2,)] * (PER_REQUEST + 1)]
+    invalid: list[list[tuple[int, ...]]] = [[(LIVE,), BROKERS], [(LIVE,)] * (PER_REQUEST + 1)]
     invalid += [[replicas] for replicas in INVALID_REPLICAS]
     for assignment in invalid:
         model.create(*assigned_topic("a.b", assignment).topics)
-    model.create(*(topic_creation(name, 1, {}).topics[0] for name in (*INVALID_NAMES, *NAMES)))
+    model.create(*(topic_creation(name, partitions=1, settings={}).topics[0] for name in (*INVALID_NAMES, *NAMES)))
     for _ in range(2):
         for _ in range(25):
             model.delete()
@@ -224,7 +236,8 @@ def _internal_topics_are_protected(sandbox: Sandbox) -> None:
         "__transaction_state": "transaction.state.log",
         "__share_group_state": "share.coordinator.state.topic",
     }
-    shapes = dict(zip(prefixes, (Shape(2, 2), *sandbox.rng.sample([Shape(3, 1), Shape(4, 3)], 2)), strict=True))
+    drawn = sandbox.rng.sample([Shape(partitions=3, replicas=1), Shape(partitions=4, replicas=3)], 2)
+    shapes = dict(zip(prefixes, (Shape(partitions=2, replicas=2), *drawn), strict=True))
     settings = {**ONLY_CONTROLLER, "limits.partitions": 1}
     for name, prefix in prefixes.items():
         settings[f"{prefix}.num.partitions"] = shapes[name].partitions
@@ -234,15 +247,17 @@ def _internal_topics_are_protected(sandbox: Sandbox) -> None:
     admin = Caller(node)
     for broker in (2, 3, 4):
         ScriptedBroker(node, broker).join()
-    without_value = topic_creation("orders", 1, {"retention.ms": 1})
+    # A setting needs a value, and an ordinary topic must keep the limit on partitions.
+    without_value = topic_creation("orders", partitions=1, settings={"retention.ms": 1})
     without_value.topics[0].configs[0].value = None
     admin.expect(without_value, ErrorCode.INVALID_CONFIG)
-    _create(admin, "orders", 1, 1)
-    _create(admin, "beyond-the-limit", 1, 1, ErrorCode.POLICY_VIOLATION)
+    _create(admin, "orders", count=1, factor=1)
+    _create(admin, "beyond-the-limit", count=1, factor=1, error=ErrorCode.POLICY_VIOLATION)
     for name, shape in shapes.items():
+        # An internal topic cannot be made unsafe. It is created beyond the limit, and stays as it is.
         for unsafe in ({"cleanup.policy": "delete"}, {"durability": "replicated"}):
-            admin.expect(topic_creation(name, -1, unsafe), ErrorCode.INVALID_CONFIG)
-        created = _create(admin, name, -1, -1)
+            admin.expect(topic_creation(name, USE_DEFAULT, unsafe), ErrorCode.INVALID_CONFIG)
+        created = _create(admin, name, USE_DEFAULT, USE_DEFAULT)
         sandbox.expect(f"the shape of {name}", (created.num_partitions, created.replication_factor), shape)
         promised = {
             "cleanup.policy": "compact",
@@ -252,10 +267,10 @@ def _internal_topics_are_protected(sandbox: Sandbox) -> None:
         }
         shown = {config.name: config.value for config in created.configs if config.name in promised}
         sandbox.expect(f"the settings of {name}", shown, promised)
-        admin.expect(topic_growth(name, 9), ErrorCode.INVALID_REQUEST)
-        admin.expect(topics.DeleteTopicsRequest(topic_names=(name,)), ErrorCode.INVALID_REQUEST, 5)
+        admin.expect(topic_growth(name, count=9), ErrorCode.INVALID_REQUEST)
+        admin.expect(topics.DeleteTopicsRequest(topic_names=(name,)), ErrorCode.INVALID_REQUEST, version=5)
     node.restart(settings={"delete.topic.enable": "false"})
-    admin.expect(topics.DeleteTopicsRequest(topic_names=("orders",)), ErrorCode.TOPIC_DELETION_DISABLED, 5)
+    admin.expect(topics.DeleteTopicsRequest(topic_names=("orders",)), ErrorCode.TOPIC_DELETION_DISABLED, version=5)
 
 
 def topics_change_by_the_rules(sandbox: Sandbox) -> None:
@@ -269,35 +284,48 @@ def replicas_are_spread(sandbox: Sandbox) -> None:
     the most. A fenced broker follows only where its rack or its machine is needed, however it has stopped."""
     node = RealNode(sandbox, ONLY_CONTROLLER)
     admin = Caller(node)
-    racks = {2: "a", 3: "a", 4: "b", 5: "b", 6: "c", 7: "c", 8: "d"}
+    twins, never_unfenced, stopped = (2, 3), 7, 8  # The twins share a machine.
+    racks = dict.fromkeys(twins, "a") | {4: "b", 5: "b", 6: "c", never_unfenced: "c", stopped: "d"}
+    machine_count = len(racks) - 1
+    rack_count = len(set(racks.values()))
     brokers = {number: ScriptedBroker(node, number, rack) for number, rack in racks.items()}
-    for number in (2, 3):
+    for number in twins:
         brokers[number].features["odradek.machine"] = (5, 5)
-    brokers[7].register()
-    _create(admin, "all-fenced", 1, 1, ErrorCode.INVALID_REPLICATION_FACTOR)
-    brokers[8].join()
-    _create(admin, "handed-over", 1, 1)
-    brokers[8].heartbeat(want_shut_down=True)
-    brokers[8].heartbeat(want_fence=True)
-    live = [brokers[number].join().node for number in range(2, 7)]
-    _create(admin, "too-few-machines", 1, 7, ErrorCode.INVALID_REPLICATION_FACTOR)
-    admin.expect(assigned_topic("one-machine", [(2, 3)]), ErrorCode.INVALID_REPLICA_ASSIGNMENT)
+    # A topic needs a live broker.
+    brokers[never_unfenced].register()
+    _create(admin, "all-fenced", count=1, factor=1, error=ErrorCode.INVALID_REPLICATION_FACTOR)
+    brokers[stopped].join()
+    _create(admin, "handed-over", count=1, factor=1)
+    brokers[stopped].heartbeat(want_shut_down=True)
+    brokers[stopped].heartbeat(want_fence=True)
+    live = [brokers[number].join().node for number in racks if number not in (never_unfenced, stopped)]
+    # No partition may have two replicas on one machine.
+    _create(admin, "too-few-machines", count=1, factor=machine_count + 1, error=ErrorCode.INVALID_REPLICATION_FACTOR)
+    admin.expect(assigned_topic("one-machine", [twins]), ErrorCode.INVALID_REPLICA_ASSIGNMENT)
     led = Counter(dict.fromkeys(live, 0))
     for number in range(30):
         name = f"topic{number}"
-        factor = 1 + number % 6
+        factor = 1 + number % machine_count
         count = sandbox.rng.choice((1, 1, 2, 7, 13))
         _create(admin, name, count, factor)
         admin.expect(topic_growth(name, count + sandbox.rng.randint(1, 2)))
         partitions = node.image.topics[name].partitions
         for partition in partitions:
             replicas = partition.replicas
-            sandbox.expect(f"the racks of {replicas}", len({racks[replica] for replica in replicas}), min(factor, 4))
-            machines = {max(replica, 3) for replica in replicas}
+            sandbox.expect(
+                f"the racks of {replicas}", len({racks[replica] for replica in replicas}), min(factor, rack_count)
+            )
+            machines = {twins[0] if replica in twins else replica for replica in replicas}
             sandbox.expect(f"the machines of {replicas}", len(machines), factor)
-            needed = {broker for broker, least_factor in ((8, 4), (7, 6)) if factor >= least_factor}
+            # The stopped broker is needed to reach all racks, and the other fenced one to reach all machines.
+            needed = {
+                broker
+                for broker, least_factor in ((stopped, rack_count), (never_unfenced, machine_count))
+                if factor >= least_factor
+            }
             sandbox.expect(f"the brokers of {replicas} that are down", set(replicas) - set(live), needed)
             sandbox.expect(f"the ISR of {replicas}", set(partition.isr), set(replicas) & set(live))
+        # The leaders are spread evenly, and the first one is not the broker that leads the most.
         leaders = [int(partition.replicas[0]) for partition in partitions]
         shares = [leaders.count(broker) for broker in live]
         sandbox.require(max(shares) - min(shares) <= 1, f"the leaders of a topic are {leaders}")

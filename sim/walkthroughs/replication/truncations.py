@@ -6,12 +6,14 @@ from typing import Any, Final
 from odradek.core.base.notes import LOG_QUARANTINED, REPLICA_COPIED_AGAIN
 from odradek.core.errors import ErrorCode
 from odradek.core.records import thin
+from odradek.core.records.batch import HEADER_BYTES
 from odradek.core.records.build import Record, build
 from odradek.core.types import TopicPartition
 from odradek.core.wire.fetch import FetchRequest
 from odradek.core.wire.log_dirs import AssignReplicasToDirsRequest, AssignReplicasToDirsResponse
+from odradek.sim.walkthroughs.kafka_numbers import CONSUMER, NO_EPOCH
 from odradek.sim.walkthroughs.replication.disk_faults import delay_file, make_unreadable
-from odradek.sim.walkthroughs.replication.partition_follower import LEADER, FollowedTopic
+from odradek.sim.walkthroughs.replication.partition_follower import LEADER, RECORDS_PER_BATCH, FollowedTopic
 from odradek.sim.walkthroughs.replication.peers import HOST, SOON_MS, in_turn
 from odradek.sim.walkthroughs.replication.scripted_controller import TOPIC_ID, ScriptedController, partition_change
 from odradek.sim.walkthroughs.replication.scripted_quorum import (
@@ -25,6 +27,10 @@ from odradek.sim.walkthroughs.sandbox import Sandbox
 
 SMALL_SEGMENTS: Final = {"log.segment.bytes": 1024, "log.index.interval.bytes": 300, "replica.fetch.backoff.ms": 20}
 SLOW_READ_MS: Final = 3000
+COLD_BATCHES: Final = 28
+"""This many batches fill more than two of the small segments."""
+SEARCH_WORK_MAX: Final = 5000
+"""A follower searches about this many compacted records for one response."""
 
 
 class ColdFollower(FollowedTopic):
@@ -34,7 +40,7 @@ class ColdFollower(FollowedTopic):
         super().__init__(sandbox, SMALL_SEGMENTS)
         accepted = message(AssignReplicasToDirsResponse, topic_id=TOPIC_ID)
         self.handlers[AssignReplicasToDirsRequest] = lambda request: request.respond(accepted)
-        self.append(0, 28)
+        self.append(0, COLD_BATCHES)
         self.synchronize()
         self.node.restart()
         self.node.settle()
@@ -43,7 +49,7 @@ class ColdFollower(FollowedTopic):
         first, second, *_ = replica.log.segments
         self.first_file = first.file
         self.second_file = second.file
-        self.shared_end = second.base + 2 * self.rng.randint(1, 2)
+        self.shared_end = second.base + RECORDS_PER_BATCH * self.rng.randint(1, 2)
         """An offset in the second segment that its index does not have."""
 
     def diverge(self, unclean: bool = False) -> None:
@@ -55,14 +61,14 @@ class ColdFollower(FollowedTopic):
 
     def expect_recovery(self, copies: int) -> None:
         """The follower must get the leader's log, and have copied a damaged log this often."""
-        self.append(0, 2)
+        self.append(0, batches=2)
         self.committed[0] = self.logs[0].end
         self.synchronize()
         counts = [len(self.node.logged(line)) for line in (LOG_QUARANTINED, REPLICA_COPIED_AGAIN)]
         self.sandbox.expect("the quarantined logs, and those that were copied again", counts, [copies, copies])
 
 
-def _index_is_not_needed(unclean: bool, sandbox: Sandbox) -> None:
+def _index_is_not_needed(sandbox: Sandbox, *, unclean: bool) -> None:
     """An unreadable index keeps a follower neither from truncating, nor from setting the truncated records aside."""
     topic = ColdFollower(sandbox)
     truncated = topic.logs[0].read(topic.shared_end)
@@ -74,6 +80,7 @@ def _index_is_not_needed(unclean: bool, sandbox: Sandbox) -> None:
 
 
 def _unreadable_segment_is_copied_again(sandbox: Sandbox) -> None:
+    """A follower that cannot read the segment which it must truncate copies the whole log again."""
     topic = ColdFollower(sandbox)
     make_unreadable(topic.host, topic.second_file)
     topic.diverge()
@@ -84,10 +91,10 @@ def _late_read_truncates_nothing(sandbox: Sandbox) -> None:
     """A truncation is dropped if a leader with the whole log is elected while the follower looks for the offset."""
     topic = ColdFollower(sandbox)
     log = topic.logs[0]
-    whole = log.batches
+    untruncated = log.batches
     delay_file(topic.host, topic.second_file, SLOW_READ_MS)
     topic.diverge()
-    log.batches = whole
+    log.batches = untruncated
     topic.elect()
     topic.synchronize()
     sandbox.sleep(SLOW_READ_MS)
@@ -95,15 +102,18 @@ def _late_read_truncates_nothing(sandbox: Sandbox) -> None:
     topic.expect_recovery(copies=0)
 
 
-def _late_read_spares_the_new_copy(unclean: bool, sandbox: Sandbox) -> None:
+def _late_read_spares_the_new_copy(sandbox: Sandbox, *, unclean: bool) -> None:
     """A truncation is also dropped if a consumer finds damage meanwhile, and the log is copied again."""
     topic = ColdFollower(sandbox)
-    topic.committed[0] = 2
+    topic.committed[0] = RECORDS_PER_BATCH
     topic.serve()
     delay_file(topic.host, topic.second_file, SLOW_READ_MS)
     topic.diverge(unclean)
     make_unreadable(topic.host, topic.first_file)
-    topic.client.expect(metadata_fetch(-1, topic.epoch, 0, -1, topic_id=TOPIC_ID), ErrorCode.KAFKA_STORAGE_ERROR)
+    topic.client.expect(
+        metadata_fetch(CONSUMER, topic.epoch, offset=0, last_epoch=NO_EPOCH, topic_id=TOPIC_ID),
+        ErrorCode.KAFKA_STORAGE_ERROR,
+    )
     for _ in range(4):
         topic.serve()
     sandbox.sleep(SLOW_READ_MS)
@@ -114,12 +124,12 @@ def truncation_survives_bad_reads(sandbox: Sandbox) -> None:
     """A follower gets its leader's log although the reads that a truncation needs fail, or end late."""
     in_turn(
         sandbox,
-        partial(_index_is_not_needed, False),
-        partial(_index_is_not_needed, True),
+        partial(_index_is_not_needed, unclean=False),
+        partial(_index_is_not_needed, unclean=True),
         _unreadable_segment_is_copied_again,
         _late_read_truncates_nothing,
-        partial(_late_read_spares_the_new_copy, False),
-        partial(_late_read_spares_the_new_copy, True),
+        partial(_late_read_spares_the_new_copy, unclean=False),
+        partial(_late_read_spares_the_new_copy, unclean=True),
     )
 
 
@@ -133,11 +143,11 @@ class SinglePartition(ScriptedController):
         self.commit(partition_change(isr=(LEADER,)))
 
     def batch(self, first: int, end: int) -> bytes:
-        return batch_of([b"value"] * (end - first), first, 0, self.sandbox.now_ms)
+        return batch_of([b"value"] * (end - first), first, epoch=0, now_ms=self.sandbox.now_ms)
 
     def respond(self, **fields: Any) -> int:
         """Respond to a fetch, and return the offset of the next one."""
-        self.leader.take(FetchRequest).respond(fetch_response(LEADER, 0, topic_id=TOPIC_ID, **fields))
+        self.leader.take(FetchRequest).respond(fetch_response(LEADER, epoch=0, topic_id=TOPIC_ID, **fields))
         self.sandbox.sleep(SOON_MS)
         return int(result_of(self.leader.peek(FetchRequest).body).fetch_offset)
 
@@ -146,7 +156,9 @@ class SinglePartition(ScriptedController):
 
     def consume(self, offset: int) -> tuple[int, int, bytes]:
         """Return the log start offset, the high watermark and the records that a consumer gets from the follower."""
-        result = result_of(self.client.expect(metadata_fetch(-1, 0, offset, -1, topic_id=TOPIC_ID)))
+        result = result_of(
+            self.client.expect(metadata_fetch(CONSUMER, epoch=0, offset=offset, last_epoch=NO_EPOCH, topic_id=TOPIC_ID))
+        )
         return result.log_start_offset, result.high_watermark, bytes(result.records)
 
 
@@ -161,20 +173,27 @@ def _log_begins_inside_a_batch(sandbox: Sandbox) -> None:
     """An empty log moves to the leader's log start offset, even backwards. If that offset lies inside a batch, the
     follower takes the whole batch. It never fetches deleted offsets because such a batch could not be appended."""
     partition = SinglePartition(sandbox)
-    start = sandbox.rng.randint(5, 9)
+    first, end = 4, 10  # The leader's first batch has these offsets.
+    start = sandbox.rng.randint(first + 1, end - 1)
+    # The empty log follows each log start offset that the leader reports, but not an unknown one.
     for reported, offset in ((20, 20), (-1, 20), (0, 0), (start, start)):
         error = ErrorCode.OFFSET_OUT_OF_RANGE
         partition.expect_offset(offset, f"the log start offset {reported}", error_code=error, log_start_offset=reported)
-    batch = partition.batch(4, 10)
-    for what, data in (("a wrong CRC", _with_wrong_crc(batch)), ("a part of a header", batch[:30])):
+    # The follower stays at that offset until it gets the batch around it intact.
+    batch = partition.batch(first, end)
+    for what, data in (("a wrong CRC", _with_wrong_crc(batch)), ("a part of a header", batch[: HEADER_BYTES // 2])):
         partition.expect_offset(start, what, records=data, log_start_offset=start, high_watermark=start)
-    partition.expect_offset(10, "a whole batch", records=batch, log_start_offset=start, high_watermark=10)
-    sandbox.expect("the follower's log", partition.consume(start), (start, 10, batch))
+    partition.expect_offset(end, "a whole batch", records=batch, log_start_offset=start, high_watermark=end)
+    sandbox.expect("the follower's log", partition.consume(start), (start, end, batch))
 
-    batch = partition.batch(8, 14)
-    offsets = (partition.respond(records=batch, log_start_offset=10, high_watermark=14) for _ in range(2))
-    sandbox.require(14 in offsets, "a follower does not replace its deleted records with the leader's first batch")
-    sandbox.expect("the replaced log", partition.consume(10), (10, 14, batch))
+    # When all of its records are deleted, it takes a first batch that overlaps them.
+    later_end = end + 4
+    batch = partition.batch(end - 2, later_end)
+    offsets = (partition.respond(records=batch, log_start_offset=end, high_watermark=later_end) for _ in range(2))
+    sandbox.require(
+        later_end in offsets, "a follower does not replace its deleted records with the leader's first batch"
+    )
+    sandbox.expect("the replaced log", partition.consume(end), (end, later_end, batch))
 
 
 def _full_follower_requests_nothing(sandbox: Sandbox) -> None:
@@ -182,19 +201,23 @@ def _full_follower_requests_nothing(sandbox: Sandbox) -> None:
     bytes until there is space."""
     partition = SinglePartition(sandbox)
     host = partition.node.host
-    partition.expect_offset(6, "a deletion", error_code=ErrorCode.OFFSET_OUT_OF_RANGE, log_start_offset=6)
-    batch = partition.batch(4, 2000)
+    first, start, end = 4, 6, 2000  # The log start offset lies inside of a large batch.
+    partition.expect_offset(start, "a deletion", error_code=ErrorCode.OFFSET_OUT_OF_RANGE, log_start_offset=start)
+    batch = partition.batch(first, end)
 
     def requests_bytes() -> bool:
-        partition.expect_offset(6, "a full disk", log_start_offset=6, high_watermark=6)
+        partition.expect_offset(start, "a full disk", log_start_offset=start, high_watermark=start)
         return bool(result_of(partition.leader.peek(FetchRequest).body).partition_max_bytes)
 
+    # Only half of the batch fits, so the follower requests no bytes until the disk has space again.
     host.disk.capacity = host.disk.used + len(batch) // 2
-    partition.expect_offset(6, "a batch that did not fit", records=batch, log_start_offset=6, high_watermark=6)
+    partition.expect_offset(
+        start, "a batch that did not fit", records=batch, log_start_offset=start, high_watermark=start
+    )
     sandbox.require(not requests_bytes(), "a follower with a full disk requests records")
     host.disk.capacity = host.capacity
     sandbox.eventually("whether a follower with space requests records", requests_bytes)
-    partition.expect_offset(2000, "a batch that fits", records=batch, log_start_offset=6, high_watermark=2000)
+    partition.expect_offset(end, "a batch that fits", records=batch, log_start_offset=start, high_watermark=end)
 
 
 def _tombstones(first: int, count: int) -> bytes:
@@ -207,16 +230,21 @@ def _compacted_batches_are_checked(sandbox: Sandbox) -> None:
     """A follower believes a batch that stands for compacted offsets only if its CRC is right. It searches many
     compacted records for expired tombstones over several fetches, so that the node does not stall."""
     partition = SinglePartition(sandbox)
-    partition.expect_offset(4, "records", records=partition.batch(0, 4), high_watermark=4)
+    partition.expect_offset(4, "records", records=partition.batch(first=0, end=4), high_watermark=4)
+    # An empty batch that overlaps the log moves its end, but only with the right CRC.
     overlapping = bytes(thin.filler(2, 8, 0, purged=False))
     partition.expect_offset(4, "a damaged empty batch", records=_with_wrong_crc(overlapping))
     partition.expect_offset(8, "an empty batch", records=overlapping)
     partition.expect_offset(8, "damage", records=_with_wrong_crc(thin.filler(8, 10, 0, purged=True)))
-    last = _tombstones(5009, 1)
-    partition.expect_offset(5009, "many tombstones", records=_tombstones(8, 5000) + last)
-    partition.expect_offset(5011, "the last tombstone", records=last)
+    # One batch uses up the work for a response, so the batch after it must be sent again.
+    last_first = 8 + SEARCH_WORK_MAX + 1
+    last = _tombstones(last_first, count=1)
+    end = last_first + 2
+    partition.expect_offset(last_first, "many tombstones", records=_tombstones(first=8, count=SEARCH_WORK_MAX) + last)
+    partition.expect_offset(end, "the last tombstone", records=last)
     partition.expect_none(AssignReplicasToDirsRequest)
-    partition.expect_offset(5011, "an expired tombstone", records=bytes(thin.filler(5011, 5020, 0, purged=True)))
+    # A follower that may have missed an expired tombstone does not go on, and reports its log as lost.
+    partition.expect_offset(end, "an expired tombstone", records=bytes(thin.filler(end, end + 9, 0, purged=True)))
     partition.take(AssignReplicasToDirsRequest, SOON_MS)
 
 

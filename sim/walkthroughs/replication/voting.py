@@ -7,6 +7,7 @@ from odradek.core.wire import quorum
 from odradek.core.wire.fetch import FetchRequest, FetchResponse
 from odradek.core.wire.snapshots import FetchSnapshotRequest
 from odradek.sim.plans.plan import QUORUM_PORT
+from odradek.sim.walkthroughs.kafka_numbers import NO_LEADER
 from odradek.sim.walkthroughs.replication.peers import (
     CLUSTER_ID,
     NODE,
@@ -38,12 +39,23 @@ from odradek.sim.walkthroughs.replication.scripted_quorum import (
 )
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
-OTHERS: Final = (0, 2)
-NO_LEADER: Final = -1
+LEADER, OTHER_VOTER = OTHERS = (0, 2)
+STRANGER: Final = 9
+OBSERVER: Final = 7
+FAR_AHEAD: Final = 99
+"""An epoch or an offset that the real voter never reaches."""
 ELECTION_MS: Final = 600
 ELECTION_BACKOFF_MS: Final = 240
 FETCH_MS: Final = 2000
 TIMEOUTS: Final = {ELECTION_TIMEOUT: ELECTION_MS, ELECTION_BACKOFF: ELECTION_BACKOFF_MS, FETCH_TIMEOUT: FETCH_MS}
+RESIGNATION_BACKOFF_MS: Final = 1600
+"""The longest pause of a successor before it runs. It is halved for each further successor that the leader names."""
+LONG_WAIT_MS: Final = 9000
+"""The wait of a fetch that must outlast its leader."""
+CONNECTION_FAILURES_MAX: Final = 5
+"""A follower takes its leader for dead when this many connections have failed in a row."""
+WARN_AFTER_MS: Final = 5000
+"""The time without a leader after which a node logs a warning."""
 
 
 def _resignation(leader: int, epoch: int, successors: list[tuple[int, bytes]], version: int) -> Any:
@@ -76,9 +88,10 @@ class ModelledVoter(ScriptedQuorum):
 
     def _draw_addressee(self) -> tuple[dict[str, Any], bool]:
         """Return the fields that name the receiver of a request, and whether they name another replica."""
-        node = self.rng.choices((NODE, -1, 2), (8, 3, 1))[0]
-        directory = self.rng.choices((self.directory_id, NO_DIRECTORY, directory_of(2)), (8, 3, 1))[0]
-        return {"voter_id": node, "voter_directory_id": directory}, node == 2 or directory == directory_of(2)
+        node = self.rng.choices((NODE, -1, OTHER_VOTER), (8, 3, 1))[0]
+        directory = self.rng.choices((self.directory_id, NO_DIRECTORY, directory_of(OTHER_VOTER)), (8, 3, 1))[0]
+        is_misdirected = node == OTHER_VOTER or directory == directory_of(OTHER_VOTER)
+        return {"voter_id": node, "voter_directory_id": directory}, is_misdirected
 
     def _learn(self, epoch: int, leader: int) -> None:
         if epoch > self.epoch:
@@ -101,9 +114,11 @@ class ModelledVoter(ScriptedQuorum):
         return result
 
     def request_vote(self) -> None:
+        """A voter grants a vote if it has none to keep and the log is recent enough, and a pre-vote if it hears no
+        leader."""
         epoch = self._draw_epoch()
         is_pre_vote = self.sandbox.happens(0.4)
-        node, directory = candidate = (self.rng.choice(OTHERS), directory_of(self.rng.choice((0, 0, 0, 9))))
+        node, directory = candidate = (self.rng.choice(OTHERS), directory_of(self.rng.choice((0, 0, 0, STRANGER))))
         last_epoch = self.log.last_epoch + self.rng.choice((-1, 0, 0, 0, 1))
         end = self.rng.choices((-1, 0, self.log.end - 1, self.log.end, self.log.end + 1), (1, 1, 4, 7, 2))[0]
         addressee, is_misdirected = self._draw_addressee()
@@ -128,6 +143,7 @@ class ModelledVoter(ScriptedQuorum):
         self.sandbox.expect(f"the vote for {result_of(request)}", self._send(request, error).vote_granted, granted)
 
     def begin_or_end_epoch(self) -> None:
+        """A valid BeginQuorumEpoch or EndQuorumEpoch tells the voter the epoch and its leader."""
         epoch = self._draw_epoch()
         leader = self.rng.choice((*OTHERS, *OTHERS, NODE, NO_LEADER))
         begins = self.sandbox.happens()
@@ -143,17 +159,18 @@ class ModelledVoter(ScriptedQuorum):
         if begins:
             request = message(quorum.BeginQuorumEpochRequest, leader_id=leader, leader_epoch=epoch, **addressee)
         else:
-            request = _resignation(leader, epoch, [(9, NO_DIRECTORY), (NODE, NO_DIRECTORY)], 1)
+            request = _resignation(leader, epoch, [(STRANGER, NO_DIRECTORY), (NODE, NO_DIRECTORY)], version=1)
         self._send(request, error)
 
     def fetch(self) -> None:
+        """A voter that does not lead refuses each fetch, with the error that fits its epoch."""
         epoch = self.epoch + self.rng.randint(-1, 1)
         error = first_error(
             (epoch < self.epoch, ErrorCode.FENCED_LEADER_EPOCH),
             (epoch > self.epoch, ErrorCode.UNKNOWN_LEADER_EPOCH),
             (True, ErrorCode.NOT_LEADER_OR_FOLLOWER),
         )
-        self._send(metadata_fetch(2, epoch, 0, 0), error)
+        self._send(metadata_fetch(OTHER_VOTER, epoch, offset=0, last_epoch=0), error)
         self.caller.expect(message(FetchSnapshotRequest, current_leader_epoch=epoch), error)
 
     def replicate(self) -> None:
@@ -176,13 +193,13 @@ class ModelledVoter(ScriptedQuorum):
         kinds = (quorum.VoteRequest, quorum.BeginQuorumEpochRequest, quorum.EndQuorumEpochRequest)
         for kind in (*kinds, FetchRequest, FetchSnapshotRequest):
             self.caller.expect(message(kind, cluster_id="other"), ErrorCode.INCONSISTENT_CLUSTER_ID)
-            valid = message(kind, leader_epoch=99, replica_epoch=99)
+            valid = message(kind, leader_epoch=FAR_AHEAD, replica_epoch=FAR_AHEAD)
             for request in (
                 message(kind, topics=()),
                 message(kind, topics=valid.topics * 2),
                 message(kind, partitions=valid.topics[0].partitions * 2),
                 message(kind, partition_index=1, partition=1),
-                message(kind, topic_name="other", name="other", topic_id=directory_of(9)),
+                message(kind, topic_name="other", name="other", topic_id=directory_of(STRANGER)),
             ):
                 error = self.caller.call(request).error_code
                 self.sandbox.expect(f"the top-level error for {request}", error, ErrorCode.INVALID_REQUEST)
@@ -193,8 +210,9 @@ def votes_follow_the_model(sandbox: Sandbox) -> None:
     own. It grants no pre-vote while its leader responds. A stale or misdirected request changes nothing."""
     voter = ModelledVoter(sandbox)
     voter.send_foreign_requests()
+    # A voter that does not lead describes no quorum, and creates no topic.
     voter.caller.expect(message(quorum.DescribeQuorumRequest), ErrorCode.NOT_LEADER_OR_FOLLOWER)
-    voter.caller.expect(assigned_topic("orders", [(2,)]), ErrorCode.NOT_CONTROLLER)
+    voter.caller.expect(assigned_topic("orders", [(OTHER_VOTER,)]), ErrorCode.NOT_CONTROLLER)
     operations = (voter.request_vote, voter.begin_or_end_epoch, voter.fetch, voter.replicate, voter.restart)
     for _ in range(4):
         for operation in sandbox.rng.choices(operations, (50, 25, 4, 15, 3), k=80):
@@ -215,7 +233,10 @@ class Election(ScriptedQuorum):
 
     def vote_requests(self, epoch: int, is_pre_vote: bool) -> dict[int, Incoming]:
         """Wait until each voter has got the request of this round. Returns them in a random order."""
-        requests = {node: self.peers[node].take(quorum.VoteRequest) for node in self.rng.sample(list(self.peers), 4)}
+        requests = {
+            node: self.peers[node].take(quorum.VoteRequest)
+            for node in self.rng.sample(list(self.peers), len(self.peers))
+        }
         for node, request in requests.items():
             sender = {"replica_id": NODE, "replica_directory_id": self.directory_id, "replica_epoch": epoch}
             receiver = {"voter_id": node, "voter_directory_id": directory_of(node)}
@@ -232,7 +253,7 @@ class Election(ScriptedQuorum):
         cast_vote(requests[third], error_code=ErrorCode.UNKNOWN_SERVER_ERROR)
         self.sandbox.sleep(BACKOFF_MS - SOON_MS)
         for peer in self.peers.values():
-            peer.expect_none(quorum.VoteRequest, 0)
+            peer.expect_none(quorum.VoteRequest, ms=0)
         cast_vote(self.peers[first].take(quorum.VoteRequest, 2 * SOON_MS))
         cast_vote(self.peers[second].take(quorum.VoteRequest, SOON_MS), vote_granted=False)
         cast_vote(self.peers[third].take(quorum.VoteRequest, SOON_MS), error_code=ErrorCode.INVALID_VOTER_KEY)
@@ -251,43 +272,60 @@ def _candidates_need_a_majority(sandbox: Sandbox) -> None:
     lost round it pauses. A leader announces itself to the voters that do not fetch. When no majority has fetched for
     one and a half fetch timeouts, it resigns, and names the voter with the longest log as its first successor."""
     election = Election(sandbox)
-    election.poll(election.vote_requests(0, is_pre_vote=True), wins=False)
+    # A lost pre-vote leaves the epoch as it is, and the next one follows after a random election timeout.
+    election.poll(election.vote_requests(epoch=0, is_pre_vote=True), wins=False)
     election.expect_role("Unattached", "a lost pre-vote")
-    election.poll(election.next_round("a lost pre-vote", 0, ELECTION_MS - SOON_MS, 2 * ELECTION_MS), wins=True)
-    election.poll(election.vote_requests(1, is_pre_vote=False), wins=False)
-    for request in election.next_round("a lost election", 1, 0, ELECTION_BACKOFF_MS).values():
+    election.poll(
+        election.next_round("a lost pre-vote", epoch=0, least_ms=ELECTION_MS - SOON_MS, most_ms=2 * ELECTION_MS),
+        wins=True,
+    )
+    # A lost election is followed by a new pre-vote within the backoff.
+    election.poll(election.vote_requests(epoch=1, is_pre_vote=False), wins=False)
+    for request in election.next_round("a lost election", epoch=1, least_ms=0, most_ms=ELECTION_BACKOFF_MS).values():
         cast_vote(request)  # The last two of these pre-votes are late, and must not count as votes.
-    unanswered = election.vote_requests(2, is_pre_vote=False)
-    requests = election.next_round("a timeout", 2, ELECTION_MS, 2 * ELECTION_MS + ELECTION_BACKOFF_MS)
+    # So is an election that times out. Its late votes do not count in the next round.
+    unanswered = election.vote_requests(epoch=2, is_pre_vote=False)
+    requests = election.next_round(
+        "a timeout", epoch=2, least_ms=ELECTION_MS, most_ms=2 * ELECTION_MS + ELECTION_BACKOFF_MS
+    )
     for request in unanswered.values():
         cast_vote(request)
     election.poll(requests, wins=True)
-    election.poll(election.vote_requests(3, is_pre_vote=False), wins=True)
-    _lead_and_resign(election, 3)
+    election.poll(election.vote_requests(epoch=3, is_pre_vote=False), wins=True)
+    _lead_and_resign(election, epoch=3)
 
 
 def _lead_and_resign(election: Election, epoch: int) -> None:
+    """The leader announces itself, and resigns when no majority has fetched for one and a half fetch timeouts."""
     sandbox = election.sandbox
     peers = election.peers
     for peer in peers.values():
         acknowledge(peer.take(quorum.BeginQuorumEpochRequest, SOON_MS))
     elected_ms = sandbox.now_ms
-    pre_vote = message(quorum.VoteRequest, replica_epoch=epoch, last_offset_epoch=epoch, last_offset=99, pre_vote=True)
+    pre_vote = message(
+        quorum.VoteRequest, replica_epoch=epoch, last_offset_epoch=epoch, last_offset=FAR_AHEAD, pre_vote=True
+    )
     sandbox.require(not result_of(election.caller.expect(pre_vote)).vote_granted, "a leader grants a pre-vote")
-    ahead, behind, *silent = sandbox.rng.sample(list(peers), 4)
-    sandbox.sleep(200)
-    election.caller.expect(metadata_fetch(behind, epoch, 0, 0))
+    ahead, behind, *silent = sandbox.rng.sample(list(peers), len(peers))
+    # The two fetches come at different times, so it shows that the earlier one is the last of a majority.
+    sandbox.sleep(FETCH_MS // 10)
+    election.caller.expect(metadata_fetch(behind, epoch, offset=0, last_epoch=0))
     majority_ms = sandbox.now_ms
-    sandbox.sleep(200)
-    election.caller.expect(metadata_fetch(ahead, epoch, 1, epoch))
+    sandbox.sleep(FETCH_MS // 10)
+    election.caller.expect(metadata_fetch(ahead, epoch, offset=1, last_epoch=epoch))
+    # A voter that has not fetched for half a fetch timeout is told of the leader again.
     for node, since_ms in ((silent[0], elected_ms), (behind, majority_ms)):
         peers[node].peek(quorum.BeginQuorumEpochRequest)
         expect_delay(sandbox, "a repeated BeginQuorumEpoch", since_ms, FETCH_MS // 2)
+    # The resignation ends a fetch that waits.
     end = election.describe().current_voters[1].log_end_offset
-    election.caller.expect(metadata_fetch(7, epoch, end, epoch, max_wait_ms=9000), ErrorCode.NOT_LEADER_OR_FOLLOWER)
+    election.caller.expect(
+        metadata_fetch(OBSERVER, epoch, end, epoch, max_wait_ms=LONG_WAIT_MS), ErrorCode.NOT_LEADER_OR_FOLLOWER
+    )
     expect_delay(sandbox, "the resignation of a leader without a majority", majority_ms, FETCH_MS * 3 // 2)
+    # The successors are ordered by their logs. Only an EndQuorumEpoch that has failed is repeated, after a backoff.
     for node, peer in peers.items():
-        acknowledge(peer.take(quorum.BeginQuorumEpochRequest, 0))
+        acknowledge(peer.take(quorum.BeginQuorumEpochRequest, ms=0))
         request = peer.take(quorum.EndQuorumEpochRequest, SOON_MS)
         successors = [candidate.candidate_id for candidate in result_of(request.body).preferred_candidates]
         sandbox.expect("the successors", successors, [ahead, behind, *sorted(silent)])
@@ -298,7 +336,7 @@ def _lead_and_resign(election: Election, epoch: int) -> None:
     peers[ahead].expect_none(quorum.EndQuorumEpochRequest)
     peers[behind].expect_none(quorum.EndQuorumEpochRequest, BACKOFF_MS)
     del peers[ahead].handlers[FetchRequest]
-    acknowledge(peers[ahead].take(quorum.EndQuorumEpochRequest, 0), leader_id=ahead, leader_epoch=epoch + 1)
+    acknowledge(peers[ahead].take(quorum.EndQuorumEpochRequest, ms=0), leader_id=ahead, leader_epoch=epoch + 1)
     election.expect_role("Follower", "a response that names a new leader")
 
 
@@ -306,7 +344,7 @@ def _followers_replace_their_leader(sandbox: Sandbox) -> None:
     """A follower runs for election after the fetch timeout, or sooner if its leader refuses connections. When the
     leader resigns, the first successor runs at once, and each later one waits twice as long. A quorum without a leader
     is logged once after five seconds, as is a controller of another cluster."""
-    cluster = ScriptedQuorum(sandbox, OTHERS, {FETCH_TIMEOUT: FETCH_MS, ELECTION_BACKOFF: 1600})
+    cluster = ScriptedQuorum(sandbox, OTHERS, {FETCH_TIMEOUT: FETCH_MS, ELECTION_BACKOFF: RESIGNATION_BACKOFF_MS})
     leader, other = cluster.peers.values()
     other.handlers[FetchRequest] = know_no_leader
     while other.inbox:
@@ -314,31 +352,39 @@ def _followers_replace_their_leader(sandbox: Sandbox) -> None:
 
     def expect_pre_vote(after: str, least_ms: int, most_ms: int) -> None:
         since_ms = sandbox.now_ms
-        cast_vote(other.take(quorum.VoteRequest), vote_granted=False, leader_id=0)
+        cast_vote(other.take(quorum.VoteRequest), vote_granted=False, leader_id=LEADER)
         expect_delay(sandbox, f"the pre-vote after {after}", since_ms, least_ms, most_ms)
 
-    cluster.announce(0, 1)
+    cluster.announce(LEADER, epoch=1)
     expect_pre_vote("the fetch timeout", FETCH_MS, FETCH_MS)
-    for rank, (least_ms, most_ms) in enumerate(((0, 0), (200, 400), (400, 600), (800, 1000))):
+    # Of four successors, the first runs at once. The others wait one, two and four units, and up to one more.
+    unit_ms = RESIGNATION_BACKOFF_MS // 8
+    pauses_ms = [(0, 0), *((units * unit_ms, (units + 1) * unit_ms) for units in (1, 2, 4))]
+    for rank, (least_ms, most_ms) in enumerate(pauses_ms):
         for version, directory in ((0, NO_DIRECTORY), (1, sandbox.rng.choice((NO_DIRECTORY, cluster.directory_id)))):
-            cluster.announce(0, 1)
+            cluster.announce(LEADER, epoch=1)
             successors = [(node, directory_of(node)) for node in (2, 3, 4)]
             successors.insert(rank, (NODE, directory))
-            cluster.caller.expect(_resignation(0, 1, successors, version), version=version)
+            cluster.caller.expect(
+                _resignation(LEADER, epoch=1, successors=successors, version=version), version=version
+            )
             expect_pre_vote(f"a resignation with the rank {rank}", least_ms, most_ms)
-    cluster.announce(0, 1)
-    cluster.caller.expect(_resignation(0, 1, [], 1))
-    expect_pre_vote("a resignation without successors", 0, 1600)
-    cluster.announce(0, 1)
+    cluster.announce(LEADER, epoch=1)
+    cluster.caller.expect(_resignation(LEADER, epoch=1, successors=[], version=1))
+    expect_pre_vote("a resignation without successors", least_ms=0, most_ms=RESIGNATION_BACKOFF_MS)
+    # If the leader refuses connections, the follower backs off between its attempts, and runs after a random pause.
+    cluster.announce(LEADER, epoch=1)
     leader.is_up = False
     leader.disconnect()
-    expect_pre_vote("the end of the leader's process", 4 * BACKOFF_MS, 9 * BACKOFF_MS)
+    attempts_ms = (CONNECTION_FAILURES_MAX - 1) * BACKOFF_MS
+    expect_pre_vote("the end of the leader's process", attempts_ms, attempts_ms + CONNECTION_FAILURES_MAX * BACKOFF_MS)
     _check_warnings(cluster)
 
 
 def _check_warnings(cluster: ScriptedQuorum) -> None:
+    """A missing leader and a controller of another cluster are each logged once, and so is the end of each."""
     sandbox = cluster.sandbox
-    other = cluster.peers[2]
+    other = cluster.peers[OTHER_VOTER]
     texts = (
         "no controller leads",
         "a controller leads",
@@ -352,21 +398,22 @@ def _check_warnings(cluster: ScriptedQuorum) -> None:
         )
 
     other.handlers[quorum.VoteRequest] = lambda request: cast_vote(request, vote_granted=False)
-    sandbox.sleep(5000)
-    cluster.announce(2, 2)
+    sandbox.sleep(WARN_AFTER_MS)
+    cluster.announce(OTHER_VOTER, epoch=2)
     del other.handlers[FetchRequest]
     for _ in range(3):
         other.take(FetchRequest).respond(FetchResponse(error_code=ErrorCode.INCONSISTENT_CLUSTER_ID))
     other.peek(FetchRequest)
     expect_lines(1, 0, 1, 0)
     for _ in range(2):
-        other.take(FetchRequest).respond(fetch_response(2, 2))
-    sandbox.sleep(FETCH_MS + 5000 - SOON_MS)
+        other.take(FetchRequest).respond(fetch_response(OTHER_VOTER, epoch=2))
+    # The next warning comes exactly `WARN_AFTER_MS` after the fetch timeout.
+    sandbox.sleep(FETCH_MS + WARN_AFTER_MS - SOON_MS)
     expect_lines(1, 1, 1, 1)
     sandbox.sleep(2 * SOON_MS)
     expect_lines(2, 1, 1, 1)
     unanswered = cluster.node.logged("no controller leads")[-1]["unanswered"]
-    sandbox.expect("the nodes that the warning names", unanswered, f"peer0:{QUORUM_PORT}")
+    sandbox.expect("the nodes that the warning names", unanswered, f"{host_of(LEADER)}:{QUORUM_PORT}")
 
 
 def quorum_elects_on_time(sandbox: Sandbox) -> None:

@@ -14,6 +14,7 @@ from odradek.core.records.batch import (
     ZSTD,
 )
 from odradek.core.records.build import Record
+from odradek.sim.walkthroughs.kafka_numbers import PRODUCE_HIGHEST, PRODUCE_ZSTD_SINCE
 from odradek.sim.walkthroughs.requests.batches import (
     HEADER,
     batch_of,
@@ -24,7 +25,11 @@ from odradek.sim.walkthroughs.requests.batches import (
 from odradek.sim.walkthroughs.requests.modelled import ModelledCluster, rejection
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
-ZSTD_SINCE: Final = 7
+LENGTH_MIN: Final = 49
+"""The value of the field `length` in a batch that has only its header."""
+MAGIC_AT: Final = 16
+UNUSED_ATTRIBUTE: Final = 0x100
+UNKNOWN_CODECS: Final = (5, 7)
 
 
 def _header_cases(records: list[Record], size_max: int) -> dict[ErrorCode, dict[str, bytes]]:
@@ -46,19 +51,23 @@ def _header_cases(records: list[Record], size_max: int) -> dict[ErrorCode, dict[
         ErrorCode.CORRUPT_MESSAGE: {
             "a wrong CRC": batch[:-1] + bytes([batch[-1] ^ 1]),
             "only a header, with a wrong CRC": batch_of(records, NONE, b"", crc=0),
-            "a length below that of a header": changed(batch, length=48),
-            "an unknown magic, cut after it": changed(batch, magic=3)[:17],
+            "a length below that of a header": changed(batch, length=LENGTH_MIN - 1),
+            "an unknown magic, cut after it": changed(batch, magic=3)[: MAGIC_AT + 1],
             **{f"magic {magic}": changed(batch, magic=magic) for magic in (-1, 3)},
         },
         ErrorCode.INVALID_RECORD: {
             **{
-                f"only {size} bytes": batch[:size] for size in (0, 16, 17, HEADER.size - 1, HEADER.size, len(batch) - 1)
+                f"only {size} bytes": batch[:size]
+                for size in (0, MAGIC_AT, MAGIC_AT + 1, HEADER.size - 1, HEADER.size, len(batch) - 1)
             },
             **{f"magic {magic}": changed(batch, magic=magic) for magic in (0, 1)},
-            **{f"attribute {bit}": changed(batch, attributes=bit) for bit in (CONTROL_BIT, DELETE_HORIZON_BIT, 0x100)},
+            **{
+                f"attribute {bit}": changed(batch, attributes=bit)
+                for bit in (CONTROL_BIT, DELETE_HORIZON_BIT, UNUSED_ATTRIBUTE)
+            },
             **{f"codec {codec} in name only": changed(batch, attributes=codec) for codec in (GZIP, LZ4, ZSTD)},
             "gzip under the name of lz4": batch_of(records, GZIP, attributes=LZ4),
-            "the length of a header": changed(batch, length=49),
+            "the length of a header": changed(batch, length=LENGTH_MIN),
             "a second batch": batch + batch,
             "a further byte": batch + b"\0",
             "a base offset": changed(batch, base_offset=1),
@@ -76,7 +85,7 @@ def _header_cases(records: list[Record], size_max: int) -> dict[ErrorCode, dict[
         },
         ErrorCode.MESSAGE_TOO_LARGE: {"a byte too many": too_large, "a wrong CRC too": changed(too_large, crc=0)},
         ErrorCode.UNSUPPORTED_COMPRESSION_TYPE: {
-            f"codec {codec}": changed(batch, attributes=codec) for codec in (5, 7)
+            f"codec {codec}": changed(batch, attributes=codec) for codec in UNKNOWN_CODECS
         },
         ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED: {
             "no transactional id": changed(idempotent, producer_id=5, attributes=TRANSACTIONAL_BIT)
@@ -91,15 +100,16 @@ def batch_headers_are_checked(sandbox: Sandbox) -> None:
     size_max = sandbox.rng.randint(300, 2000)
     for topic, validates in (("checked", "true"), ("trusted", "false")):
         (partition,) = model.create_topic(
-            topic, 1, {"max.message.bytes": size_max, "record.validation.enable": validates}
+            topic, partitions=1, settings={"max.message.bytes": size_max, "record.validation.enable": validates}
         )
         client = model.connect()
-        version = sandbox.rng.randint(ZSTD_SINCE, 13)
+        version = sandbox.rng.randint(PRODUCE_ZSTD_SINCE, PRODUCE_HIGHEST)
         records = model.admin.new_records(3)
         cases = _header_cases(records, size_max)
         for error, batches in cases.items():
             for case, batch in batches.items():
                 client.check(*model.append(partition, batch, error, version=version), case=f"a batch with {case}")
+        # As in Kafka, a corrupt or oversized batch does not count as a failed request.
         expected = (ErrorCode.NONE, ErrorCode.CORRUPT_MESSAGE, ErrorCode.MESSAGE_TOO_LARGE)
         model.check_metrics(
             topic,
@@ -109,10 +119,12 @@ def batch_headers_are_checked(sandbox: Sandbox) -> None:
             bytesin=sum(map(len, cases[ErrorCode.NONE].values())),
             messagesin=model.logs[partition].end,
         )
+        # A null in place of the records is invalid too.
         client.check(*model.produce_exchange([(topic, (None, rejection(0, ErrorCode.INVALID_RECORD)))], version))
-        for version in (ZSTD_SINCE - 1, ZSTD_SINCE):
+        # A zstd batch needs a recent version, also when its connection repeats the request.
+        for version in (PRODUCE_ZSTD_SINCE - 1, PRODUCE_ZSTD_SINCE):
             client = model.connect()
-            error = ErrorCode.NONE if version == ZSTD_SINCE else ErrorCode.UNSUPPORTED_COMPRESSION_TYPE
+            error = ErrorCode.NONE if version == PRODUCE_ZSTD_SINCE else ErrorCode.UNSUPPORTED_COMPRESSION_TYPE
             for _ in range(2):
                 client.check(*model.append(partition, batch_of(records, ZSTD), error, version=version))
     model.check_logs()

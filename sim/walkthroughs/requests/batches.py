@@ -22,6 +22,10 @@ HEADER: Final = Struct(">qiibIhiqqqhii")
 CODECS: Final = (NONE, GZIP, SNAPPY, LZ4, ZSTD)
 CRC_FROM: Final = 21
 """The position of the attributes, from which on the CRC covers a batch."""
+LENGTH_END: Final = 12
+"""The position after the field `length`, which counts the bytes from there on."""
+EMPTY_BATCH_BYTES: Final = 72
+"""The size of what `batch_of_size` builds without a value: a header, and a record with two padded lengths."""
 
 GZIP_FORMAT: Final = 31
 """The value of zlib's `wbits` that selects the gzip format."""
@@ -72,7 +76,7 @@ def batch_of(records: Sequence[Record], codec: int = NONE, payload: bytes | None
         payload = compressed(body_of(records), codec)
     header = Header(
         base_offset=0,
-        length=HEADER.size - 12 + len(payload),
+        length=HEADER.size - LENGTH_END + len(payload),
         leader_epoch=-1,
         magic=2,
         crc=0,
@@ -89,9 +93,9 @@ def batch_of(records: Sequence[Record], codec: int = NONE, payload: bytes | None
 
 
 def batch_of_size(size: int, timestamp: int) -> bytes:
-    """Build an uncompressed batch of one record that has exactly `size` bytes, at least 72."""
+    """Build an uncompressed batch of one record that has exactly `size` bytes, at least `EMPTY_BATCH_BYTES`."""
     record = Record(0, timestamp, None, None)
-    value = bytes(size - 72)
+    value = bytes(size - EMPTY_BATCH_BYTES)
     content = record_bytes(record, timestamp, {"value": padded(varint(len(value)), 3) + value})
     return batch_of([record], NONE, padded(varint(len(content)), 3) + content)
 

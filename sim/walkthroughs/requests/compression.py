@@ -34,6 +34,17 @@ from odradek.sim.walkthroughs.sandbox import Sandbox
 KIB: Final = 1024
 GZIP_MEMBERS_MAX: Final = 64
 ZSTD_WINDOW_LOG_MAX: Final = 27
+INPUT_CHUNK_BYTES: Final = 64 * KIB
+"""A node gives compressed data to a codec in chunks of this size."""
+ZSTD_IDLE_BYTES_MAX: Final = 256 * KIB
+"""The most bytes of zstd that a node reads without getting any output."""
+ZSTD_OUTPUT_BYTES: Final = 256 * KIB
+"""The most output that a node takes from zstd at once."""
+SNAPPY_TINY_BLOCKS_MAX: Final = 64
+"""Beyond this number, the snappy blocks of a batch must have a least size on average."""
+GZIP_FLAGS_AT: Final = 3
+GZIP_HAS_NAME: Final = b"\x08"
+GZIP_HEADER_BYTES: Final = 10
 
 LEVELS: Final = {NONE: (0,), GZIP: (1, -1, 9), SNAPPY: (0,), LZ4: (9, 4), ZSTD: (1, 9, 10)}
 """Some levels of each codec. The first compresses least; for lz4, Kafka's default of 9 selects the fast mode."""
@@ -65,7 +76,9 @@ def _gzip_payloads(body: bytes) -> Iterator[Payload]:
     member = compressed(body, GZIP)
     empty = compressed(b"", GZIP)
     yield Payload("two members", compressed(body[:9], GZIP) + compressed(body[9:], GZIP), ErrorCode.INVALID_RECORD)
-    yield Payload("a long file name", member[:3] + b"\x08" + member[4:10] + b"n" * 70 * KIB + b"\0" + member[10:])
+    name = b"n" * (INPUT_CHUNK_BYTES + 6 * KIB) + b"\0"
+    header = member[:GZIP_FLAGS_AT] + GZIP_HAS_NAME + member[GZIP_FLAGS_AT + 1 : GZIP_HEADER_BYTES]
+    yield Payload("a long file name", header + name + member[GZIP_HEADER_BYTES:])
     yield Payload("the most members", member + empty * (GZIP_MEMBERS_MAX - 1))
     yield Payload("too many members", member + empty * GZIP_MEMBERS_MAX, ErrorCode.INVALID_RECORD)
 
@@ -76,7 +89,12 @@ def _snappy_payloads(body: bytes) -> Iterator[Payload]:
     empty = compressed(b"", SNAPPY)
     yield Payload("an empty block", xerial(first, empty, second))
     yield Payload("two streams", xerial(first) + xerial(second) + xerial(), ErrorCode.INVALID_RECORD)
-    yield Payload("too many blocks", xerial(first, second, *[empty] * 99), ErrorCode.INVALID_RECORD, beyond_bounds=True)
+    yield Payload(
+        "too many blocks",
+        xerial(first, second, *[empty] * (SNAPPY_TINY_BLOCKS_MAX + 35)),
+        ErrorCode.INVALID_RECORD,
+        beyond_bounds=True,
+    )
     for case, data in {
         "a cut header": XERIAL_HEADER[:-1],
         "no blocks": xerial(),
@@ -107,34 +125,43 @@ def _zstd_payloads(body: bytes) -> Iterator[Payload]:
         last_block = (len(body) << 3 | 1).to_bytes(3, "little") + body
         return zstandard.FRAME_HEADER + bytes([0, window_log - 10 << 3]) + last_block
 
-    def with_gap(size: int) -> bytes:
+    def with_skipped(size: int) -> bytes:
         skippable_frame = b"\x50\x2a\x4d\x18" + size.to_bytes(4, "little") + bytes(size)
         return compressed(body[:9], ZSTD) + skippable_frame + compressed(body[9:], ZSTD)
 
     yield Payload("the largest window", with_window(ZSTD_WINDOW_LOG_MAX))
     too_wide = with_window(ZSTD_WINDOW_LOG_MAX + 1)
     yield Payload("too large a window", too_wide, ErrorCode.INVALID_RECORD)
-    yield Payload("two frames", with_gap(0))
-    yield Payload("400 KiB without records", with_gap(400 * KIB), ErrorCode.INVALID_RECORD, beyond_bounds=True)
+    yield Payload("two frames", with_skipped(0))
+    yield Payload(
+        "too many bytes without records",
+        with_skipped(ZSTD_IDLE_BYTES_MAX + 144 * KIB),
+        ErrorCode.INVALID_RECORD,
+        beyond_bounds=True,
+    )
 
 
 FORMATS: Final = {GZIP: _gzip_payloads, SNAPPY: _snappy_payloads, LZ4: _lz4_payloads, ZSTD: _zstd_payloads}
 
 
 def _check_formats(model: ModelledCluster, codec: int, unpacked_max: int) -> None:
-    records = model.admin.new_records(1, 200)
-    whole = compressed(body_of(records), codec)
+    """Each payload gets its error from a strict topic. Another topic stores it unchecked if only a bound is at
+    fault."""
+    records = model.admin.new_records(1, value_bytes=200)
+    frame = compressed(body_of(records), codec)
 
     def unpacking_to(size: int) -> bytes:
         return compressed(batch_of_size(HEADER.size + size, 0)[HEADER.size :], codec)
 
-    noise = [records[0]._replace(value=model.rng.randbytes((270 if codec == ZSTD else 70) * KIB))]
+    # These bytes do not compress, so their frame takes the node more than one call of the codec.
+    noise_bytes = ZSTD_OUTPUT_BYTES + 14 * KIB if codec == ZSTD else INPUT_CHUNK_BYTES + 6 * KIB
+    noise = [records[0]._replace(value=model.rng.randbytes(noise_bytes))]
     formats = [
-        Payload("one frame", whole),
+        Payload("one frame", frame),
         Payload("a large frame", compressed(body_of(noise), codec)),
-        Payload("a missing byte", whole[:-1], ErrorCode.INVALID_RECORD),
-        Payload("only a magic number", whole[:4], ErrorCode.INVALID_RECORD),
-        Payload("further bytes", whole + b"further bytes", ErrorCode.INVALID_RECORD),
+        Payload("a missing byte", frame[:-1], ErrorCode.INVALID_RECORD),
+        Payload("only a magic number", frame[:4], ErrorCode.INVALID_RECORD),
+        Payload("further bytes", frame + b"further bytes", ErrorCode.INVALID_RECORD),
         *FORMATS[codec](body_of(records)),
     ]
     sizes = [
@@ -162,11 +189,16 @@ def _unchecked_batches(model: ModelledCluster) -> int:
 def compressed_batches_are_checked(sandbox: Sandbox) -> None:
     """Each format that every consumer reads is stored as it was sent, and damaged data is rejected. A batch beyond the
     bounds on decompression is stored unchecked, or rejected if a setting needs its records."""
+    # The limit lies above the largest valid payload. A bound on timestamps makes a topic need the records.
     unpacked_max = sandbox.rng.randint(280 * KIB, 300 * KIB)
     model = ModelledCluster(sandbox, {"limits.decompressed.batch.bytes": unpacked_max})
     for name, size in (("large", 500 * KIB), ("small", 20 * KIB)):
-        model.create_topic(name, 1, {"max.message.bytes": size})
-        model.create_topic(f"{name}-strict", 1, {"max.message.bytes": size, "message.timestamp.before.max.ms": 60_000})
+        model.create_topic(name, partitions=1, settings={"max.message.bytes": size})
+        model.create_topic(
+            f"{name}-strict",
+            partitions=1,
+            settings={"max.message.bytes": size, "message.timestamp.before.max.ms": 60_000},
+        )
     for codec in FORMATS:
         _check_formats(model, codec, unpacked_max)
     with _without_lz4_package():
@@ -190,13 +222,15 @@ def _recompressed_size(model: ModelledCluster, partition: NamedPartition, record
 def _check_conversion(model: ModelledCluster, target: int, text: bytes) -> None:
     name = CODEC_NAMES[target]
     settings = {"compression.type": name, "record.validation.enable": model.rng.choice(["true", "false"])}
-    (partition,) = model.create_topic(f"topic{len(model.logs)}", 1, settings)
+    (partition,) = model.create_topic(f"topic{len(model.logs)}", partitions=1, settings=settings)
+    # A batch that has the topic's codec is stored as it is.
     model.produce(partition, codec=target)
     model.client.check(*model.fetch([position(partition, 0)]))
     now_ms = model.sandbox.now_ms
     small, large, noise = (
         [Record(0, now_ms, None, value)] for value in (text[: 7 * KIB], text, model.rng.randbytes(999))
     )
+    # Other batches are converted, and a stronger level makes them smaller.
     sizes = []
     for level in LEVELS[target]:
         if level:
@@ -204,6 +238,7 @@ def _check_conversion(model: ModelledCluster, target: int, text: bytes) -> None:
         sizes.append([_recompressed_size(model, partition, records, target) for records in (small, large)])
     for weakest, *stronger in zip(*sizes, strict=True):
         model.sandbox.require(all(size < weakest for size in stronger), f"the levels of {name} give the sizes {sizes}")
+    # Records that do not compress are converted too.
     _recompressed_size(model, partition, noise, target)
     if target in (NONE, SNAPPY):  # These compress less than gzip, so the conversion can make a batch too large.
         size = sizes[0][1]

@@ -144,7 +144,7 @@ class ReferenceConnection:
         self.send_frame(frame)
 
     def send_frame(self, frame: bytes) -> None:
-        self._conn.send(True, pack(">i", len(frame)) + frame)
+        self._conn.send(to_server=True, data=pack(">i", len(frame)) + frame)
 
     def receive(self) -> Any:
         """Wait for the response to the oldest request, and decode it."""
@@ -184,7 +184,7 @@ class ReferenceConnection:
     def check(self, body: Any, promised: Any, version: int | None = None, case: str = "") -> Any:
         """Send a request whose response must be `promised`, and must come without a wait. Returns the response."""
         self.send(body, version)
-        return self.expect(promised, 0, case)
+        return self.expect(promised, after_ms=0, case=case)
 
     def expect_closed(self, cause: str) -> None:
         """Require that the node closes the connection without a further response."""

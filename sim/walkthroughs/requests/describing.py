@@ -11,6 +11,14 @@ from odradek.core.wire.cluster import DescribeClusterBroker, DescribeClusterRequ
 from odradek.core.wire.membership import Coordinator, FindCoordinatorRequest, FindCoordinatorResponse
 from odradek.sim.clients.contents import filled
 from odradek.sim.plans.plan import PORT
+from odradek.sim.walkthroughs.kafka_numbers import (
+    CONTROLLER_ENDPOINTS,
+    GROUP_KEY_TYPE,
+    SHARE_KEY_TYPE,
+    TRANSACTION_KEY_TYPE,
+    UNKNOWN_ENDPOINTS,
+    UNKNOWN_KEY_TYPE,
+)
 from odradek.sim.walkthroughs.requests.connection import ANY, DISK_MS
 from odradek.sim.walkthroughs.requests.modelled import Exchange, ModelledCluster, address_of, by_topic
 from odradek.sim.walkthroughs.sandbox import Sandbox
@@ -25,7 +33,27 @@ LOG_DIR: Final = "/data/kafka"
 SPACE: Final = SpaceMeasured(total=1 << 40, usable=1 << 39)
 PAGE_MAX: Final = 7
 TOO_FEW_BROKERS_MS: Final = 3000
+"""For this time, a client may retry while there are too few brokers for an internal topic. Then it gets a final
+error."""
 SHARE_KEY: Final = f"workers:{'A' * 22}:0"
+CREATED_MAX: Final = 2
+"""The most topics that one Metadata request creates."""
+UNKNOWN_INDEX: Final = 50
+
+# The versions of Metadata.
+CREATION_FLAG_SINCE: Final = 4
+OFFLINE_REPLICAS_SINCE: Final = 5
+OPERATIONS_SINCE: Final = 8
+METADATA_FLEXIBLE_SINCE: Final = 9
+CLUSTER_OPERATIONS_UNTIL: Final = 10
+TOPIC_IDS_SINCE: Final = 10
+NULL_NAMES_SINCE: Final = 12
+METADATA_HIGHEST: Final = 13
+
+# The versions of FindCoordinator.
+MANY_KEYS_SINCE: Final = 4
+SHARE_KEYS_SINCE: Final = 6
+FIND_COORDINATOR_HIGHEST: Final = 6
 
 
 def _names(model: ModelledCluster) -> list[str]:
@@ -78,22 +106,27 @@ def topic_metadata(
         )
         if by_id and topic.error_code:
             topic = metadata.MetadataResponseTopic(
-                error_code=ErrorCode.UNKNOWN_TOPIC_ID, name=None if version >= 12 else "", topic_id=model.topic_id(name)
+                error_code=ErrorCode.UNKNOWN_TOPIC_ID,
+                name=None if version >= NULL_NAMES_SINCE else "",
+                topic_id=model.topic_id(name),
             )
         response.topics += (topic,)
     return Exchange(request, response, version)
 
 
 def _check_metadata(model: ModelledCluster, version: int) -> None:
+    """Metadata describes all topics, the named ones or none. An unknown or invalid name gets its own error."""
     happens = model.sandbox.happens
     some = model.rng.choices([*_names(model), "missing", *INVALID_NAMES], k=model.rng.choice([2, 12]))
     for names in (None, some, [] if version else some):
         flags = {
-            "include_topic_authorized_operations": version >= 8 and happens(),
-            "include_cluster_authorized_operations": 8 <= version <= 10 and happens(),
+            "include_topic_authorized_operations": version >= OPERATIONS_SINCE and happens(),
+            "include_cluster_authorized_operations": OPERATIONS_SINCE <= version <= CLUSTER_OPERATIONS_UNTIL
+            and happens(),
         }
         model.client.check(*topic_metadata(model, names, version, **flags))
-    if version >= 10:
+    if version >= TOPIC_IDS_SINCE:
+        # A topic can be named by its id, but not by neither a name nor an id.
         names = ["deleted", "b", "b"]
         model.client.check(*topic_metadata(model, names, version, by_id=True, include_topic_authorized_operations=True))
         exchange = topic_metadata(model, [], version, include_topic_authorized_operations=True)
@@ -129,6 +162,8 @@ def _check_page(model: ModelledCluster, names: list[str], cursor: tuple[str, int
 
 
 def _check_pages(model: ModelledCluster) -> None:
+    """The pages together have each partition once. A cursor outside of the request's topics or partitions is
+    refused."""
     for names, first in (([], None), ([], ("between", 1)), (["missing", "c", "b", "a", "b", "..", "between"], None)):
         cursor = _check_page(model, names, first)
         while cursor:
@@ -143,8 +178,9 @@ def _check_pages(model: ModelledCluster) -> None:
 
 
 def _check_log_dirs(model: ModelledCluster) -> None:
+    """DescribeLogDirs has the size of each partition that exists. A replica can only move to where it is already."""
     model.host.post(SPACE)
-    some = [("a", 0), ("a", 0), ("a", 50), ("b", -1), ("c", 0), ("c", 1), ("missing", 0)]
+    some = [("a", 0), ("a", 0), ("a", UNKNOWN_INDEX), ("b", -1), ("c", 0), ("c", 1), ("missing", 0)]
     named = tuple(log_dirs.DescribableLogDirTopic(topic=name, partitions=(index,)) for name, index in some)
     for wanted, partitions in ((None, list(model.logs)), (named, some), ((), [])):
         sizes = []
@@ -162,7 +198,7 @@ def _check_log_dirs(model: ModelledCluster) -> None:
             model.client.check(log_dirs.DescribeLogDirsRequest(topics=wanted), response, version)
     for path, name, index, error in (
         (LOG_DIR, "a", 0, ErrorCode.NONE),
-        (f"{LOG_DIR}/", "a", 50, ErrorCode.REPLICA_NOT_AVAILABLE),
+        (f"{LOG_DIR}/", "a", UNKNOWN_INDEX, ErrorCode.REPLICA_NOT_AVAILABLE),
         (LOG_DIR, "missing", 0, ErrorCode.REPLICA_NOT_AVAILABLE),
         ("/data", "a", 0, ErrorCode.LOG_DIR_NOT_FOUND),
     ):
@@ -173,6 +209,7 @@ def _check_log_dirs(model: ModelledCluster) -> None:
 
 
 def _check_cluster(model: ModelledCluster) -> None:
+    """DescribeCluster names the broker, and refuses a request for the endpoints of another type."""
     for version, with_operations in ((0, True), (1, False), (2, True)):
         response = DescribeClusterResponse(
             cluster_id=model.host.identity.cluster_id,
@@ -183,9 +220,12 @@ def _check_cluster(model: ModelledCluster) -> None:
         model.client.check(
             DescribeClusterRequest(include_cluster_authorized_operations=with_operations), response, version
         )
-    for endpoint_type, error in ((2, ErrorCode.MISMATCHED_ENDPOINT_TYPE), (3, ErrorCode.UNSUPPORTED_ENDPOINT_TYPE)):
+    for endpoint_type, error in (
+        (CONTROLLER_ENDPOINTS, ErrorCode.MISMATCHED_ENDPOINT_TYPE),
+        (UNKNOWN_ENDPOINTS, ErrorCode.UNSUPPORTED_ENDPOINT_TYPE),
+    ):
         response = DescribeClusterResponse(error_code=error, cluster_id=ANY)
-        model.client.check(DescribeClusterRequest(endpoint_type=endpoint_type), response, 1)
+        model.client.check(DescribeClusterRequest(endpoint_type=endpoint_type), response, version=1)
 
 
 def topics_are_described(sandbox: Sandbox) -> None:
@@ -197,10 +237,11 @@ def topics_are_described(sandbox: Sandbox) -> None:
     for name, count in (("c", PAGE_MAX + 2), ("deleted", 1), ("a", 2), ("b", rng.randint(2, 4))):
         model.produce(model.create_topic(name, count)[0])
     model.delete_topic("deleted")
-    model.client.check(*topic_metadata(model, None, 12))
-    model.client.check(*coordinators(["readers"], 0, 4))
-    model.add_models(OFFSETS_TOPIC, 1)
-    for version in range(14):
+    model.client.check(*topic_metadata(model, None, NULL_NAMES_SINCE))
+    # The request for a coordinator creates an internal topic, which later responses must mark as such.
+    model.client.check(*coordinators(["readers"], GROUP_KEY_TYPE, MANY_KEYS_SINCE))
+    model.add_models(OFFSETS_TOPIC, partitions=1)
+    for version in range(METADATA_HIGHEST + 1):
         _check_metadata(model, version)
     _check_pages(model)
     _check_log_dirs(model)
@@ -212,7 +253,7 @@ def coordinators(keys: Sequence[str], key_type: int, version: int, error: ErrorC
     fields: dict[str, Any] = {"node_id": 1, "host": "w1", "port": PORT}
     if error:
         fields = {"error_code": error, "node_id": -1, "port": -1}
-    if version < 4:
+    if version < MANY_KEYS_SINCE:
         return Exchange(
             FindCoordinatorRequest(key=keys[0], key_type=key_type), FindCoordinatorResponse(**fields), version
         )
@@ -226,13 +267,20 @@ def _check_coordinators(model: ModelledCluster) -> None:
     """The topic of transactions needs two brokers here, and the other internal topics need one."""
     sandbox = model.sandbox
     before = model.admin.topics()
-    model.client.check(*coordinators(["key"], 3, model.rng.randint(1, 6), ErrorCode.INVALID_REQUEST))
-    model.client.check(*coordinators([SHARE_KEY], 2, 5, ErrorCode.INVALID_REQUEST))
+    # An unknown type of key, or one that is too new for the version, creates no topic.
+    model.client.check(
+        *coordinators(
+            ["key"], UNKNOWN_KEY_TYPE, model.rng.randint(1, FIND_COORDINATOR_HIGHEST), ErrorCode.INVALID_REQUEST
+        )
+    )
+    model.client.check(*coordinators([SHARE_KEY], SHARE_KEY_TYPE, SHARE_KEYS_SINCE - 1, ErrorCode.INVALID_REQUEST))
     sandbox.expect("the topics after invalid requests for coordinators", model.admin.topics(), before)
-    model.client.check(*coordinators([SHARE_KEY], 2, 6))
-    model.client.check(*coordinators(["workers"], 2, 6, ErrorCode.INVALID_REQUEST))
-    for version in range(7):
-        model.client.check(*coordinators(["readers", "auditors"], 0, version))
+    # The key of a share group must also name a partition.
+    model.client.check(*coordinators([SHARE_KEY], SHARE_KEY_TYPE, SHARE_KEYS_SINCE))
+    model.client.check(*coordinators(["workers"], SHARE_KEY_TYPE, SHARE_KEYS_SINCE, ErrorCode.INVALID_REQUEST))
+    for version in range(FIND_COORDINATOR_HIGHEST + 1):
+        model.client.check(*coordinators(["readers", "auditors"], GROUP_KEY_TYPE, version))
+    # With too few brokers, the error is retriable for `TOO_FEW_BROKERS_MS`, and then final. Both name the setting.
     for pause_ms, error in (
         (0, ErrorCode.COORDINATOR_NOT_AVAILABLE),
         (TOO_FEW_BROKERS_MS - DISK_MS, ErrorCode.COORDINATOR_NOT_AVAILABLE),
@@ -240,7 +288,9 @@ def _check_coordinators(model: ModelledCluster) -> None:
         (0, ErrorCode.INVALID_REQUEST),
     ):
         sandbox.sleep(pause_ms)
-        message = model.client.check(*coordinators(["payer"], 1, 3, error)).error_message
+        message = model.client.check(
+            *coordinators(["payer"], TRANSACTION_KEY_TYPE, MANY_KEYS_SINCE - 1, error)
+        ).error_message
         sandbox.require("transaction.state.log.replication.factor" in str(message), f"no setting is named in {message}")
     sandbox.expect("the lines about transactions", len(model.cluster.logged("transactions can")), 1)
 
@@ -254,13 +304,14 @@ def topics_are_created_on_demand(sandbox: Sandbox) -> None:
         "num.partitions": partitions,
         "transaction.state.log.replication.factor": 2,
     }
-    model = ModelledCluster(sandbox, settings, {"auto_created_topics_per_request": 2})
+    model = ModelledCluster(sandbox, settings, {"auto_created_topics_per_request": CREATED_MAX})
+    # Two clients send each request at once. Old versions always allow creation, and "e" is one topic too many at first.
     for version, names, allowed, created in (
-        (4, ["a.b"], False, []),
-        (4, ["a.b"], True, ["a.b"]),
-        (sandbox.rng.randint(0, 3), ["..", "a.b", "c", "c", "d", "e"], True, ["c", "d"]),
-        (sandbox.rng.randint(5, 13), ["c", "d", "e"], True, ["e"]),
-        (12, ["no spaces"], True, []),
+        (CREATION_FLAG_SINCE, ["a.b"], False, []),
+        (CREATION_FLAG_SINCE, ["a.b"], True, ["a.b"]),
+        (sandbox.rng.randint(0, CREATION_FLAG_SINCE - 1), ["..", "a.b", "c", "c", "d", "e"], True, ["c", "d"]),
+        (sandbox.rng.randint(CREATION_FLAG_SINCE + 1, METADATA_HIGHEST), ["c", "d", "e"], True, ["e"]),
+        (NULL_NAMES_SINCE, ["no spaces"], True, []),
     ):
         clients = [model.connect(), model.connect()]
         for client in clients:
@@ -270,11 +321,12 @@ def topics_are_created_on_demand(sandbox: Sandbox) -> None:
             model.add_models(name, partitions)
         for client in clients:
             client.expect(topic_metadata(model, names, version).response)
-    by_id = topic_metadata(model, ["f"], 12, by_id=True)
+    # No topic is created for an entry with an id, or for a name that collides with another.
+    by_id = topic_metadata(model, ["f"], NULL_NAMES_SINCE, by_id=True)
     by_id.request.topics[0].name = "f"
     model.client.check(*by_id)
-    colliding = topic_metadata(model, ["a_b"], 12)
+    colliding = topic_metadata(model, ["a_b"], NULL_NAMES_SINCE)
     colliding.response.topics[0].error_code = ErrorCode.INVALID_TOPIC_EXCEPTION
     model.client.check(*colliding)
-    model.client.check(*topic_metadata(model, None, 0))
+    model.client.check(*topic_metadata(model, None, version=0))
     _check_coordinators(model)

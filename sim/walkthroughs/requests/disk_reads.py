@@ -7,9 +7,10 @@ from odradek.core.errors import ErrorCode
 from odradek.core.wire.metadata import MetadataResponsePartition
 from odradek.core.wire.offsets import ListOffsetsPartitionResponse
 from odradek.sim.checkers.model import NamedPartition
+from odradek.sim.walkthroughs.kafka_numbers import NO_LEADER
 from odradek.sim.walkthroughs.requests.batches import batch_of_size
 from odradek.sim.walkthroughs.requests.connection import ANY, DISK_MS
-from odradek.sim.walkthroughs.requests.describing import topic_metadata
+from odradek.sim.walkthroughs.requests.describing import OFFLINE_REPLICAS_SINCE, topic_metadata
 from odradek.sim.walkthroughs.requests.log_model import failed_fetch
 from odradek.sim.walkthroughs.requests.modelled import ALL_BYTES, Exchange, ModelledCluster, position
 from odradek.sim.walkthroughs.requests.offsets import list_offsets, lookup
@@ -18,6 +19,8 @@ from odradek.sim.walkthroughs.sandbox import Sandbox
 BATCH_BYTES: Final = 1000
 TRUST_MS: Final = 200
 """Records that the node has written or checked within this time are sent without another check."""
+HANG_MS: Final = 100
+LONG_WAIT_MS: Final = 5000
 
 LIMITS: Final = {
     "fetch_trust_ms": TRUST_MS,
@@ -40,11 +43,12 @@ def _batches_read_at_once(model: ModelledCluster, exchange: Exchange) -> int:
 
     model.client.send(exchange.request, exchange.version)
     model.sandbox.run_until(has_response)
-    model.client.expect(exchange.response, 0)
+    model.client.expect(exchange.response, after_ms=0)
     return max(sizes, default=0) // BATCH_BYTES
 
 
 def _check_reads(model: ModelledCluster, partitions: list[NamedPartition]) -> None:
+    """Old records are read at most two batches at a time. Those that were checked lately or in advance are not read."""
     first, second, *_ = partitions
 
     def fetch(*wanted: NamedPartition, offset: int = 0, batches: int, max_bytes: int = ALL_BYTES) -> Exchange:
@@ -75,9 +79,9 @@ def _check_reads(model: ModelledCluster, partitions: list[NamedPartition]) -> No
 
     # The wait of a fetch ends during its reads, and another client leaves during them.
     model.sandbox.sleep(TRUST_MS + 1)
-    model.hang_disk(100)
+    model.hang_disk(HANG_MS)
     model.check_waits(
-        (model.fetch([position(first, 0), position(second, 0)], max_wait_ms=50, min_bytes=ALL_BYTES), 100)
+        (model.fetch([position(first, 0), position(second, 0)], max_wait_ms=HANG_MS // 2, min_bytes=ALL_BYTES), HANG_MS)
     )
 
 
@@ -95,26 +99,29 @@ def _check_failed_read(model: ModelledCluster, cause: str, healthy: list[NamedPa
     model.produce(partition, [record._replace(timestamp=record.offset) for record in model.admin.new_records(2)])
     ends = [position(other, model.logs[other].end) for other in (partition, *healthy)]
     waiting = [
-        _with_storage_error(model.fetch(positions, max_wait_ms=5000, min_bytes=1)) for positions in (ends[:1], ends)
+        _with_storage_error(model.fetch(positions, max_wait_ms=LONG_WAIT_MS, min_bytes=1))
+        for positions in (ends[:1], ends)
     ]
     fetch = _with_storage_error(model.fetch([position(partition, 0)]))
-    search = list_offsets(model, [lookup(partition, 1), lookup(healthy[0])])
+    search = list_offsets(model, [lookup(partition, timestamp=1), lookup(healthy[0])])
     search.response.topics[0].partitions = (ListOffsetsPartitionResponse(error_code=ErrorCode.KAFKA_STORAGE_ERROR),)
     if cause == "checking":
         model.sandbox.sleep(TRUST_MS + 1)
     consumers = [model.begin(exchange) for exchange in waiting]
     model.host.timed_disk.armed["read_eio"] = 1
+    # A response that is being sent can only be broken off. Any other request gets an error, as do those that wait.
     if cause == "sending":
         model.begin(fetch).expect_closed("a response that cannot be read")
     else:
         model.client.check(*(fetch if cause == "checking" else search))
     for consumer, exchange in zip(consumers, waiting, strict=True):
-        consumer.expect(exchange.response, 0)
-    described = topic_metadata(model, [cause], 5)
+        consumer.expect(exchange.response, after_ms=0)
+    # From then on the partition is offline for all requests, and the other partitions are served.
+    described = topic_metadata(model, [cause], OFFLINE_REPLICAS_SINCE)
     described.response.topics[0].partitions = (
         MetadataResponsePartition(
             error_code=ErrorCode.LEADER_NOT_AVAILABLE,
-            leader_id=-1,
+            leader_id=NO_LEADER,
             replica_nodes=(1,),
             isr_nodes=(1,),
             offline_replicas=(1,),
@@ -134,7 +141,7 @@ def old_records_are_read_before_sending(sandbox: Sandbox) -> None:
     """A fetch waits until old records are checked, a bounded amount at a time. After a large response the node checks
     the next records in advance. A failed read fails all requests for its partition at once, and no others."""
     model = ModelledCluster(sandbox, limits=LIMITS)
-    partitions = model.create_topic("orders", 7)
+    partitions = model.create_topic("orders", partitions=7)
     for partition in partitions * 4:
         model.client.check(*model.append(partition, batch_of_size(BATCH_BYTES, sandbox.now_ms)))
     _check_reads(model, partitions)

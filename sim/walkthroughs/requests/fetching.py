@@ -15,6 +15,13 @@ from odradek.core.wire.fetch import (
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients.contents import codes
 from odradek.sim.clients.messages import BY_NAME
+from odradek.sim.walkthroughs.kafka_numbers import (
+    BY_ID,
+    FETCH_HIGHEST,
+    FETCH_LOWEST,
+    FETCH_NAMES_LEADERS_SINCE,
+    FETCH_SESSIONS_SINCE,
+)
 from odradek.sim.walkthroughs.requests.connection import ANY, DISK_MS
 from odradek.sim.walkthroughs.requests.log_model import LogModel
 from odradek.sim.walkthroughs.requests.modelled import ALL_BYTES, Entries, ModelledCluster, position
@@ -27,6 +34,12 @@ PARTITIONS_MAX: Final = 14
 WAIT_MS: Final = 200
 EVICTION_MS: Final = 120_000
 """A fetch session that has been idle for this time may be replaced."""
+SESSIONS_MAX: Final = 3
+PER_SESSION_MAX: Final = 9
+CACHED_MAX: Final = 12
+"""The limits on the fetch sessions, on the partitions of one session, and on the partitions of all sessions."""
+NO_SESSION_EPOCH: Final = -1
+"""A fetch with this session epoch has no session, and closes the one that it names."""
 
 
 def _results(response: FetchResponse) -> dict[NamedPartition, PartitionData]:
@@ -63,7 +76,7 @@ def _check_drawn_fetches(model: ModelledCluster, count: int) -> None:
     candidates = [*model.logs, ("payments", -1), ("payments", 5), ("missing", 0)]
     fetched: Counter[str] = Counter()
     for _ in range(count):
-        version = rng.choice([rng.randint(4, 18), 12, 13, 16])
+        version = rng.choice([rng.randint(FETCH_LOWEST, FETCH_HIGHEST), BY_NAME, BY_ID, FETCH_NAMES_LEADERS_SINCE])
         partitions = rng.sample(candidates, rng.choice([1, 3, 7, 8, len(candidates)]))
         if model.sandbox.happens(0.15):
             partitions.append(partitions[0])
@@ -86,6 +99,7 @@ def fetches_return_the_log(sandbox: Sandbox) -> None:
     """In every version, and with few or many partitions, a fetch returns the whole batches that fit its limits, and at
     least one. Offsets and epochs that do not fit the log get their errors, and the metrics count what was sent."""
     rng = sandbox.rng
+    # These sizes are small, so that even short logs are read in several parts.
     limits = {
         "fetch_partitions_max": PARTITIONS_MAX,
         "recovery_read_bytes": 512,
@@ -93,7 +107,8 @@ def fetches_return_the_log(sandbox: Sandbox) -> None:
         "fetch_trust_ms": 2,
     }
     model = ModelledCluster(sandbox, {"fetch.max.bytes": 1024}, limits)
-    partitions = model.create_topic("orders", 5) + model.create_topic("payments", 5)
+    partitions = model.create_topic("orders", partitions=5) + model.create_topic("payments", partitions=5)
+    # The second round has logs with two epochs, and one with an open transaction.
     for epoch in range(2):
         if epoch:
             model.begin_epoch()
@@ -102,6 +117,7 @@ def fetches_return_the_log(sandbox: Sandbox) -> None:
             model.produce(partition, model.admin.new_records(rng.randint(1, 3)))
         model.client.check(*model.deletion([(rng.choice(partitions[2:]), rng.randint(1, 2))]))
         _check_drawn_fetches(model, 60 if epoch else 20)
+    # A fetch may name `PARTITIONS_MAX` partitions, and no more. One that names none does not wait.
     positions = [position(("orders", index), 0) for index in range(PARTITIONS_MAX + 1)]
     model.client.check(*model.fetch(positions[1:]))
     model.client.check(model.fetch(positions).request, FetchResponse(error_code=ErrorCode.INVALID_REQUEST), BY_NAME)
@@ -115,7 +131,9 @@ class ModelledConsumer:
         self.model = model
         self.client = model.connect()
         self.version = version
-        self.request = FetchRequest(isolation_level=isolation_level, session_epoch=0 if with_session else -1)
+        self.request = FetchRequest(
+            isolation_level=isolation_level, session_epoch=0 if with_session else NO_SESSION_EPOCH
+        )
         """The last request or, after its response, the template of the next one."""
         self.positions: dict[NamedPartition, FetchPartition] = {}
         self._known: dict[NamedPartition, PartitionData] = {}
@@ -182,7 +200,7 @@ class ModelledConsumer:
         return (known.high_watermark, known.log_start_offset) != (result.high_watermark, result.log_start_offset)
 
     def expect_error(self, error: ErrorCode) -> None:
-        self.client.expect(FetchResponse(error_code=error), 0)
+        self.client.expect(FetchResponse(error_code=error), after_ms=0)
 
 
 def _disturb(entry: FetchPartition, log: LogModel, consumer: ModelledConsumer) -> None:
@@ -212,6 +230,7 @@ def _check_waits(model: ModelledCluster, consumers: dict[ModelledConsumer, list[
         _disturb(positions[0][1], model.logs[chosen[0]], consumer)
         min_bytes = rng.choice([0, 1, 1, size, size + 1, 2 * size, 2 * size + 1, ALL_BYTES])
         consumer.send(positions, WAIT_MS if model.sandbox.happens(0.9) else rng.choice([0, -1]), min_bytes)
+    # After each change, exactly the consumers that are due have their responses. The others wait to the end.
     waiting = list(consumers)
     for step in range(5):
         partition = ("orders", rng.choice([0, 0, 1, 2, 3]))
@@ -237,7 +256,7 @@ def fetches_wait_for_their_bytes(sandbox: Sandbox) -> None:
     `max_wait_ms` is over. In a session it gets only the partitions that have changed. A consumer that leaves holds
     nothing in the node."""
     model = ModelledCluster(sandbox, limits={"fetch_trust_ms": 100})
-    partitions = model.create_topic("orders", 9)
+    partitions = model.create_topic("orders", partitions=9)
     model.open_transaction(partitions[2])
     consumers = {
         ModelledConsumer(model, version, with_session=with_session, isolation_level=isolation_level): partitions[:count]
@@ -245,12 +264,13 @@ def fetches_wait_for_their_bytes(sandbox: Sandbox) -> None:
             (HIGH_WATERMARK_SINCE, False, 1, 3),
             (HIGH_WATERMARK_SINCE, False, 0, 9),
             (BY_NAME, True, 0, 3),
-            (BY_NAME + 1, True, 1, 9),
+            (BY_ID, True, 1, 9),
         )
     }
     for _ in range(24):
         _check_waits(model, consumers)
 
+    # A consumer that leaves while it waits holds nothing, whether it is at the end of the logs or reads old records.
     ends = [position(partition, model.logs[partition].end) for partition in partitions]
     for positions in (ends, ends[:1]):
         model.begin(model.fetch(positions, max_wait_ms=WAIT_MS, min_bytes=1)).close()
@@ -260,13 +280,14 @@ def fetches_wait_for_their_bytes(sandbox: Sandbox) -> None:
     model.begin(model.fetch(starts, max_wait_ms=WAIT_MS, min_bytes=ALL_BYTES)).close()
     model.check_nothing_is_held()
 
+    # The deletion of the topic ends every wait at once.
     for consumer, wanted in consumers.items():
         consumer.send(ends[: len(wanted)])
         consumer.receive()
         consumer.send(ends[: len(wanted)], WAIT_MS, ALL_BYTES)
     model.delete_topic("orders")
     for consumer in consumers:
-        response = consumer.client.expect(ANY, 0)
+        response = consumer.client.expect(ANY, after_ms=0)
         sandbox.require(codes(response), "a fetch that waits for a deleted topic gets no error")
 
 
@@ -278,12 +299,13 @@ def _check_rotation(model: ModelledCluster, partitions: list[NamedPartition]) ->
         served = [partition for partition, result in _results(response).items() if result.records]
         model.sandbox.expect(f"the partitions with records in response {epoch} of a session", served, [partition])
         request = FetchRequest(max_bytes=1, session_id=response.session_id, session_epoch=epoch)
+    # A wrong epoch, kind of topic name or id is refused, and harms no session. A closed session is gone.
     for session_id, epoch, version, error in (
         (request.session_id, request.session_epoch - 1, BY_NAME, ErrorCode.INVALID_FETCH_SESSION_EPOCH),
         (request.session_id, request.session_epoch + 1, BY_NAME, ErrorCode.INVALID_FETCH_SESSION_EPOCH),
-        (request.session_id, request.session_epoch, BY_NAME + 1, ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR),
+        (request.session_id, request.session_epoch, BY_ID, ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR),
         (request.session_id ^ 1, request.session_epoch, BY_NAME, ErrorCode.FETCH_SESSION_ID_NOT_FOUND),
-        (request.session_id, -1, BY_NAME, ErrorCode.NONE),
+        (request.session_id, NO_SESSION_EPOCH, BY_NAME, ErrorCode.NONE),
         (request.session_id, request.session_epoch, BY_NAME, ErrorCode.FETCH_SESSION_ID_NOT_FOUND),
     ):
         model.client.check(
@@ -294,17 +316,22 @@ def _check_rotation(model: ModelledCluster, partitions: list[NamedPartition]) ->
 def fetch_sessions_are_bounded(sandbox: Sandbox) -> None:
     """Sessions serve their partitions in turn, and reject wrong epochs. The cache keeps its bounds on sessions and
     partitions: a further consumer is served without a session, unless another session has been idle for two minutes."""
-    settings = {"max.incremental.fetch.session.cache.slots": 3, "log.retention.check.interval.ms": 60_000}
-    model = ModelledCluster(sandbox, settings, {"fetch_partitions_max": 9, "fetch_session_partitions": 12})
-    partitions = model.create_topic("orders", 9)
+    settings = {"max.incremental.fetch.session.cache.slots": SESSIONS_MAX, "log.retention.check.interval.ms": 60_000}
+    model = ModelledCluster(
+        sandbox, settings, {"fetch_partitions_max": PER_SESSION_MAX, "fetch_session_partitions": CACHED_MAX}
+    )
+    partitions = model.create_topic("orders", PER_SESSION_MAX)
     for partition in partitions[:3]:
         model.produce(partition)
     _check_rotation(model, partitions[:3])
     ends = [position(partition, model.logs[partition].end) for partition in partitions]
-    ends.append(position(("orders", 9), 0))  # Only with a partition that does not exist can a session be too large.
+    # Only with a partition that does not exist can a session be too large.
+    ends.append(position(("orders", PER_SESSION_MAX), 0))
 
     def poll(count: int, consumer: ModelledConsumer | None = None, *, in_session: bool = True) -> ModelledConsumer:
-        consumer = consumer or ModelledConsumer(model, sandbox.rng.choice([7, 13]), with_session=True)
+        consumer = consumer or ModelledConsumer(
+            model, sandbox.rng.choice([FETCH_SESSIONS_SINCE, BY_ID]), with_session=True
+        )
         consumer.send(ends[:count])
         consumer.receive()
         sandbox.expect(f"a fetch of {count} partitions has a session", consumer.request.session_id != 0, in_session)
@@ -314,21 +341,27 @@ def fetch_sessions_are_bounded(sandbox: Sandbox) -> None:
         consumer.send(ends[:count])
         consumer.expect_error(ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
 
-    lose_session(10, poll(9, poll(8)))
-    active = poll(9)
+    # A session may grow to `PER_SESSION_MAX` partitions. One more ends it.
+    lose_session(PER_SESSION_MAX + 1, poll(PER_SESSION_MAX, poll(PER_SESSION_MAX - 1)))
+    active = poll(PER_SESSION_MAX)
     fetched = model.cluster.metric("kafka_server_brokertopicmetrics_totalfetchrequests_total", topic="orders")
-    poll(9, active)
+    poll(PER_SESSION_MAX, active)
     model.check_metrics("orders", totalfetchrequests=int(fetched))  # A session does not read unchanged partitions.
-    active.send([position(partition, 0) for partition in partitions[:9]])  # New positions do not enlarge a session.
+    # New positions do not enlarge a session.
+    active.send([position(partition, 0) for partition in partitions])
     active.receive()
-    poll(9, active)
-    poll(4, in_session=False)
-    lose_session(4, poll(3, poll(2, poll(3))))
+    poll(PER_SESSION_MAX, active)
+    # Another session may have the rest of `CACHED_MAX`, but may neither begin with more nor grow beyond it.
+    rest = CACHED_MAX - PER_SESSION_MAX
+    poll(rest + 1, in_session=False)
+    lose_session(rest + 1, poll(rest, poll(rest - 1, poll(rest))))
+    # With `SESSIONS_MAX` sessions, even if one of them is empty, a further consumer gets none.
     idle = poll(1)
     emptied = poll(0, poll(1))
     poll(1, in_session=False)
+    # It replaces the session that has been idle longest only when that has lasted for `EVICTION_MS`.
     sandbox.sleep(EVICTION_MS - DISK_MS)
-    poll(9, active)
+    poll(PER_SESSION_MAX, active)
     poll(1, in_session=False)
     sandbox.sleep(DISK_MS)
     newest = poll(2)
@@ -337,12 +370,13 @@ def fetch_sessions_are_bounded(sandbox: Sandbox) -> None:
 
     metrics = model.cluster.metrics()
     promised = {
-        "numincrementalfetchsessions": 3,
-        "numincrementalfetchpartitionscached": 12,
+        "numincrementalfetchsessions": SESSIONS_MAX,
+        "numincrementalfetchpartitionscached": CACHED_MAX,
         "incrementalfetchsessionevictions_total": 1,
     }
     actual = {name: metrics.value(f"kafka_server_fetchsessioncache_{name}") for name in promised}
     sandbox.expect("the metrics of the cache", actual, promised)
+    # A fetch without a session closes the session that it names.
     for consumer in (active, emptied, newest):
-        model.client.check(*model.fetch(ends[:8], session_id=consumer.request.session_id))
+        model.client.check(*model.fetch(ends[: PER_SESSION_MAX - 1], session_id=consumer.request.session_id))
         lose_session(1, consumer)

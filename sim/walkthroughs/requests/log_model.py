@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.fetch import EpochEndOffset, FetchPartition, PartitionData
 from odradek.core.wire.produce import PartitionProduceResponse
+from odradek.sim.walkthroughs.kafka_numbers import NO_EPOCH
 from odradek.sim.walkthroughs.requests.batches import changed, header_of
 
 UNKNOWN_EPOCH: Final = (-1, -1)
@@ -54,7 +55,7 @@ class LogModel:
 
     def epoch_error(self, current_leader_epoch: int) -> ErrorCode:
         """Return the error for a client that believes in this leader epoch (KIP-320)."""
-        if current_leader_epoch in (-1, self.epoch):
+        if current_leader_epoch in (NO_EPOCH, self.epoch):
             return ErrorCode.NONE
         return ErrorCode.FENCED_LEADER_EPOCH if current_leader_epoch < self.epoch else ErrorCode.UNKNOWN_LEADER_EPOCH
 

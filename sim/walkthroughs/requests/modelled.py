@@ -18,6 +18,7 @@ from odradek.sim.clients.messages import BY_NAME
 from odradek.sim.plans.plan import PORT
 from odradek.sim.walkthroughs.client import OpenTransaction, SandboxClient
 from odradek.sim.walkthroughs.cluster import SandboxCluster, Settings
+from odradek.sim.walkthroughs.kafka_numbers import ACKS_ALL, FETCH_NAMES_LEADERS_SINCE
 from odradek.sim.walkthroughs.requests.batches import batch_of
 from odradek.sim.walkthroughs.requests.connection import ANY, DELAY_US, DISK_MS, ReferenceConnection
 from odradek.sim.walkthroughs.requests.log_model import LogModel, failed_fetch
@@ -35,8 +36,6 @@ ALL_BYTES: Final = 1 << 24
 TIMEOUT_MS: Final = 5000
 COMMIT_WAIT_MS: Final = 1000
 """The longest time for which a request waits until earlier records are committed."""
-
-FETCH_NAMES_LEADERS_SINCE: Final = 16
 
 
 class Exchange(NamedTuple):
@@ -167,7 +166,7 @@ class ModelledCluster:
         self,
         batches: Entries[tuple[bytes | None, produce.PartitionProduceResponse]],
         version: int = BY_NAME,
-        acks: int = -1,
+        acks: int = ACKS_ALL,
         timeout_ms: int = TIMEOUT_MS,
     ) -> Exchange:
         """Build a Produce from its batches, each with its promised result."""

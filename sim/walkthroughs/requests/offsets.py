@@ -10,6 +10,7 @@ from odradek.core.wire import offsets
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients.messages import EARLIEST, LATEST
 from odradek.sim.walkthroughs.connections import TRANSACTION_COORDINATOR
+from odradek.sim.walkthroughs.kafka_numbers import CONSUMER, LIST_OFFSETS_HIGHEST, LIST_OFFSETS_TIMEOUT_SINCE
 from odradek.sim.walkthroughs.requests.batches import CODECS, batch_of
 from odradek.sim.walkthroughs.requests.log_model import LogModel
 from odradek.sim.walkthroughs.requests.modelled import Entries, Exchange, ModelledCluster, by_topic
@@ -17,12 +18,22 @@ from odradek.sim.walkthroughs.sandbox import Sandbox
 
 MAX_TIMESTAMP: Final = -3
 EARLIEST_LOCAL: Final = -4
-SPECIAL_SINCE: Final = {LATEST: 0, EARLIEST: 0, MAX_TIMESTAMP: 7, EARLIEST_LOCAL: 8, -5: 9, -6: 11}
+LATEST_TIERED: Final = -5
+EARLIEST_PENDING_UPLOAD: Final = -6
+SPECIAL_SINCE: Final = {
+    LATEST: 0,
+    EARLIEST: 0,
+    MAX_TIMESTAMP: 7,
+    EARLIEST_LOCAL: 8,
+    LATEST_TIERED: 9,
+    EARLIEST_PENDING_UPLOAD: 11,
+}
 """The first version of ListOffsets with each special timestamp. The last two find nothing without tiered storage."""
 
 ISOLATION_SINCE: Final = 2
 EPOCH_SINCE: Final = 4
-UNKNOWN_PARTITIONS: Final = (("orders", -1), ("orders", 4), ("missing", 0))
+PARTITIONS: Final = 4
+UNKNOWN_PARTITIONS: Final = (("orders", -1), ("orders", PARTITIONS), ("missing", 0))
 
 
 def lookup(partition: NamedPartition, timestamp: int = LATEST) -> tuple[str, offsets.ListOffsetsPartition]:
@@ -31,12 +42,15 @@ def lookup(partition: NamedPartition, timestamp: int = LATEST) -> tuple[str, off
 
 
 def list_offsets(
-    model: ModelledCluster, lookups: Entries[offsets.ListOffsetsPartition], version: int = 9, **fields: Any
+    model: ModelledCluster,
+    lookups: Entries[offsets.ListOffsetsPartition],
+    version: int = LIST_OFFSETS_TIMEOUT_SINCE - 1,
+    **fields: Any,
 ) -> Exchange:
     """Build a ListOffsets, and its response from what the partitions hold now."""
     topics = by_topic(lookups)
     mentions = Counter((name, entry.partition_index) for name, entries in topics for entry in entries)
-    request = offsets.ListOffsetsRequest(replica_id=-1, **fields)
+    request = offsets.ListOffsetsRequest(replica_id=CONSUMER, **fields)
     response = offsets.ListOffsetsResponse()
     for name, entries in topics:
         results = {}
@@ -76,6 +90,8 @@ def _find(
 
 
 def _check_lookups(model: ModelledCluster, version: int) -> None:
+    """ListOffsets gives the model's result for times beside records, special timestamps, wrong epochs and
+    duplicates."""
     rng = model.rng
     partitions = [*model.logs, rng.choice(UNKNOWN_PARTITIONS)]
     if model.sandbox.happens(0.2):
@@ -87,7 +103,8 @@ def _check_lookups(model: ModelledCluster, version: int) -> None:
         newest = max(log.timestamps.values(), default=0)
         special = rng.choice([special for special, since in SPECIAL_SINCE.items() if since <= version])
         name, entry = lookup(
-            partition, rng.choice([near_record, newest + rng.randrange(2), special, rng.randint(-7, 0)])
+            partition,
+            rng.choice([near_record, newest + rng.randrange(2), special, rng.randint(min(SPECIAL_SINCE) - 1, 0)]),
         )
         if version == 0:
             entry.max_num_offsets = rng.randint(1, 3)
@@ -99,6 +116,7 @@ def _check_lookups(model: ModelledCluster, version: int) -> None:
 
 
 def _check_epochs(model: ModelledCluster) -> None:
+    """OffsetForLeaderEpoch finds the end of each known epoch, for a client that has the current one or names none."""
     request = offsets.OffsetForLeaderEpochRequest()
     response = offsets.OffsetForLeaderEpochResponse()
     for name, index in (*model.logs, *UNKNOWN_PARTITIONS):
@@ -117,6 +135,7 @@ def _check_epochs(model: ModelledCluster) -> None:
 
 
 def _check_deletion(model: ModelledCluster) -> None:
+    """DeleteRecords moves the start of a log forwards, and at most to its last stable offset."""
     rng = model.rng
     before = [(rng.choice(UNKNOWN_PARTITIONS), rng.choice([-1, 0]))]
     for partition, log in rng.sample(list(model.logs.items()), 2):
@@ -145,9 +164,10 @@ def offsets_describe_the_log(sandbox: Sandbox) -> None:
     rng = sandbox.rng
     settings = {"log.index.interval.bytes": rng.choice([1, 300, 4096]), "log.segment.bytes": 1024}
     model = ModelledCluster(sandbox, settings, {"work_per_turn": rng.choice([10, 60, 10_000])})
-    partitions = model.create_topic("orders", 4)
-    (stamped,) = model.create_topic("stamped", 1, {"message.timestamp.type": "LogAppendTime"})
-    for round_number in range(12):
+    partitions = model.create_topic("orders", PARTITIONS)
+    (stamped,) = model.create_topic("stamped", partitions=1, settings={"message.timestamp.type": "LogAppendTime"})
+    # Each round tries one more version, on logs that come to have a second epoch and an open transaction.
+    for round_number in range(LIST_OFFSETS_HIGHEST + 1):
         if round_number == 4:
             model.begin_epoch()
         if round_number == 6:
@@ -162,12 +182,19 @@ def offsets_describe_the_log(sandbox: Sandbox) -> None:
         model.client.check(*model.produce_exchange([("stamped", (batch_of(records), result))]))
         _check_deletion(model)
         _check_epochs(model)
-        for version in (0, round_number, rng.randint(1, 11), rng.randint(7, 11), 11):
+        for version in (
+            0,
+            round_number,
+            rng.randint(1, LIST_OFFSETS_HIGHEST),
+            rng.randint(SPECIAL_SINCE[MAX_TIMESTAMP], LIST_OFFSETS_HIGHEST),
+            LIST_OFFSETS_HIGHEST,
+        ):
             _check_lookups(model, version)
+    # Records cannot be deleted from a topic that is only compacted, nor from an internal one.
     for name, policy in (("kept", ""), ("both", "compact,delete")):
-        (allowed,) = model.create_topic(name, 1, {"cleanup.policy": policy})
+        (allowed,) = model.create_topic(name, partitions=1, settings={"cleanup.policy": policy})
         model.client.check(*model.deletion([(allowed, 0)]))
-    (compacted,) = model.create_topic("compacted", 1, {"cleanup.policy": "compact"})
+    (compacted,) = model.create_topic("compacted", partitions=1, settings={"cleanup.policy": "compact"})
     model.client.check(*model.deletion([(compacted, 0)], error=ErrorCode.POLICY_VIOLATION))
     model.client.check(*model.deletion([(("compacted", 1), 0)]))
     model.client.check(*model.deletion([(TRANSACTION_COORDINATOR, 0)], error=ErrorCode.INVALID_TOPIC_EXCEPTION))

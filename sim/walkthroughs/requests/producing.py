@@ -7,7 +7,17 @@ from odradek.core.records.batch import NONE, SNAPPY
 from odradek.core.types import MS
 from odradek.core.wire.produce import PartitionProduceResponse
 from odradek.sim.checkers.model import NamedPartition
+from odradek.sim.clients.messages import BY_NAME
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR
+from odradek.sim.walkthroughs.kafka_numbers import (
+    ACKS_ALL,
+    BY_ID,
+    LIST_OFFSETS_TIMEOUT_SINCE,
+    PRODUCE_FLEXIBLE_SINCE,
+    PRODUCE_HIGHEST,
+    PRODUCE_LOWEST,
+    PRODUCE_ZSTD_SINCE,
+)
 from odradek.sim.walkthroughs.requests.batches import batch_of, batch_of_size, changed
 from odradek.sim.walkthroughs.requests.connection import DISK_MS
 from odradek.sim.walkthroughs.requests.modelled import COMMIT_WAIT_MS, Exchange, ModelledCluster, position, rejection
@@ -19,7 +29,9 @@ BATCH_SIZES: Final = (126, 127, 128, 16_382, 16_383, 16_384)
 """The sizes around which the length of the records takes one more byte in a flexible version."""
 
 GATHER_NS: Final = 100 * US
+"""The time for which a node collects bytes, so that it reads several requests at once."""
 HANG_MS: Final = 300
+WORK_PER_TURN: Final = 30
 TIMEOUT_MS_MIN: Final = 1000
 """A Produce for a partition without followers waits at least this long for the disk."""
 
@@ -52,7 +64,7 @@ class PipeliningProducer:
             self.client.expect(self._unanswered.pop(0).response)
 
     def _append(self, batch: bytes, error: ErrorCode = ErrorCode.NONE, **options: int) -> Exchange:
-        acks = -1 if error and not self.options["acks"] else self.options["acks"]
+        acks = ACKS_ALL if error and not self.options["acks"] else self.options["acks"]
         return self.model.append(self.partition, batch, error, **{**self.options, "acks": acks, **options})
 
     def draw_request(self) -> Exchange:
@@ -63,11 +75,11 @@ class PipeliningProducer:
             case 0 | 1:
                 return self._append(batch_of_size(rng.choice(BATCH_SIZES), model.sandbox.now_ms))
             case 2 | 3:  # The node needs several turns for this batch.
-                return self._append(batch_of(model.admin.new_records(20, 0), rng.choice([NONE, SNAPPY])))
+                return self._append(batch_of(model.admin.new_records(20, value_bytes=0), rng.choice([NONE, SNAPPY])))
             case 4:
-                return self._append(batch, acks=rng.choice([-1, 0, 1]))
+                return self._append(batch, acks=rng.choice([ACKS_ALL, 0, 1]))
             case 5:
-                return self._append(batch, version=rng.randint(3, 13))
+                return self._append(batch, version=rng.randint(PRODUCE_LOWEST, PRODUCE_HIGHEST))
             case 6:
                 return self._append(changed(batch, crc=0), ErrorCode.CORRUPT_MESSAGE)
             case 7:
@@ -109,14 +121,14 @@ class PipeliningProducer:
 def _check_decoding(model: ModelledCluster, partition: NamedPartition, version: int) -> None:
     """Of the requests of a connection that differ only in their batches, the node decodes only the first."""
     client = model.connect()
-    acks = model.rng.choice([-1, 1])
+    acks = model.rng.choice([ACKS_ALL, 1])
     for sizes in ((100,), BATCH_SIZES[:3], BATCH_SIZES[3:]):
         batches = [batch_of_size(size, model.sandbox.now_ms) for size in sizes]
         exchanges = [model.append(partition, batch, version=version, acks=acks) for batch in batches]
         for exchange in exchanges:
             client.send(exchange.request, version, client.encode(exchange.request, version))
         for exchange in exchanges:
-            client.expect(exchange.response, 0)
+            client.expect(exchange.response, after_ms=0)
     session = model.cluster.running["w1"].broker.sessions[client.number]
     model.sandbox.expect(f"the decoded requests of version {version}", session.decoded_produces, 1)
 
@@ -125,21 +137,29 @@ def connections_keep_their_order(sandbox: Sandbox) -> None:
     """Each request sees the effects of the earlier requests of its connection, whatever their `acks`, and no effect of
     a later one. That also holds when the node reads many requests at once, or pauses one."""
     rng = sandbox.rng
-    model = ModelledCluster(sandbox, limits={"work_per_turn": 30, "requests_in_flight_per_conn": rng.choice([4, 64])})
-    model.create_topic("orders", 3)
-    model.create_topic("offers", 3)
-    versions = (rng.randint(7, 8), rng.randint(9, 13), rng.randint(3, 13))
+    model = ModelledCluster(
+        sandbox, limits={"work_per_turn": WORK_PER_TURN, "requests_in_flight_per_conn": rng.choice([4, 64])}
+    )
+    model.create_topic("orders", partitions=3)
+    model.create_topic("offers", partitions=3)
+    # One producer uses a version before the flexible ones, one a flexible version, and one any.
+    versions = (
+        rng.randint(PRODUCE_ZSTD_SINCE, PRODUCE_FLEXIBLE_SINCE - 1),
+        rng.randint(PRODUCE_FLEXIBLE_SINCE, PRODUCE_HIGHEST),
+        rng.randint(PRODUCE_LOWEST, PRODUCE_HIGHEST),
+    )
     all_acks = (*rng.sample([-1, 1], 2), rng.randint(-1, 1))
     producers = [PipeliningProducer(model, index, versions[index], all_acks[index]) for index in range(3)]
     for _ in range(10):
         model.host.gather_ns = rng.choice([0, GATHER_NS])
         for producer in rng.choices(producers, k=20):
             producer.send(producer.draw_request())
+        # After the drawn requests, each producer must see exactly its own records.
         for producer in producers:
             producer.send(list_offsets(model, [lookup(producer.partition)]))
             producer.send(model.fetch([position(producer.partition, model.logs[producer.partition].start)]))
             producer.receive_all()
-    for version in (7, 12, 13):
+    for version in (PRODUCE_ZSTD_SINCE, BY_NAME, BY_ID):
         _check_decoding(model, ("offers", 0), version)
     model.check_logs()
 
@@ -151,7 +171,7 @@ def _check_repeated_rejections(model: ModelledCluster, partition: NamedPartition
     for exchange in (
         model.append(GROUP_COORDINATOR, batch, ErrorCode.INVALID_TOPIC_EXCEPTION),
         model.append(("missing", 0), batch, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
-        model.append(("missing", 0), batch, ErrorCode.UNKNOWN_TOPIC_ID, version=13),
+        model.append(("missing", 0), batch, ErrorCode.UNKNOWN_TOPIC_ID, version=BY_ID),
         model.append((partition[0], -1), batch, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
         model.append(partition, batch, ErrorCode.INVALID_REQUIRED_ACKS, acks=model.rng.choice([-2, 2])),
         model.produce_exchange([]),
@@ -170,16 +190,19 @@ def _check_repeated_rejections(model: ModelledCluster, partition: NamedPartition
 
 def _check_timeouts(model: ModelledCluster, partition: NamedPartition, version: int) -> None:
     """Let several producers write to one partition at the same instant, while the disk hangs."""
+    hang_ms = TIMEOUT_MS_MIN + HANG_MS
+    # The timeouts end before the least one, between it and the end of the hang, and after that.
+    too_short_ms, short_ms, long_ms = TIMEOUT_MS_MIN // 10, hang_ms - 100, hang_ms + 600
     acks_and_timeouts = [
-        (-1, 100),
-        (-1, 100),
-        (-1, 1200),
-        (1, 200),
-        (-1, 1200),
-        (-1, 0),
-        (-1, -1),
-        (-1, 1900),
-        (-1, 1900),
+        (ACKS_ALL, too_short_ms),
+        (ACKS_ALL, too_short_ms),
+        (ACKS_ALL, short_ms),
+        (1, 2 * too_short_ms),
+        (ACKS_ALL, short_ms),
+        (ACKS_ALL, 0),
+        (ACKS_ALL, -1),
+        (ACKS_ALL, long_ms),
+        (ACKS_ALL, long_ms),
         (1, 0),
     ]
     batch = model.new_batch()
@@ -187,19 +210,19 @@ def _check_timeouts(model: ModelledCluster, partition: NamedPartition, version: 
     clients = [model.begin(model.append(partition, batch, ErrorCode.NONE, **fields)) for fields in options]
     for client in clients:
         client.receive()
-    hang_ms = TIMEOUT_MS_MIN + HANG_MS
     model.hang_disk(hang_ms)
     exchanges = [model.append(partition, batch, ErrorCode.NONE, **fields) for fields in options]
     for client, exchange in zip(clients, exchanges, strict=True):
         client.send(exchange.request, version, client.encode(exchange.request, version))
     model.sandbox.sleep(DISK_MS)
+    # Some producers leave, which must not change when the others get their responses.
     for leaving in model.rng.sample(clients, 3):
         leaving.close()
     timed_out = model.append(partition, batch, ErrorCode.REQUEST_TIMED_OUT).response
     for client, (request, response, _) in zip(clients, exchanges, strict=True):
         if client.closed:
             continue
-        if request.acks == -1 and request.timeout_ms < hang_ms:
+        if request.acks == ACKS_ALL and request.timeout_ms < hang_ms:
             client.expect(timed_out, max(request.timeout_ms, TIMEOUT_MS_MIN))
         else:
             client.expect(response, hang_ms)
@@ -209,7 +232,7 @@ def _check_timeouts(model: ModelledCluster, partition: NamedPartition, version: 
 
 def _check_own_writes(model: ModelledCluster, sync_ms: int) -> None:
     """A fetch waits for records that were acknowledged with acks=1, but only once, and only in its own partitions."""
-    first, second, untouched = model.create_topic(f"synced-after-{sync_ms}", 3)
+    first, second, untouched = model.create_topic(f"synced-after-{sync_ms}", partitions=3)
     for partition in (first, second, untouched):
         model.produce(partition)
     unknown = [position((first[0], index), 0) for index in (-2, *range(3, 10))] + [position(("missing", 0), 0)]
@@ -217,7 +240,7 @@ def _check_own_writes(model: ModelledCluster, sync_ms: int) -> None:
     def fetches(partition: NamedPartition) -> list[Exchange]:
         return [
             model.fetch([position(partition, 0), *others], version)
-            for version in (12, 13)
+            for version in (BY_NAME, BY_ID)
             for others in ([], unknown[:1], unknown)
         ]
 
@@ -226,9 +249,11 @@ def _check_own_writes(model: ModelledCluster, sync_ms: int) -> None:
         lane.last_sync = model.sandbox.world.now + (sync_ms + 2) * MS
     for partition in (first, second):
         model.client.check(*model.append(partition, model.new_batch(), acks=1))
+    # A fetch gets the new records if they are synced within `COMMIT_WAIT_MS`, and otherwise only the old ones.
     promised = fetches(first) if sync_ms < COMMIT_WAIT_MS else before
     waits = [(exchange, min(sync_ms, COMMIT_WAIT_MS)) for exchange in promised]
     model.check_waits(*waits, *((exchange, 0) for exchange in fetches(untouched)))
+    # A later fetch does not wait for the same records again.
     model.client.check(*promised[0])
     model.sandbox.sleep(sync_ms)
 
@@ -239,18 +264,25 @@ def produces_wait_as_requested(sandbox: Sandbox) -> None:
     model = ModelledCluster(sandbox)
     (partition,) = model.create_topic("orders")
     _check_repeated_rejections(model, partition)
-    for version, gather_ns in ((sandbox.rng.randint(7, 13), GATHER_NS), (9, GATHER_NS), (sandbox.rng.randint(3, 6), 0)):
+    for version, gather_ns in (
+        (sandbox.rng.randint(PRODUCE_ZSTD_SINCE, PRODUCE_HIGHEST), GATHER_NS),
+        (PRODUCE_FLEXIBLE_SINCE, GATHER_NS),
+        (sandbox.rng.randint(PRODUCE_LOWEST, PRODUCE_ZSTD_SINCE - 1), 0),
+    ):
         model.host.gather_ns = gather_ns
         _check_timeouts(model, partition, version)
     model.check_logs()
 
+    # ListOffsets and DeleteRecords wait for the disk up to `COMMIT_WAIT_MS`, although their own timeout is 0.
     for before, hang_ms in enumerate((HANG_MS, COMMIT_WAIT_MS + HANG_MS), 1):
         in_time = hang_ms < COMMIT_WAIT_MS
         model.hang_disk(hang_ms + 1)
-        old_end = list_offsets(model, [lookup(partition)], 10, timeout_ms=0)
+        old_end = list_offsets(model, [lookup(partition)], LIST_OFFSETS_TIMEOUT_SINCE, timeout_ms=0)
         producer = model.begin(model.append(partition, model.new_batch()))
-        new_end = list_offsets(model, [lookup(partition)], 10, timeout_ms=0)
-        deletion = model.deletion([(partition, before)], 0, ErrorCode.NONE if in_time else ErrorCode.REQUEST_TIMED_OUT)
+        new_end = list_offsets(model, [lookup(partition)], LIST_OFFSETS_TIMEOUT_SINCE, timeout_ms=0)
+        deletion = model.deletion(
+            [(partition, before)], timeout_ms=0, error=ErrorCode.NONE if in_time else ErrorCode.REQUEST_TIMED_OUT
+        )
         wait_ms = min(hang_ms, COMMIT_WAIT_MS)
         model.check_waits((new_end if in_time else old_end, wait_ms), (deletion, wait_ms))
         producer.receive()

@@ -17,7 +17,9 @@ from odradek.core.wire.registry import APIS, ApiSchema
 from odradek.core.wire.schema import Field, shape
 from odradek.core.wire.versions import ApiVersionsRequest
 from odradek.sim.checkers.model import NamedPartition
+from odradek.sim.clients.messages import BY_NAME
 from odradek.sim.plans.plan import QUORUM_PORT
+from odradek.sim.walkthroughs.kafka_numbers import PRODUCE_FLEXIBLE_SINCE, PRODUCE_ZSTD_SINCE, TRANSACTION_KEY_TYPE
 from odradek.sim.walkthroughs.requests.batches import padded, unsigned_varint
 from odradek.sim.walkthroughs.requests.connection import ANY, ReferenceConnection, api_of, tag_section
 from odradek.sim.walkthroughs.requests.describing import topic_metadata
@@ -28,6 +30,15 @@ STRING_BYTES_MAX: Final = 32_767
 TAGS_MAX: Final = 64
 TAG_BYTES_MAX: Final = 64 * 1024
 MIB: Final = 1024 * 1024
+DECODED_BYTES_MAX: Final = 20_000
+DECODED_TOPIC_BYTES: Final = 120
+"""About this much memory is counted for one topic of a decoded Metadata request."""
+UNKNOWN_TAG: Final = 9
+UNKNOWN_API: Final = 9999
+VARINT_BYTES_MAX: Final = 5
+SOFTWARE_NAME_SINCE: Final = 3
+ZERO_LEVELS_SINCE: Final = 4
+"""These two are the first versions of ApiVersions that name the client's software, and that show a level of 0."""
 
 VALUES: Final[dict[str, tuple[Any, ...]]] = {
     "int8": (-1, 0, 1, 2, 3, 4),
@@ -91,7 +102,9 @@ class WrongLengthWriter(interpret.Writer):
         if size == 0 and not field.is_nullable(self.version):
             return super().length(field, -1)
         if self.flexible:
-            return self.rng.choice([padded(super().length(field, size), 6), unsigned_varint((1 << 32) - 1)])
+            return self.rng.choice(
+                [padded(super().length(field, size), VARINT_BYTES_MAX + 1), unsigned_varint((1 << 32) - 1)]
+            )
         return super().length(field, -2 if field.kind == "string" or size <= 0 else (1 << 31) - 1)
 
 
@@ -115,6 +128,7 @@ def _check_arbitrary_request(model: ModelledCluster, api: ApiSchema, version: in
     decoded = frames.decode_request(memoryview(frame)).body
     sandbox.expect(f"what a node reads of {what}", decoded, interpret.read(api.request, version, body)[0])
 
+    # A request that is cut short or has an impossible length closes its connection.
     malformed = [body[:size] for size in (len(body) - 1, rng.randrange(len(body)))] if body else []
     for wrong in rng.sample(range(counting.lengths), min(counting.lengths, 3)):
         malformed.append(WrongLengthWriter(api, version, wrong, rng).struct(request))
@@ -122,6 +136,7 @@ def _check_arbitrary_request(model: ModelledCluster, api: ApiSchema, version: in
         sandbox.require(not _is_readable(api, version, damaged), f"the reference codec reads a malformed {what}")
         _expect_malformed(model, header + damaged, f"{what} with the body {damaged[:200].hex()}")
 
+    # The intact request gets a response, which both codecs read alike.
     client = model.connect()
     client.send(request, version, frame)
     sandbox.run_until(lambda: client.frames or client.closed)
@@ -149,9 +164,12 @@ def advertised_versions_are_served(sandbox: Sandbox) -> None:
     _check_features(model)
     model.admin.create_topic("orders")
     model.admin.commit("orders", ("orders", 0), 0)
-    model.admin.request(FindCoordinatorRequest(key_type=1, coordinator_keys=("orders",)))
+    model.admin.request(FindCoordinatorRequest(key_type=TRANSACTION_KEY_TYPE, coordinator_keys=("orders",)))
     as_own_command = ApiVersionsRequest(client_software_name="odradek-cli", client_software_version="1")
-    advertised = {entry.api_key: entry for entry in model.client.check(as_own_command, ANY, 3).api_keys}
+    advertised = {
+        entry.api_key: entry for entry in model.client.check(as_own_command, ANY, SOFTWARE_NAME_SINCE).api_keys
+    }
+    # The versions just outside of each advertised range close the connection.
     for key, api in APIS.items():
         entry = advertised.get(key)
         if entry is not None and key != ApiKey.API_VERSIONS:
@@ -162,9 +180,11 @@ def advertised_versions_are_served(sandbox: Sandbox) -> None:
                 _expect_malformed(
                     model, pack(">hhih", key, version, 0, -1) + bytes(99), f"version {version} of {api.name}"
                 )
-    _expect_malformed(model, pack(">hhih", 9999, 0, 0, -1), "an unknown API")
+    # So do an unknown API, a version that is not stable yet, and an API of the controller's listener.
+    _expect_malformed(model, pack(">hhih", UNKNOWN_API, 0, 0, -1), "an unknown API")
     for key, version in ((ApiKey.INIT_PRODUCER_ID, 6), (ApiKey.VOTE, 0)):
         _expect_malformed(model, model.client.encode(APIS[key].request(), version), f"version {version} of {key.name}")
+    # Arbitrary valid requests are served, in the lowest and highest versions of some APIs and in drawn ones.
     versions = [(key, version) for key in ALWAYS_DRAWN for version in (APIS[key].lowest, APIS[key].settled)]
     versions += [
         (key, rng.randint(APIS[key].lowest, advertised[key].max_version)) for key in rng.sample(list(advertised), 35)
@@ -176,16 +196,20 @@ def advertised_versions_are_served(sandbox: Sandbox) -> None:
 def _tag_sections() -> Iterator[tuple[str, bytes, bool]]:
     """Yield sections of unknown tagged fields: a description, the bytes, and whether they are valid."""
     for count in (TAGS_MAX, TAGS_MAX + 1):
-        yield f"{count} tags", tag_section(*((tag, b"") for tag in range(9, 9 + count))), count == TAGS_MAX
+        yield (
+            f"{count} tags",
+            tag_section(*((tag, b"") for tag in range(UNKNOWN_TAG, UNKNOWN_TAG + count))),
+            count == TAGS_MAX,
+        )
     for size in (TAG_BYTES_MAX, TAG_BYTES_MAX + 1):  # A field counts two bytes for its tag and its size.
-        yield f"{size} bytes of tags", tag_section((9, bytes(size - 2))), size == TAG_BYTES_MAX
+        yield f"{size} bytes of tags", tag_section((UNKNOWN_TAG, bytes(size - 2))), size == TAG_BYTES_MAX
     for tag in (1 << 14, (1 << 32) - 1, 1 << 32):
         yield f"the tag {tag}", tag_section((tag, b"x")), tag < 1 << 32
-    yield "a repeated tag", tag_section((9, b""), (9, b"")), False
-    yield "descending tags", tag_section((10, b""), (9, b"")), False
-    yield "a tag beyond the end", tag_section((9, bytes(999)))[:9], False
-    for size in (5, 6):
-        yield f"a count of {size} bytes", padded(b"\0", size), size == 5
+    yield "a repeated tag", tag_section((UNKNOWN_TAG, b""), (UNKNOWN_TAG, b"")), False
+    yield "descending tags", tag_section((UNKNOWN_TAG + 1, b""), (UNKNOWN_TAG, b"")), False
+    yield "a tag beyond the end", tag_section((UNKNOWN_TAG, bytes(999)))[:9], False
+    for size in (VARINT_BYTES_MAX, VARINT_BYTES_MAX + 1):
+        yield f"a count of {size} bytes", padded(b"\0", size), size == VARINT_BYTES_MAX
 
 
 def _check_frame(model: ModelledCluster, exchange: Exchange, frame: bytes, case: str, is_valid: bool) -> None:
@@ -193,13 +217,14 @@ def _check_frame(model: ModelledCluster, exchange: Exchange, frame: bytes, case:
     if is_valid:
         client = model.connect()
         client.send(exchange.request, exchange.version, frame)
-        client.expect(exchange.response, 0, f"a request with {case}")
+        client.expect(exchange.response, after_ms=0, case=f"a request with {case}")
     else:
         _expect_malformed(model, frame, f"a request with {case}")
 
 
 def _check_headers_and_tags(model: ModelledCluster) -> None:
-    version = 12
+    """Tags, strings and client ids are served up to their bounds. A frame beyond one, or cut short, is malformed."""
+    version = BY_NAME
     fetch = model.fetch([position(("orders", 0), 0)], version)
     for exchange in (topic_metadata(model, ["orders"], version), fetch):
         start = pack(">hhi", api_of(exchange.request).key, version, 0)
@@ -213,17 +238,20 @@ def _check_headers_and_tags(model: ModelledCluster) -> None:
         for size in range(len(frame)):
             _expect_malformed(model, frame[:size], f"the first {size} bytes of a request")
         _expect_malformed(model, header + b"\x80", "a header that ends in its tags")
+    # The content of a known tagged field, here the cluster id, must fill that field exactly.
     for cluster_id, is_valid in ((b"\2c", True), (b"\0", True), (b"\2c\0", False), (b"\3c", False)):
-        section = tag_section((0, cluster_id), (9, b""))
+        section = tag_section((0, cluster_id), (UNKNOWN_TAG, b""))
         is_readable = _is_readable(APIS[ApiKey.FETCH], version, body[:-1] + section)
         model.sandbox.expect(f"the reference codec reads the tagged field {cluster_id!r}", is_readable, is_valid)
         _check_frame(model, fetch, frame[:-1] + section, f"the tagged field {cluster_id!r}", is_valid)
+    # A string may have `STRING_BYTES_MAX` bytes, although a flexible version could encode a longer one.
     for size in (STRING_BYTES_MAX, STRING_BYTES_MAX + 1):
         rack = unsigned_varint(size + 1) + b"r" * size
         _check_frame(
             model, fetch, frame[:-2] + rack + tag_section(), f"a string of {size} bytes", size == STRING_BYTES_MAX
         )
-    empty = Exchange(ApiVersionsRequest(), ANY, 0)
+    # A client id may be null or no valid text, but its length must be right.
+    empty = Exchange(ApiVersionsRequest(), ANY, version=0)
     for client_id, is_valid in ((b"\xff\xff", True), (b"\xff\xfe", False), (b"\0\2c", False), (b"\0\1\xff", True)):
         _check_frame(
             model, empty, pack(">hhi", ApiKey.API_VERSIONS, 0, 0) + client_id, f"the client id {client_id!r}", is_valid
@@ -231,29 +259,31 @@ def _check_headers_and_tags(model: ModelledCluster) -> None:
 
 
 def _check_decoded_size(model: ModelledCluster) -> None:
-    """A decoded topic takes about 120 bytes. Each byte of a frame allows 8, up to a cap for frames above 1 MiB."""
+    """Each byte of a frame allows 8 decoded bytes. A frame above 1 MiB is allowed only `DECODED_BYTES_MAX`."""
+    few = DECODED_BYTES_MAX * 3 // 5 // DECODED_TOPIC_BYTES
+    many = 4 * few
     for count, size, is_valid in (
-        (100, 0, True),
-        (400, 0, False),
-        (400, MIB, True),
-        (400, MIB + 1, False),
-        (100, MIB + 1, True),
+        (few, 0, True),
+        (many, 0, False),
+        (many, MIB, True),
+        (many, MIB + 1, False),
+        (few, MIB + 1, True),
     ):
-        exchange = topic_metadata(model, [""] * count, 1)
-        frame = model.connect().encode(exchange.request, 1).ljust(size, b"\0")
+        exchange = topic_metadata(model, [""] * count, version=1)
+        frame = model.connect().encode(exchange.request, version=1).ljust(size, b"\0")
         _check_frame(model, exchange, frame, f"{count} topics in {len(frame)} bytes", is_valid)
 
 
 def _check_cut_produce(model: ModelledCluster, partition: NamedPartition) -> None:
     """A Produce that resembles an earlier one of its connection is checked as strictly. Nothing after it is served."""
     batch = model.new_batch()
-    for version in (7, 9):
+    for version in (PRODUCE_ZSTD_SINCE, PRODUCE_FLEXIBLE_SINCE):
         for damage in range(3):
             client = model.connect()
             exchange = model.append(partition, batch, version=version)
             client.check(*exchange)
             frame = client.encode(exchange.request, version)
-            wrong_tags = frame[:-1] + b"\1" if version == 9 else b""
+            wrong_tags = frame[:-1] + b"\1" if version == PRODUCE_FLEXIBLE_SINCE else b""
             client.send_frame((frame[:-1], frame[:20], wrong_tags)[damage])
             client.send_frame(frame)
             client.expect_closed("a malformed Produce")
@@ -263,7 +293,7 @@ def _check_embedded_structure(model: ModelledCluster) -> None:
     """The principal in an Envelope (KIP-590) must fill its field exactly, although a request may have bytes after its
     end. The records of the metadata log and of the internal topics are read by the same decoder."""
     controller = ReferenceConnection(model.cluster, port=QUORUM_PORT)
-    forwarded = controller.encode(ListPartitionReassignmentsRequest(), 0)
+    forwarded = controller.encode(ListPartitionReassignmentsRequest(), version=0)
     principal = b"\0\0" + b"\5User" + b"\6alice" + b"\0" + tag_section()
     cases = {principal: True, principal + b"\0": False, principal * 2: False}
     cases |= {principal[:size]: False for size in range(len(principal))}
@@ -271,14 +301,16 @@ def _check_embedded_structure(model: ModelledCluster) -> None:
         envelope = EnvelopeRequest(request_data=forwarded, request_principal=data, client_host_address=bytes(4))
         error = ErrorCode.NONE if is_valid else ErrorCode.PRINCIPAL_DESERIALIZATION_FAILURE
         model.sandbox.expect(
-            f"the error for the principal {data!r}", controller.check(envelope, ANY, 0).error_code, error
+            f"the error for the principal {data!r}", controller.check(envelope, ANY, version=0).error_code, error
         )
 
 
 def malformed_frames_close_connections(sandbox: Sandbox) -> None:
     """A frame within the bounds on tags, strings and decoded size is served. One beyond them, or cut short at any byte,
     closes its own connection, and changes nothing."""
-    model = ModelledCluster(sandbox, limits={"decoded_bytes_floor": 20_000, "decoded_bytes_max": 20_000})
+    model = ModelledCluster(
+        sandbox, limits={"decoded_bytes_floor": DECODED_BYTES_MAX, "decoded_bytes_max": DECODED_BYTES_MAX}
+    )
     (partition,) = model.create_topic("orders")
     _check_cut_produce(model, partition)
     _check_headers_and_tags(model)
@@ -288,9 +320,10 @@ def malformed_frames_close_connections(sandbox: Sandbox) -> None:
 
 
 def _check_features(model: ModelledCluster) -> None:
+    """ApiVersions shows each feature in the versions that can read it, and the release only to a tool that asks."""
     sandbox = model.sandbox
     request = ApiVersionsRequest(client_software_name="app", client_software_version="1")
-    old, new = (model.client.check(request, ANY, version) for version in (3, 4))
+    old, new = (model.client.check(request, ANY, version) for version in (ZERO_LEVELS_SINCE - 1, ZERO_LEVELS_SINCE))
     supported = {feature.name: feature for feature in new.supported_features}
     readable = [feature for feature in supported.values() if feature.min_version > 0]
     sandbox.expect("the features for version 3 (KAFKA-17011)", list(old.supported_features), readable)
@@ -300,7 +333,7 @@ def _check_features(model: ModelledCluster) -> None:
         sandbox.require(is_supported, f"{feature} is finalized, but the node supports {known}")
     sandbox.require("kraft.version" in supported, "version 4 does not show a feature whose levels begin at 0")
     request.client_software_name = RELEASE_QUERY
-    names = [feature.name for feature in model.client.check(request, ANY, 4).supported_features]
+    names = [feature.name for feature in model.client.check(request, ANY, ZERO_LEVELS_SINCE).supported_features]
     sandbox.expect(
         "the features for a tool that requests the release", names, [*supported, f"{RELEASE_QUERY}={VERSION}"]
     )

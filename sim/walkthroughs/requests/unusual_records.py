@@ -10,6 +10,7 @@ from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import messages
 from odradek.sim.walkthroughs.client import SandboxClient
 from odradek.sim.walkthroughs.cluster import SandboxCluster
+from odradek.sim.walkthroughs.kafka_numbers import ACKS_ALL
 from odradek.sim.walkthroughs.requests.batches import batch_of, changed, compressed, padded, record_bytes, sized, varint
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.world.worker import KILLED
@@ -27,14 +28,16 @@ def unusual_records_survive_compaction(sandbox: Sandbox) -> None:
     cannot read unchanged, together with the tombstones after it."""
     client = SandboxClient(SandboxCluster(sandbox, nodes=1))
     for timestamp_type in ("CreateTime", "LogAppendTime"):
-        client.create_topic(timestamp_type, 1, {"message.timestamp.type": timestamp_type, "segment.ms": SEGMENT_MS})
+        client.create_topic(
+            timestamp_type, partitions=1, settings={"message.timestamp.type": timestamp_type, "segment.ms": SEGMENT_MS}
+        )
         _check_valid_records(client, (timestamp_type, 0))
     _check_malformed_records(client)
 
 
 def _produce(client: SandboxClient, partition: NamedPartition, batch: bytes) -> int:
     """Produce a batch, and return its log append time, or -1."""
-    response = client.succeed(messages.produce(partition, batch, -1), partition, messages.BY_NAME)
+    response = client.succeed(messages.produce(partition, batch, ACKS_ALL), partition, messages.BY_NAME)
     return int(messages.produced(response).log_append_time_ms)
 
 
@@ -72,6 +75,7 @@ def _check_valid_records(client: SandboxClient, partition: NamedPartition) -> No
     if append_time >= 0:
         records = [record._replace(timestamp=append_time) for record in records]
     _compact(client, partition[0])
+    # Exactly the newest record of each key stays, and a lookup by time finds each of them.
     newest = sorted({record.key: record for record in records}.values())
     sandbox.expect("the records after compaction", client.read(partition)[:-1], newest)
     for timestamp in sorted({record.timestamp + later for record in newest for later in (0, 1)}):
@@ -108,6 +112,7 @@ def _check_malformed_records(client: SandboxClient) -> None:
             _produce(client, ("unchecked", index), batch)
     _compact(client, "unchecked")
     client.cluster.maybe_crash()
+    # Compaction removes the valid record, and keeps the malformed one and the tombstone.
     for index, (fault, batch) in enumerate(batches.items()):
         partition = ("unchecked", index)
         stored = bytes(client.fetch(partition, 0).records)

@@ -20,6 +20,7 @@ from odradek.core.records.fields import decode, record_ends
 from odradek.core.wire.produce import PartitionProduceResponse
 from odradek.core.wire.schema import INT64_MAX
 from odradek.sim.walkthroughs.cluster import Settings
+from odradek.sim.walkthroughs.kafka_numbers import PRODUCE_FLEXIBLE_SINCE, PRODUCE_HIGHEST
 from odradek.sim.walkthroughs.requests.batches import (
     HEADER,
     batch_of,
@@ -37,10 +38,20 @@ from odradek.sim.walkthroughs.requests.modelled import ModelledCluster, rejectio
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
 RECORD_ERRORS_MAX: Final = 100
+"""The most records at fault that a response names for one batch."""
+RESPONSE_ERRORS_MAX: Final = 1000
+"""The most records at fault that a whole response names."""
 RECORDS_MAX: Final = 110
 RECORD_BYTES_MAX: Final = 50
 HEADERS_MAX: Final = 600
 LIMITS: Final = {"walked_records_max": RECORDS_MAX, "walked_headers_max": HEADERS_MAX}
+MANY_HEADERS: Final = 520
+"""This is more than the 512 headers that a node reads without a pause, and less than `HEADERS_MAX`."""
+UNIFORM_RECORDS_MIN: Final = 14
+"""From this number on, a node checks the records after the first together if they have one size."""
+UNIFORM_BYTES_MAX: Final = 2048
+"""Larger records are always checked one by one."""
+HEADERS_PER_RECORD: Final = 20
 
 ODD_FIELDS: Final = {
     "attributes": (b"\x7f", b"\x80"),
@@ -55,7 +66,7 @@ ODD_FIELDS: Final = {
     "headers": (
         *(b"", b"\1", b"\2", b"\0\0", b"\x80\0", b"\3\0\0"),
         *(b"\2" + header for header in (b"\0\0", b"\0\1", b"\1\0", b"\0\3x", b"\0\2", sized(bytes(64)) * 2)),
-        *(varint(520) + b"\0\1" * present for present in (519, 520, 521)),
+        *(varint(MANY_HEADERS) + b"\0\1" * present for present in (MANY_HEADERS - 1, MANY_HEADERS, MANY_HEADERS + 1)),
     ),
 }
 """Encodings of each field of a record, which lie just inside or just outside of the format."""
@@ -113,10 +124,10 @@ class RuledTopic:
     def __init__(self, model: ModelledCluster, rules: TopicRules) -> None:
         self.model = model
         self.rules = rules
-        (self.partition,) = model.create_topic(f"topic{len(model.logs)}", 1, rules.settings())
+        (self.partition,) = model.create_topic(f"topic{len(model.logs)}", partitions=1, settings=rules.settings())
         self.log = model.logs[self.partition]
         self.client = model.connect()
-        self.version = model.rng.choice([8, 9, 13])
+        self.version = model.rng.choice([PRODUCE_FLEXIBLE_SINCE - 1, PRODUCE_FLEXIBLE_SINCE, PRODUCE_HIGHEST])
 
     def offer(self, case: str, records: list[Record], body: bytes, codec: int, /, **fields: int) -> None:
         """Produce `body` under the header of `records`, and compare the result with the model. The node serves the
@@ -166,7 +177,7 @@ def _odd_bodies(records: list[Record], rng: Random) -> Iterator[tuple[str, bytes
     content = record_bytes(records[index], base)
     for length in (len(content) - 1, len(content) + 1, -len(content) - 1, 9000):
         yield f"the length {length} in record {index}", with_record(index, varint(length) + content)
-    content = record_bytes(records[index]._replace(headers=((b"", None),) * 520), base)
+    content = record_bytes(records[index]._replace(headers=((b"", None),) * MANY_HEADERS), base)
     yield "many headers and a wrong length", with_record(index, varint(len(content) + 1) + content)
     yield "a further byte", b"".join(encoded) + b"\0"
     yield "a missing byte", b"".join(encoded)[:-1]
@@ -184,7 +195,10 @@ def _uniform_bodies(records: list[Record], rng: Random) -> Iterator[tuple[str, b
             damaged = bytearray(body)
             damaged[rng.randrange(1, len(records)) * size + at] ^= bit
             yield f"bit {bit} flipped in byte {at} of a record", bytes(damaged)
-    for first in (records[0]._replace(value=bytes(2048)), records[0]._replace(headers=((b"", None),) * 520)):
+    for first in (
+        records[0]._replace(value=bytes(UNIFORM_BYTES_MAX)),
+        records[0]._replace(headers=((b"", None),) * MANY_HEADERS),
+    ):
         yield "a large first record", body_of([first, *records[1:]])
     for offset_bytes, time_bytes, last_byte in ((1, 2, 1), (2, 9, 0), (3, 2, 0), (1, 10, 0), (1, 10, 2)):
         parts = []
@@ -219,15 +233,20 @@ def malformed_records_are_rejected(sandbox: Sandbox) -> None:
     model = ModelledCluster(sandbox, limits=LIMITS)
     checked = RuledTopic(model, TopicRules())
     few = model.admin.new_records(3)
+    # A topic that validates agrees with the strict reader about each odd field, with and without compression.
     for codec in (NONE, rng.choice([GZIP, SNAPPY, ZSTD])):
         for case, body in _odd_bodies(few, rng):
             checked.offer(case, few, body, codec)
+    # It also agrees where the node checks many records of one size together.
     for key in (b"\2", None):
-        many = [Record(at, sandbox.now_ms, key, b"\2", ((b"h", key),)) for at in range(rng.randint(14, 20))]
+        many = [
+            Record(at, sandbox.now_ms, key, b"\2", ((b"h", key),)) for at in range(rng.randint(UNIFORM_RECORDS_MIN, 20))
+        ]
         for case, body in _uniform_bodies(many, rng):
             checked.offer(case, many, body, SNAPPY if sandbox.happens(0.3) else NONE)
     _check_own_consumer(checked)
 
+    # A topic that does not validate stores each of these batches.
     trusted = RuledTopic(model, TopicRules(validates=False))
     for number, (case, body) in enumerate(_odd_bodies(few, rng)):
         # The header claims a later record than the batch has, so the lookup must search all of them.
@@ -273,7 +292,7 @@ def _offer_sizes(topic: RuledTopic) -> None:
     plain = Record(0, now_ms, b"", b"")
     keyless = plain._replace(key=None)
     future = plain._replace(timestamp=now_ms + 60_000)
-    with_headers = plain._replace(headers=((b"", None),) * 20)
+    with_headers = plain._replace(headers=((b"", None),) * HEADERS_PER_RECORD)
     cases = {"one null key": [plain, keyless, future], "a late null key": [*[plain] * 15, keyless]}
     spare_bytes = RECORD_BYTES_MAX - len(record_bytes(plain, now_ms))
     for excess in (0, 1):
@@ -281,7 +300,7 @@ def _offer_sizes(topic: RuledTopic) -> None:
     if topic.rules.compacted or topic.rules == TopicRules():
         cases["no record too many"] = [keyless] * RECORDS_MAX
         cases["a record too many"] = [plain] * (RECORDS_MAX + 1)
-        cases["no header too many"] = [with_headers] * (HEADERS_MAX // 20)
+        cases["no header too many"] = [with_headers] * (HEADERS_MAX // HEADERS_PER_RECORD)
         cases["a header too many"] = [*cases["no header too many"], plain._replace(headers=((b"", None),))]
     for case, unnumbered in cases.items():
         records = [record._replace(offset=at) for at, record in enumerate(unnumbered)]
@@ -290,9 +309,10 @@ def _offer_sizes(topic: RuledTopic) -> None:
 
 
 def _check_many_record_errors(model: ModelledCluster, compacted_topic: str) -> None:
-    """One response names the records of at most ten batches that are all at fault."""
+    """One response names at most `RESPONSE_ERRORS_MAX` records. A further batch gets only its error."""
     batch = batch_of([Record(offset, 0, None, None) for offset in range(RECORD_ERRORS_MAX)])
-    results = [rejection(0, ErrorCode.INVALID_RECORD, range(RECORD_ERRORS_MAX))] * 10
+    named_batches = RESPONSE_ERRORS_MAX // RECORD_ERRORS_MAX
+    results = [rejection(0, ErrorCode.INVALID_RECORD, range(RECORD_ERRORS_MAX))] * named_batches
     results.append(rejection(0, ErrorCode.INVALID_RECORD))
     model.client.check(*model.produce_exchange((compacted_topic, (batch, result)) for result in results))
 
