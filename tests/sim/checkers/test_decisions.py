@@ -28,7 +28,12 @@ class Deciding:
     def __init__(self, *first):
         self.log = FakeLog()
         self.metadata = SimpleNamespace(
-            written=None, applied=0, controller=None, log=self.log, raft=SimpleNamespace(epoch=1), image=Image("c")
+            written_decisions=None,
+            applied=0,
+            controller=None,
+            log=self.log,
+            raft=SimpleNamespace(epoch=1),
+            image=Image("c"),
         )
         for record in first:
             self.metadata.image.apply(record)
