@@ -129,7 +129,7 @@ def actions(label: GroupLabel) -> list[Label]:
         member, generation, changes, *producer_id = arguments
         epoch = max(generation, -1)
         return [
-            (name, (member, epoch, (change.name.topic, change.name.partition), change.value.offset, *producer_id))
+            (name, (member, epoch, (change.key.topic, change.key.partition), change.value.offset, *producer_id))
             for change in changes
         ]
     if name == "Expire":
