@@ -30,15 +30,6 @@ def error_of(result: Any) -> str:
     return ErrorCode(result.error_code).name if result.error_code else ""
 
 
-class RawBytes(bytearray):
-    """An end of a connection that collects the bytes which arrive. It implements `net.End`."""
-
-    def arrived(self, conn: Conn, data: bytes) -> None:
-        self.extend(data)
-
-    def broke(self, conn: Conn) -> None: ...
-
-
 class Peer:
     """One connection to a node, by default to the first running one. It implements `channel.ChannelOwner`."""
 
@@ -110,16 +101,6 @@ class Peer:
         self.sandbox.expect(
             f"the milliseconds until a connection closes that {why}", self.sandbox.now_ms - began_ms, ms
         )
-
-    def exchange_bytes(self, data: bytes) -> bytes:
-        """Send a frame that has no request header, and return the bytes that a `nearby_node` sends back at once."""
-        assert self.channel.conn is not None
-        incoming = self.channel.conn.pipes[False]
-        reply = incoming.to = RawBytes()
-        self.channel.send_raw(len(data).to_bytes(4) + data)
-        self.sandbox.sleep(0)
-        incoming.to = self.channel
-        return bytes(reply)
 
     def close(self) -> None:
         self.channel.close()

@@ -55,12 +55,6 @@ BATCHES_KEPT: Final = 8
 """The least number of a log's batches that stay in the specification's state when old segments are dropped from it."""
 
 
-class Acked(NamedTuple):
-    """The offsets of one log that were acknowledged to clients."""
-
-    offsets: frozenset[int]
-
-
 @lru_cache(maxsize=4)
 def module(sync: bool, damaged: bool = False) -> Spec:
     """LogStorage for one durability, on a sound or damaged disk; its coverage counts over all runs of this process."""

@@ -1,7 +1,4 @@
-"""The hard requirements of the protocol, by their numbers.  Each is known from a bug in the field.
-
-What needs a feature that is not served yet (SASL mechanisms) is pinned as refused.
-"""
+"""These tests check behaviour of the protocol on which real clients depend. Each is known from a bug in the field."""
 
 import struct
 from typing import Any
@@ -54,7 +51,7 @@ def bench(**settings: str) -> tuple[Lab, Client]:
 
 @pytest.mark.parametrize("version", [0, 1, 2, 3, 4])
 def test_every_client_can_open_with_its_own_version_of_api_versions(version: int) -> None:
-    """1: aiokafka opens with 0, kafkajs with 2, librdkafka with 3, Java with 4."""
+    """aiokafka opens with 0, kafkajs with 2, librdkafka with 3, Java with 4."""
     _, client = booted()
     request = ApiVersionsRequest()
     if version >= 3:
@@ -63,7 +60,7 @@ def test_every_client_can_open_with_its_own_version_of_api_versions(version: int
 
 
 def test_an_unknown_version_of_api_versions_falls_back() -> None:
-    """1, KIP-511: error 35 in the body of version 0, with the range of key 18."""
+    """KIP-511: error 35 in the body of version 0, with the range of key 18."""
     lab, client = booted()
     client.raw(struct.pack(">hhih", 18, 77, 1, -1))
     frame = bytes(lab.sent[client.conn].popleft())
@@ -71,27 +68,27 @@ def test_an_unknown_version_of_api_versions_falls_back() -> None:
 
 
 def test_produce_is_advertised_from_0() -> None:
-    """2, KAFKA-18659: else librdkafka before 2.11.1 sends everything uncompressed."""
+    """KAFKA-18659: else librdkafka before 2.11.1 sends everything uncompressed."""
     _, client = booted()
     assert advertised(client)[0][0] == 0
 
 
 @pytest.mark.parametrize("version", [0, 1, 2])
 def test_produce_0_to_2_is_refused_all_the_same(version: int) -> None:
-    """2: those versions carry old message formats."""
+    """Those versions carry old message formats."""
     _, client = booted()
     client.raw(struct.pack(">hhih", 0, version, 1, -1) + struct.pack(">hii", 1, 1000, 0))
     assert (client.is_closed, client.responses_waiting()) == (True, 0)
 
 
 def test_join_group_is_advertised_from_0() -> None:
-    """2, KAFKA-19444: old librdkafka ties features to JoinGroup 0."""
+    """KAFKA-19444: old librdkafka ties features to JoinGroup 0."""
     _, client = booted()
     assert advertised(client)[11][0] == 0
 
 
 def test_the_versions_that_features_of_librdkafka_hang_on_are_advertised() -> None:
-    """3: zstd needs Produce 7 and Fetch 10, MsgVer2 Produce 3 and Fetch 4, KIP-848 OffsetCommit and OffsetFetch 9."""
+    """zstd needs Produce 7 and Fetch 10, MsgVer2 Produce 3 and Fetch 4, KIP-848 OffsetCommit and OffsetFetch 9."""
     _, client = booted()
     ranges = advertised(client)
     assert ranges[0][1] >= 7
@@ -102,14 +99,14 @@ def test_the_versions_that_features_of_librdkafka_hang_on_are_advertised() -> No
 
 
 def test_what_is_not_served_is_not_advertised() -> None:
-    """4: there is no telemetry."""
+    """The two requests of client telemetry are advertised only if it is configured."""
     _, client = booted()
     assert advertised(client).keys().isdisjoint({71, 72})
 
 
 @pytest.mark.parametrize("version", range(4, 19))
 def test_a_fetch_of_an_empty_partition_has_zero_bytes_and_not_null(version: int) -> None:
-    """5: librdkafka takes a compact null for a broken message set."""
+    """librdkafka takes a compact null for a broken message set."""
     _, client = booted()
     topic_id = create(client, "t")
     data = fetched(client.request(fetching("t", (0, 0), topic_id=topic_id), version))
@@ -119,7 +116,6 @@ def test_a_fetch_of_an_empty_partition_has_zero_bytes_and_not_null(version: int)
 
 @pytest.mark.parametrize("version", range(4, 19))
 def test_an_error_of_a_fetch_has_zero_bytes_and_not_null(version: int) -> None:
-    """5"""
     _, client = booted()
     data = fetched(client.request(fetching("t", (0, 0), topic_id=b"x" * 16), version))
     assert data.error_code
@@ -128,7 +124,7 @@ def test_an_error_of_a_fetch_has_zero_bytes_and_not_null(version: int) -> None:
 
 @pytest.mark.parametrize("offset", range(5))
 def test_a_fetch_in_the_middle_of_a_batch_gets_the_whole_batch(offset: int) -> None:
-    """6: the client skips what it did not ask for; else it hangs."""
+    """The client skips what it did not ask for; else it hangs."""
     _, client = bench()
     produce(client, "t", batch(b"a", b"b", b"c", b"d", b"e"))
     data = fetch(client, "t", offset, part_bytes=1)
@@ -138,7 +134,6 @@ def test_a_fetch_in_the_middle_of_a_batch_gets_the_whole_batch(offset: int) -> N
 
 @pytest.mark.parametrize("version", [8, 9])
 def test_offsets_of_an_unknown_group_are_minus_one_and_no_error(version: int) -> None:
-    """7"""
     _, client = bench()
     find(client, "any")
     answer = client.request(offset_fetching("never heard of", "t", 0, 1), version)
@@ -147,7 +142,7 @@ def test_offsets_of_an_unknown_group_are_minus_one_and_no_error(version: int) ->
 
 
 def test_a_first_init_producer_id_may_name_0_and_0() -> None:
-    """8: platformatic sends producer id 0 and epoch 0."""
+    """platformatic sends producer id 0 and epoch 0."""
     _, client = booted()
     request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=0, producer_id=0, producer_epoch=0)
     assert client.request(request, 5).error_code == 0
@@ -156,7 +151,6 @@ def test_a_first_init_producer_id_may_name_0_and_0() -> None:
 @pytest.mark.parametrize("version", range(3, 13))
 @pytest.mark.parametrize("name", ["none", "t"])
 def test_an_error_of_a_produce_has_base_offset_minus_one(version: int, name: str) -> None:
-    """9"""
     _, client = bench()
     result = produce(client, name, b"not a batch", version=version)
     assert result.error_code
@@ -164,7 +158,7 @@ def test_an_error_of_a_produce_has_base_offset_minus_one(version: int, name: str
 
 
 def test_a_record_that_is_refused_is_named() -> None:
-    """10, KIP-467: the error says which record of the batch was bad.  Here: a time too far ahead."""
+    """KIP-467: the error says which record of the batch was bad.  Here: a time too far ahead."""
     lab, client = bench(message_timestamp_after_max_ms="1000")
     result = produce(client, "t", batch(b"a", b"b", ts=[lab.wall, lab.wall + 100_000]))
     assert result.error_code == ErrorCode.INVALID_TIMESTAMP
@@ -172,7 +166,7 @@ def test_a_record_that_is_refused_is_named() -> None:
 
 
 def test_a_keyless_record_to_a_compacted_topic_fails_by_record() -> None:
-    """10: the rule is in force where the topic says so."""
+    """The rule is in force where the topic says so."""
     lab, client = bench()
     topic = lab.node.broker.topics["t"]
     topic.configure(topic_config({"cleanup.policy": "compact"}, lab.node.broker.config), lab.node.limits)
@@ -182,7 +176,6 @@ def test_a_keyless_record_to_a_compacted_topic_fails_by_record() -> None:
 
 
 def test_the_largest_batch_is_enforced() -> None:
-    """11"""
     _, client = bench(max_message_bytes="200")
     codes = [produce(client, "t", batch(b"x" * size)).error_code for size in (50, 300)]
     assert codes == [0, ErrorCode.MESSAGE_TOO_LARGE]
@@ -190,7 +183,6 @@ def test_the_largest_batch_is_enforced() -> None:
 
 @pytest.mark.parametrize("note", ["", "a note", "ünïcode", "x" * 4096])
 def test_the_metadata_of_a_commit_comes_back(note: str) -> None:
-    """11"""
     lab, client = bench()
     find(client, "g")
     code = commit(client, "g", "t", 5, metadata=note)
@@ -201,7 +193,6 @@ def test_the_metadata_of_a_commit_comes_back(note: str) -> None:
 
 
 def test_create_partitions_answers_with_its_topics() -> None:
-    """11"""
     _, client = bench()
     topics = tuple(CreatePartitionsTopic(name=name, count=3, assignments=None) for name in ("t", "none"))
     results = client.request(CreatePartitionsRequest(topics=topics)).results
@@ -209,7 +200,7 @@ def test_create_partitions_answers_with_its_topics() -> None:
 
 
 def test_impossible_names_are_refused_also_on_auto_creation() -> None:
-    """11, librdkafka 0057"""
+    """This is test 0057 of librdkafka's suite."""
     _, client = booted()
     assert client.request(creation("a topic")).topics[0].error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
     (topic,) = request_metadata(client, "a topic", create_missing=True).topics
@@ -218,7 +209,6 @@ def test_impossible_names_are_refused_also_on_auto_creation() -> None:
 
 @pytest.mark.parametrize("codec", [GZIP, SNAPPY, LZ4, ZSTD])
 def test_every_codec_passes_through_and_can_be_unpacked(codec: int) -> None:
-    """12"""
     _, client = bench()
     produce(client, "t", batch(b"x" * 999, b"y", compression=codec))
     data = fetch(client, "t", 0)
@@ -228,14 +218,12 @@ def test_every_codec_passes_through_and_can_be_unpacked(codec: int) -> None:
 
 @pytest.mark.parametrize("codec", [GZIP, SNAPPY, LZ4, ZSTD])
 def test_every_codec_is_turned_into_the_topics_own(codec: int) -> None:
-    """12"""
     _, client = bench(compression_type="gzip")
     produce(client, "t", batch(b"x" * 999, b"y", compression=codec))
     assert parse(fetch(client, "t", 0).records).compression == GZIP
 
 
 def test_every_produced_batch_is_checked_against_its_crc() -> None:
-    """13"""
     _, client = bench()
     data = bytearray(batch(b"abcdef"))
     data[70] ^= 1
@@ -243,14 +231,13 @@ def test_every_produced_batch_is_checked_against_its_crc() -> None:
 
 
 def test_topics_are_created_on_metadata_with_as_many_partitions_as_configured() -> None:
-    """14: client suites run with four."""
+    """Client suites run with four."""
     _, client = booted(config={"num.partitions": "4"})
     (topic,) = request_metadata(client, "new", create_missing=True).topics
     assert (topic.error_code, len(topic.partitions)) == (0, 4)
 
 
 def test_answers_of_one_connection_come_in_the_order_asked_behind_a_long_poll() -> None:
-    """15"""
     lab, client = bench()
     client.send(fetching("t", (0, 0), wait_ms=500), 12)
     client.send(MetadataRequest(topics=()))
@@ -262,14 +249,13 @@ def test_answers_of_one_connection_come_in_the_order_asked_behind_a_long_poll() 
 
 
 def test_a_long_poll_does_not_hold_up_another_connection() -> None:
-    """15"""
     lab, client = bench()
     client.send(fetching("t", (0, 0), wait_ms=500), 12)
     assert lab.connect().request(MetadataRequest(topics=())).topics == ()
 
 
 def test_a_produce_behind_a_produce_is_answered_behind_it() -> None:
-    """15: also when the second one is ready first."""
+    """Also when the second one is ready first."""
     lab, client = bench()
     create(client, "fast", durability="replicated")
     lab.hold = lambda effect: isinstance(effect, ef.Sync)
@@ -281,7 +267,7 @@ def test_a_produce_behind_a_produce_is_answered_behind_it() -> None:
 
 
 def test_requests_are_taken_up_in_the_order_asked() -> None:
-    """15: pipelined produces to one partition are appended in their order."""
+    """Pipelined produces to one partition are appended in their order."""
     _, client = bench()
     for number in range(20):
         client.send(production("t", batch(b"%d" % number)), 12)
@@ -289,7 +275,6 @@ def test_requests_are_taken_up_in_the_order_asked() -> None:
 
 
 def test_too_many_requests_in_flight_pause_the_connection_until_they_drain() -> None:
-    """15"""
     lab, client = bench()
     for _ in range(lab.node.limits.requests_in_flight_per_conn):
         client.send(fetching("t", (0, 0), wait_ms=500), 12)
@@ -303,7 +288,7 @@ def join(client: Client, instance: str | None, member: str = "") -> Any:
 
 
 def test_a_static_member_joins_without_being_asked_for_an_id() -> None:
-    """16, KIP-345 and KIP-394"""
+    """KIP-345 and KIP-394."""
     _, client = bench()
     find(client, "g")
     assert join(client, "me").error_code == 0
@@ -311,7 +296,7 @@ def test_a_static_member_joins_without_being_asked_for_an_id() -> None:
 
 
 def test_a_static_member_that_comes_back_replaces_itself_and_fences_the_old_one() -> None:
-    """16, KAFKA-8225"""
+    """KAFKA-8225."""
     lab, client = bench()
     find(client, "g")
     first = join(client, "me")
@@ -321,7 +306,7 @@ def test_a_static_member_that_comes_back_replaces_itself_and_fences_the_old_one(
 
 
 def test_a_static_member_is_taken_out_by_its_instance_id() -> None:
-    """16, KIP-345"""
+    """KIP-345."""
     _, client = bench()
     find(client, "g")
     join(client, "me")
@@ -330,7 +315,7 @@ def test_a_static_member_is_taken_out_by_its_instance_id() -> None:
 
 
 def test_a_batch_too_large_for_a_changed_topic_is_refused_at_once() -> None:
-    """11: the dynamic setting, not that of the topic's creation"""
+    """The dynamic setting, not that of the topic's creation."""
     _, client = bench()
     alter(client, TOPIC, "t", max_message_bytes="100")
     assert produce(client, "t", batch(b"x" * 300)).error_code == ErrorCode.MESSAGE_TOO_LARGE
