@@ -75,10 +75,10 @@ class Simulation:
         world.listener = listener
         self.net = Net(world, plan.net)
         alone = len(plan.nodes) == 1
-        self.model = Model(world, False, alone)
-        self.owners = Owners(world, False)
+        self.model = Model(world, beyond=False, alone=alone)
+        self.owners = Owners(world, beyond=False)
         self.history = History(world)
-        self.watch = Watch(world, False, alone)
+        self.watch = Watch(world, beyond=False, alone=alone)
         self.hosts = {node.name: Host(world, self.net, node, plan.disk, self.watch) for node in plan.nodes}
         if not plan.converts_voters:
             format_disks(self.hosts, plan.voters)

@@ -83,7 +83,7 @@ class _Attempts:
         sock = None
         try:
             sock = socket.socket(family, socket.SOCK_STREAM)
-            sock.setblocking(False)
+            sock.settimeout(0)  # Non-blocking.
             with suppress(BlockingIOError):
                 sock.connect(address)
         except OSError as error:

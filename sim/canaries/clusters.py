@@ -50,15 +50,15 @@ def always(result: Any) -> Any:
 
 
 def _vote_not_persisted() -> list[Patch]:
-    return [Patch(election_store.ElectionStore, "durable", property(always(True)))]
+    return [Patch(election_store.ElectionStore, "durable", property(always(result=True)))]
 
 
 def _old_epochs_committed() -> list[Patch]:
-    return [Patch(leading, "of_own_epoch", always(True))]
+    return [Patch(leading, "of_own_epoch", always(result=True))]
 
 
 def _fetch_without_flush() -> list[Patch]:
-    return [Patch(following, "flushed", always(True))]
+    return [Patch(following, "flushed", always(result=True))]
 
 
 def _leader_again() -> list[Patch]:
@@ -87,7 +87,7 @@ def _cut_below_the_high_watermark() -> list[Patch]:
             found.diverging_epoch = EpochEndOffset(epoch=part.last_fetched_epoch, end_offset=part.fetch_offset // 2)
         return found
 
-    return [Patch(following, "may_cut", always(True)), Patch(leading, "_divergence", where)]
+    return [Patch(following, "may_cut", always(result=True)), Patch(leading, "_divergence", where)]
 
 
 def _votes_counted_twice() -> list[Patch]:
@@ -102,11 +102,11 @@ def _votes_counted_twice() -> list[Patch]:
 
 
 def _no_check_quorum() -> list[Patch]:
-    return [Patch(leading, "stale", always(False))]
+    return [Patch(leading, "stale", always(result=False))]
 
 
 def _active_before_caught_up() -> list[Patch]:
-    return [Patch(leading, "may_announce", always(True))]
+    return [Patch(leading, "may_announce", always(result=True))]
 
 
 def _pre_vote_begins_an_epoch() -> list[Patch]:
@@ -156,7 +156,7 @@ def _joins_before_the_epoch_began() -> list[Patch]:
     def belongs(self: Any, follower: Any, high_watermark: int) -> bool:
         return bool(follower.end >= high_watermark and self.context.may_join(follower.node, follower.broker_epoch))
 
-    return [Patch(Followers, "_is_caught_up", belongs), Patch(Progress, "lags", always(False))]
+    return [Patch(Followers, "_is_caught_up", belongs), Patch(Progress, "lags", always(result=False))]
 
 
 def _high_watermark_before_the_cut() -> list[Patch]:
@@ -195,13 +195,13 @@ def _ineligible_replica_is_waited_for() -> list[Patch]:
 
 
 def _stale_responses_count() -> list[Patch]:
-    return [Patch(Follower, "is_still_at", always(True)), Patch(fetcher, "was_sent_by", always(True))]
+    return [Patch(Follower, "is_still_at", always(result=True)), Patch(fetcher, "was_sent_by", always(result=True))]
 
 
 def _fenced_replicas_join() -> list[Patch]:
     """Plant a bug: the controller lets fenced replicas join the ISR. The leader's own check for fenced replicas is
     removed too."""
-    return [Patch(in_sync, "_check_eligible", always(None)), Patch(ReplicaContext, "may_join", always(True))]
+    return [Patch(in_sync, "_check_eligible", always(None)), Patch(ReplicaContext, "may_join", always(result=True))]
 
 
 def no_comparison_of_logs() -> list[Patch]:
@@ -209,8 +209,8 @@ def no_comparison_of_logs() -> list[Patch]:
     return [
         Patch(registration, "REPORTS_LOGS", ("unknown", 1, 1)),
         Patch(LogReports, "take", always(())),
-        Patch(LogReports, "are_needed", always(False)),
-        Patch(Follower, "_must_keep", always(False)),
+        Patch(LogReports, "are_needed", always(result=False)),
+        Patch(Follower, "_must_keep", always(result=False)),
     ]
 
 

@@ -29,7 +29,7 @@ def _markers_have_keys() -> list[Patch]:
         if self.map.fates_of_older([b"k1"], [])[0]:
             original(self, header, batch)
         else:
-            self.outputs.skip(header, False)
+            self.outputs.skip(header, purged=False)
 
     return [Patch(CleaningPass, "_marker", marker)]
 

@@ -32,7 +32,7 @@ def _observers_do_not_flush() -> list[Patch]:
     original, original_flushed = following._continue_fetching, following.flushed
 
     def continue_fetching(raft: Any, role: Any, now: Any, out: Any) -> None:
-        vars(following)["flushed"] = original_flushed if raft.is_voter else always(True)
+        vars(following)["flushed"] = original_flushed if raft.is_voter else always(result=True)
         original(raft, role, now, out)
         vars(following)["flushed"] = original_flushed
 
@@ -55,7 +55,7 @@ def _disks_not_compared() -> list[Patch]:
 
 
 def _two_changes_at_once() -> list[Patch]:
-    return [Patch(reconfig, "one_at_a_time", always(True))]
+    return [Patch(reconfig, "one_at_a_time", always(result=True))]
 
 
 def _observers_campaign() -> list[Patch]:

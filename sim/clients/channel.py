@@ -71,12 +71,12 @@ class Channel:
         if expects_response:
             self.pending.append(made(PendingRequest, (key, version, self.correlation, number)))
         chunks = encode_request(key, version, self.correlation, self.owner.client_id, body)
-        self.conn.send(True, b"".join(chunks))  # type: ignore[arg-type]
+        self.conn.send(to_server=True, data=b"".join(chunks))  # type: ignore[arg-type]
 
     def send_raw(self, data: bytes) -> None:
         """Send bytes as they are."""
         assert self.conn is not None
-        self.conn.send(True, data)
+        self.conn.send(to_server=True, data=data)
 
     def close(self) -> None:
         """Close the connection; later responses are ignored."""

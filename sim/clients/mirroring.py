@@ -115,7 +115,7 @@ class MirrorLane:
 
     def _write(self, number: int) -> None:
         request = self.pending[number]
-        self.channel.send_request(number, request.body, self._version(request), True)
+        self.channel.send_request(number, request.body, self._version(request), expects_response=True)
 
     def _version(self, request: ScriptRequest) -> int:
         highest = APIS[request.body.__wire__.key].settled

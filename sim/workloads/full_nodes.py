@@ -183,7 +183,7 @@ class Leak:
             conn.close(by_server=False)
         elif self._is_against_rate or self._client.rng.random() < 0.5:
             chunks: Any = encode_request(API_VERSIONS, 0, 1, LEAKER, ApiVersionsRequest())
-            conn.send(True, b"".join(chunks))
+            conn.send(to_server=True, data=b"".join(chunks))
 
     def arrived(self, conn: Conn, data: bytes) -> None:
         if self._is_against_rate:  # Only new connections use up a rate.

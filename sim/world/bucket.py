@@ -199,7 +199,7 @@ class SimulatedBucket:
                 if isinstance(effect, PutObject) and _is_corrupt(effect, disk, self.world.now):
                     self.corrupt.add(effect.name)
                 travel = partial(self.world.after, (request_ms - 1) * MS, machine, lambda: arrive(sent))
-                self._carry(disk, 0 if why else _put_bytes(sent), True, travel)
+                self._carry(disk, 0 if why else _put_bytes(sent), is_outgoing=True, then=travel)
             elif not why:
                 complete_after(ObjectFailed(effect.then, LOCAL), 0)
 
@@ -223,7 +223,12 @@ class SimulatedBucket:
                 for callback in self.on_change:
                     callback(sent)
             if not why:
-                self._carry(disk, _received_bytes(sent, event), False, lambda: complete_after(event, response_ms))
+                self._carry(
+                    disk,
+                    _received_bytes(sent, event),
+                    is_outgoing=False,
+                    then=lambda: complete_after(event, response_ms),
+                )
 
         if why:
             complete_after(ObjectFailed(effect.then, why), min(request_ms + response_ms, timeout_ms))

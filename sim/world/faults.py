@@ -68,10 +68,10 @@ class Kind(NamedTuple):
 
     count_max: int
     """The maximum number of such faults drawn for one run; 0 if only a workload adds them."""
-    beyond: bool
-    """Whether the fault is beyond the budget: a single node cannot survive it without loss."""
     draw: Callable[[Random], Options]
     apply: Callable[["Faults", Host, Options], None]
+    beyond: bool = False
+    """Whether the fault is beyond the budget: a single node cannot survive it without loss."""
 
 
 class Faults:
@@ -275,8 +275,9 @@ class Faults:
         """Give a machine an empty disk now, and leave its node down."""
         host.wipe()
         self.snapshots.pop(host.name, None)
+        elsewhere = True
         for callback in self.on_power_cut:
-            callback(True)
+            callback(elsewhere)
         for on_wiped in self.wiped:
             on_wiped(host)
 
@@ -311,8 +312,9 @@ class Faults:
             self.undo_failed_sync(host)
         elif host.timed_disk.failed and self.lost_power:
             # It will not vouch for its logs, so a replica that lost records in an earlier power cut may succeed it.
+            elsewhere = False
             for callback in self.on_power_cut:
-                callback(False)
+                callback(elsewhere)
         host.start()
 
     def undo_failed_sync(self, host: Host) -> None:
@@ -598,26 +600,23 @@ def bucket_faults(plan: Plan, rng: Random) -> tuple[FaultPlan, ...]:
 DIRECTIONS: Final = ("in", "out", "both")
 
 KINDS: Final[dict[str, Kind]] = {
-    "kill": Kind(14, False, _crash, lambda f, host, options: f.crash(host, options, "kill")),
-    "power": Kind(9, False, _crash, lambda f, host, options: f.crash(host, options, "power")),
+    "kill": Kind(14, _crash, lambda f, host, options: f.crash(host, options, "kill")),
+    "power": Kind(9, _crash, lambda f, host, options: f.crash(host, options, "power")),
     "remount": Kind(
         4,
-        False,
         lambda rng: {**_crash(rng), "noticed": rng.random() < 0.25},
         lambda f, host, options: f.crash(host, options, "remount"),
     ),
-    "stop": Kind(4, False, _none, _stop),
-    "pause": Kind(6, False, _during(100, 6000), _pause),
-    "skew": Kind(5, False, lambda rng: {"by_ms": between(rng, -60_000, 60_000)}, _skew),
+    "stop": Kind(4, _none, _stop),
+    "pause": Kind(6, _during(100, 6000), _pause),
+    "skew": Kind(5, lambda rng: {"by_ms": between(rng, -60_000, 60_000)}, _skew),
     "clog": Kind(
         8,
-        False,
         lambda rng: {"ms": between(rng, 50, 5000), "way": chosen(rng, DIRECTIONS)},
         _clog,
     ),
     "part": Kind(
         8,
-        False,
         lambda rng: {**_during(200, 8000)(rng), "way": chosen(rng, DIRECTIONS), "other": between(rng, 0, 99)},
         lambda f, host, options: f.part(
             host, [f.others(host)[options["other"] % len(f.others(host))]], options, "part"
@@ -625,42 +624,40 @@ KINDS: Final[dict[str, Kind]] = {
     ),
     "alone": Kind(
         4,
-        False,
         lambda rng: {**_during(500, 12_000)(rng), "way": chosen(rng, DIRECTIONS)},
         lambda f, host, options: f.part(host, f.others(host), options, "alone"),
     ),
-    "wipe": Kind(2, False, _draw_downtime, lambda f, host, options: f.wipe(host, options)),
+    "wipe": Kind(2, _draw_downtime, lambda f, host, options: f.wipe(host, options)),
     "reset": Kind(
         12,
-        False,
         lambda rng: {"share": chosen(rng, (30, 60, 100)), "cut": between(rng, 0, 100)},
         lambda f, host, options: f.net.reset_some(host.name, options["share"] / 100, options["cut"] / 100),
     ),
-    "refuse": Kind(2, False, _during(100, 3000), lambda f, host, options: f.net.refuse(host.name, int(options["ms"]))),
-    LOSE_LARGE: Kind(0, False, _draw_large_loss, _lose_large),
-    ACCEPT_NONE: Kind(0, False, _during(1000, 30_000), _accept_none),
-    PROXY_RESTART: Kind(0, False, _during(100, 2500), _restart_proxy),
-    RESOLVER: Kind(0, False, _draw_resolver_fault, _break_resolver),
-    ERROR_RESPONSES: Kind(0, False, _draw_error_responses, _error_responses),
-    TAKE_SNAPSHOT: Kind(0, False, _none, lambda f, host, options: f.take_snapshot(host)),
-    RESTORE_SNAPSHOT: Kind(0, False, _draw_downtime, lambda f, host, options: f.restore_snapshot(host, options)),
-    "write_back": Kind(20, False, _none, _write_back),
-    "slow": Kind(6, False, lambda rng: {"ms": between(rng, 100, 5000), "factor": chosen(rng, (5, 50))}, _slow),
-    "hang": Kind(2, False, _during(100, 4000), _hang),
-    HANG_READS: Kind(0, False, _draw_hung_reads, _hang_reads),
-    HOLD_FILES: Kind(0, False, _draw_held_files, _hold_files),
-    "full": Kind(4, False, lambda rng: {"ms": between(rng, 100, 6000), "room": between(rng, 0, 3000)}, _full),
-    "write_eio": Kind(2, False, _none, _armed("write_eio")),
-    "fsync_fail": Kind(2, False, _none, _armed("fsync_fail")),
-    "emfile": Kind(1, False, _none, _armed("emfile")),
-    "read_eio": Kind(2, True, _none, _armed("read_eio")),
-    "read_eio_sticky": Kind(2, True, _none, lambda f, host, options: f.make_unreadable(host, options)),
-    "flip_rest": Kind(3, True, _none, lambda f, host, options: f.flip(host, options)),
-    "flip_read": Kind(2, True, _none, _armed("flip_read")),
-    "misdirect": Kind(2, True, _none, lambda f, host, options: f.misdirect(host, options)),
-    "stale_read": Kind(2, True, _none, _armed("stale_read")),
-    HOLD: Kind(0, False, _during(100, 5000), lambda f, host, options: None),  # It is applied in its window.
-    **{kind: Kind(0, False, _draw_bucket_fault, partial(_apply_bucket_fault, kind)) for kind in BUCKET_FAULTS},
+    "refuse": Kind(2, _during(100, 3000), lambda f, host, options: f.net.refuse(host.name, int(options["ms"]))),
+    LOSE_LARGE: Kind(0, _draw_large_loss, _lose_large),
+    ACCEPT_NONE: Kind(0, _during(1000, 30_000), _accept_none),
+    PROXY_RESTART: Kind(0, _during(100, 2500), _restart_proxy),
+    RESOLVER: Kind(0, _draw_resolver_fault, _break_resolver),
+    ERROR_RESPONSES: Kind(0, _draw_error_responses, _error_responses),
+    TAKE_SNAPSHOT: Kind(0, _none, lambda f, host, options: f.take_snapshot(host)),
+    RESTORE_SNAPSHOT: Kind(0, _draw_downtime, lambda f, host, options: f.restore_snapshot(host, options)),
+    "write_back": Kind(20, _none, _write_back),
+    "slow": Kind(6, lambda rng: {"ms": between(rng, 100, 5000), "factor": chosen(rng, (5, 50))}, _slow),
+    "hang": Kind(2, _during(100, 4000), _hang),
+    HANG_READS: Kind(0, _draw_hung_reads, _hang_reads),
+    HOLD_FILES: Kind(0, _draw_held_files, _hold_files),
+    "full": Kind(4, lambda rng: {"ms": between(rng, 100, 6000), "room": between(rng, 0, 3000)}, _full),
+    "write_eio": Kind(2, _none, _armed("write_eio")),
+    "fsync_fail": Kind(2, _none, _armed("fsync_fail")),
+    "emfile": Kind(1, _none, _armed("emfile")),
+    "read_eio": Kind(2, _none, _armed("read_eio"), beyond=True),
+    "read_eio_sticky": Kind(2, _none, lambda f, host, options: f.make_unreadable(host, options), beyond=True),
+    "flip_rest": Kind(3, _none, lambda f, host, options: f.flip(host, options), beyond=True),
+    "flip_read": Kind(2, _none, _armed("flip_read"), beyond=True),
+    "misdirect": Kind(2, _none, lambda f, host, options: f.misdirect(host, options), beyond=True),
+    "stale_read": Kind(2, _none, _armed("stale_read"), beyond=True),
+    HOLD: Kind(0, _during(100, 5000), lambda f, host, options: None),  # It is applied in its window.
+    **{kind: Kind(0, _draw_bucket_fault, partial(_apply_bucket_fault, kind)) for kind in BUCKET_FAULTS},
 }
 
 BEYOND: Final = tuple(name for name, kind in KINDS.items() if kind.beyond)

@@ -213,7 +213,7 @@ class Conn:
         self.port = port
         self.opened_at = net.world.now
         self.rng = net.world.stream("link", client, server, str(net.dialled[client, server]))
-        self.pipes = {True: Pipe(self, True), False: Pipe(self, False)}
+        self.pipes = {True: Pipe(self, to_server=True), False: Pipe(self, to_server=False)}
         """The two directions, by whether the server is the end that reads."""
 
     def send(self, to_server: bool, data: bytes) -> None:

@@ -65,7 +65,9 @@ class ProgressWatch:
             self._unreported_bytes += socket.moved_bytes - before.moved_bytes
             if not socket.is_transferring:
                 continue
-            self._watched[socket] = Measurement(socket.moved_bytes, socket.received_bytes, len(socket.buffer), True)
+            self._watched[socket] = Measurement(
+                socket.moved_bytes, socket.received_bytes, len(socket.buffer), was_checked=True
+            )
             if socket.server and before.was_checked and socket.moved_bytes > before.moved_bytes:
                 clients.append(socket.id)
             elif not socket.server and (growth := _growth_of_frame(socket, before)):

@@ -115,7 +115,7 @@ class Socket:
         assert not self.unanswered, "responses keep the order of their requests"
         self.unanswered = 1
         conn.pipes[False].sent.append(conn.net.world.steps)
-        conn.send(False, response)
+        conn.send(to_server=False, data=response)
 
     def take(self) -> tuple[bytearray, Sent | None]:
         """Remove and return the next frame, with its sender and step if a node sent it, and otherwise with None."""

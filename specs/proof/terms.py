@@ -58,7 +58,7 @@ def fresh_element(sorts: Sequence[z3.SortRef]) -> Element:
 
 
 def whole_sort(sort: z3.SortRef) -> SymbolicSet:
-    return SymbolicSet((sort,), lambda _: z3.BoolVal(True, sort.ctx), is_whole_sort=True)
+    return SymbolicSet((sort,), lambda _: z3.BoolVal(val=True, ctx=sort.ctx), is_whole_sort=True)
 
 
 def common_sorts(left: SymbolicSet, right: SymbolicSet) -> tuple[z3.SortRef, ...]:

@@ -184,7 +184,7 @@ class Translator:
             case tla.TupleLiteral(items=items) if items:
                 return tuple([self.term(item, names) for item in items])
             case tla.SetLiteral(items=()):
-                return SymbolicSet((), lambda _: z3.BoolVal(False, self.context))
+                return SymbolicSet((), lambda _: z3.BoolVal(val=False, ctx=self.context))
             case tla.SetLiteral(items=(item,)):
                 member = self.element(item, names)
                 return SymbolicSet(terms.sorts_of(member), lambda element: terms.equal(element, member))

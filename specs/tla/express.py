@@ -397,7 +397,9 @@ class Expressions(Calls):
             py = self.fresh(let_definition.name)
             level = self.function_level(let_definition, cx)
             assignment = (py, f"later(lambda: {self.function(let_definition, cx)})")
-            return assignment, cx.bind({let_definition.name: Lazy(py, let_definition.body, cx, False, level)})
+            return assignment, cx.bind(
+                {let_definition.name: Lazy(py, let_definition.body, cx, condition=False, level=level)}
+            )
         hidden = frozenset([p.name for p in let_definition.params])
         recursive = names_used(let_definition.body, let_definition.name) > 0
         level = self.facts.level(let_definition.body, cx, hidden | {let_definition.name})
@@ -415,7 +417,11 @@ class Expressions(Calls):
         condition = (
             bool(self.facts.condition(let_definition.body, cx, hidden | {let_definition.name})) and not recursive
         )
-        inner = cx.bind({let_definition.name: LazyOperator(py, let_definition, cx, False, level)}) if recursive else cx
+        inner = (
+            cx.bind({let_definition.name: LazyOperator(py, let_definition, cx, condition=False, level=level)})
+            if recursive
+            else cx
+        )
         expr = self.callable(let_definition.params, let_definition.body, inner, condition)
         expr = f"recursive(lambda {py}: {expr})" if recursive else expr
         return (py, expr), cx.bind({let_definition.name: LazyOperator(py, let_definition, inner, condition, level)})

@@ -54,8 +54,8 @@ class Bool:
         return boolean, (self.truth,)
 
 
-TRUE: Final = Bool(True)
-FALSE: Final = Bool(False)
+TRUE: Final = Bool(truth=True)
+FALSE: Final = Bool(truth=False)
 
 
 def boolean(truth: bool) -> Bool:

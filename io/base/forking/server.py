@@ -59,7 +59,7 @@ def serve() -> None:
             with suppress(ChildProcessError):  # The starter may have passed on that SIGCHLD is ignored.
                 os.waitpid(intermediate, 0)
     with socket.socket(fileno=descriptors.channel) as channel:
-        channel.setblocking(True)
+        channel.settimeout(None)  # Blocking.
         with channel.makefile("rb") as stream:
             _take_over(pickle.load(stream), descriptors)
         _fork_for_adoption(channel)

@@ -35,7 +35,8 @@ class Process:
 
     def __init__(self, pid: int, rights: int = TO_WATCH) -> None:
         self.pid = pid
-        self.handle = _winapi.OpenProcess(rights, False, pid)
+        is_inherited = False
+        self.handle = _winapi.OpenProcess(rights, is_inherited, pid)
         weakref.finalize(self, _winapi.CloseHandle, self.handle).atexit = False
 
     @property

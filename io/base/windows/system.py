@@ -74,8 +74,8 @@ class Bell:
 
     def __init__(self) -> None:
         self._reader, self._writer = socket.socketpair()
-        self._reader.setblocking(False)
-        self._writer.setblocking(False)
+        self._reader.settimeout(0)  # Non-blocking.
+        self._writer.settimeout(0)  # Non-blocking.
         self._writer.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.fd = self._reader.fileno()
 

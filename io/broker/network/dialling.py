@@ -96,11 +96,11 @@ class Dialler:
         thread."""
         self.attempts[dial.conn] = Attempt(dial, now + self.ms_max * MS)
         if not 0 < dial.port < 65536:
-            self._resolved(dial, (), False, now)
+            self._resolved(dial, (), is_fresh=False, now=now)
             return
         addresses, _ = _addresses(dial.host, socket.AI_NUMERICHOST)
         if addresses:
-            self._resolved(dial, addresses, True, now)
+            self._resolved(dial, addresses, is_fresh=True, now=now)
         else:
             self._names.resolve(dial, now)
 
@@ -156,7 +156,7 @@ class Dialler:
             except OSError as error:
                 attempt.address_failed(error)
                 continue
-            sock.setblocking(False)
+            sock.settimeout(0)  # Non-blocking.
             code = sock.connect_ex(address)
             if code in (0, system.CONNECTING):
                 attempt.sock = sock

@@ -62,7 +62,7 @@ def bind(host: str, port: int, queues: bool = True, ipv6_only: bool = False) -> 
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     sock = socket.socket(family, socket.SOCK_STREAM)
     try:
-        sock.setblocking(False)
+        sock.settimeout(0)  # Non-blocking.
         system.reuse_address(sock)
         if ipv6_only:
             sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
@@ -240,7 +240,7 @@ class Network:
                 sock.close()
                 self.tell(CONNECTION_REFUSED, level="warning", peer=host, limit="ulimit -n", bound=self.clients)
                 continue
-            sock.setblocking(False)
+            sock.settimeout(0)  # Non-blocking.
             self.clients += 1
             self.hosts[host] = self.hosts.get(host, 0) + 1
             self.last_id += 1

@@ -61,7 +61,7 @@ class Systemd:
     def _send(self, text: str) -> bool:
         try:
             with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sock:
-                sock.setblocking(False)
+                sock.settimeout(0)  # Non-blocking.
                 sock.sendto(text.encode(), self.address)
         except OSError as error:
             if not self._failed:

@@ -131,10 +131,10 @@ def describe_mirrors(
     different states for a topic, the least advanced one is returned."""
     wanted = None if names is None else tuple(names)
     if partitions:
-        responses = client.each_broker(lambda node, link: _describe_pages(link, wanted, True))
+        responses = client.each_broker(lambda node, link: _describe_pages(link, wanted, partitions=True))
         pages = [page for some in (responses.succeeded or responses.checked()).values() for page in some]
     else:
-        pages = client.retry(lambda: _describe_pages(client.any(), wanted, False))
+        pages = client.retry(lambda: _describe_pages(client.any(), wanted, partitions=False))
     topics: dict[str, MirroredTopic] = {}
     for now_ms, entry in pages:
         topic = MirroredTopic(entry.state, entry.generation, entry.source_cluster_id, entry.source_topic_id, [], now_ms)

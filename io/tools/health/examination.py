@@ -179,7 +179,7 @@ class _Examination:
         if states and len(states) == len(responsive) and all(state.leader < 0 for state in states):
             self.found = self.found._replace(leaderless=True)
             return
-        with client.deadline.within(self._left_s / 2), _noting(self.gaps, "the quorum", True):
+        with client.deadline.within(self._left_s / 2), _noting(self.gaps, "the quorum", always_essential=True):
             link = client.controller() if self._at_controllers else client.any()
             try:
                 quorum = quorum_at(link)
@@ -200,7 +200,7 @@ class _Examination:
             self.gaps.append(Gap("brokers and partitions", "controllers do not list them: name a broker with -b"))
             return
         client.patience_s = PATIENCE_S
-        with _noting(self.gaps, "partitions", True):
+        with _noting(self.gaps, "partitions", always_essential=True):
             coverage = Coverage(client, report=self._note_vanished)
             topics = dict(coverage.listing.topics)
             with coverage:

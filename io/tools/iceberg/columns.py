@@ -109,7 +109,9 @@ class Column:
         elif self.kind == LIST:
             kind = types.ListType(children[0].field_id, children[0].field_type, element_required=False)
         elif self.kind == MAP:
-            kind = types.MapType(self.key_id, types.StringType(), children[0].field_id, children[0].field_type, False)
+            kind = types.MapType(
+                self.key_id, types.StringType(), children[0].field_id, children[0].field_type, value_required=False
+            )
         elif sizes := DECIMAL.fullmatch(self.kind):
             kind = types.DecimalType(int(sizes[1]), int(sizes[2]))
         else:

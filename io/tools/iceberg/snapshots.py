@@ -162,7 +162,7 @@ def expiring(metadata: TableMetadata, now_ms: int) -> list[Snapshot]:
     finds these files only through the snapshot, and they may hold rows that must be erased. For the same reason
     only ancestors of the current snapshot expire, and no tag or branch is removed (`max-ref-age-ms`).
     """
-    if not property_as_bool(metadata.properties, "gc.enabled", True):
+    if not property_as_bool(metadata.properties, "gc.enabled", default=True):
         return []
     retained = _retained(metadata, now_ms)
     expired = []
@@ -203,7 +203,7 @@ def _ancestors(metadata: TableMetadata, snapshot_id: int | None) -> list[Snapsho
 
 def delete_expired(table: Table, before: TableMetadata, after: TableMetadata, expired: list[Snapshot]) -> None:
     """Delete the metadata that a commit has made unreachable."""
-    if property_as_bool(after.properties, TableProperties.METADATA_DELETE_AFTER_COMMIT_ENABLED, False):
+    if property_as_bool(after.properties, TableProperties.METADATA_DELETE_AFTER_COMMIT_ENABLED, default=False):
         logged = {entry.metadata_file for entry in after.metadata_log}
         delete(table, [entry.metadata_file for entry in before.metadata_log if entry.metadata_file not in logged])
     expired = [snapshot for snapshot in expired if after.snapshot_by_id(snapshot.snapshot_id) is None]

@@ -323,7 +323,9 @@ class Comparison:
         last: dict[bytes, tuple[int, int]] = {}
         counted = part == 0
         self.records = 0 if counted else self.records
-        for original, copy in self._pairs((self._sides[SOURCE].stable, self._sides[TARGET].stable), True, counted):
+        for original, copy in self._pairs(
+            (self._sides[SOURCE].stable, self._sides[TARGET].stable), committed=True, counted=counted
+        ):
             record, lacking = _only(original, copy)
             key = _digest(record)
             if int.from_bytes(key[:4]) % parts != part:
@@ -372,7 +374,9 @@ class Comparison:
         """Yield the records that either side received during the comparison. Compaction may already have removed older
         records because of them."""
         for client, side in zip(self._clients, self._sides, strict=True):
-            reader = _Reader(client, self._partition, side.stable, _extent_of(client, self._partition).stable, True)
+            reader = _Reader(
+                client, self._partition, side.stable, _extent_of(client, self._partition).stable, committed=True
+            )
             while reader.peek() is not None:
                 yield from unpacked(self._partition, reader.take(), side.stable)
 

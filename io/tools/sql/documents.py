@@ -189,7 +189,13 @@ class DocumentReader:
             if (data := records.values[index]) is None:
                 continue
             try:
-                part = Part(self._topic, False, data, records.headers[index], records.keys[index])
+                part = Part(
+                    self._topic,
+                    is_key=False,
+                    data=data,
+                    headers=records.headers[index],
+                    counterpart=records.keys[index],
+                )
                 losses = self._value(part, documents, index)
             except RegistryDown:
                 raise
@@ -226,7 +232,9 @@ class DocumentReader:
             return data
         where = locations(partition, [records.offsets[index]])
         try:
-            decoded = self._decoded(Part(self._topic, True, data, headers, records.values[index]))
+            decoded = self._decoded(
+                Part(self._topic, is_key=True, data=data, headers=headers, counterpart=records.values[index])
+            )
         except RegistryDown:
             raise
         except Undecodable as error:

@@ -8,8 +8,7 @@ schema, and the records of Kafka's internal topics. Bytes that could be a number
 user chooses that decoder.
 """
 
-from collections.abc import Callable
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 from odradek.core.controller.state.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
 from odradek.io.tools.values.connect import decode_envelope
@@ -20,9 +19,13 @@ from odradek.io.tools.values.windows import split_window
 
 INTERNAL_TOPICS = (OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC)
 
-SchemaDecode = Callable[[Part, bool], Decoded | None]
-"""Decodes a part with the schema that it names, and returns None if it names none. The flag says that the user chose
-`schema`; without it, data that only looks as if it named a schema gives None too. Raises `Undecodable`."""
+
+class SchemaDecode(Protocol):
+    """A function that decodes a part with the schema that it names."""
+
+    def __call__(self, part: Part, is_certain: bool) -> Decoded | None:
+        """Return None if the part names no schema. `is_certain` says that the user chose `schema`; without it, data
+        that only looks as if it named a schema gives None too. Raises `Undecodable`."""
 
 
 class Decoders(NamedTuple):
@@ -41,7 +44,7 @@ def _decode(name: str, part: Part, by_schema: SchemaDecode | None) -> Decoded | 
     if name == INTERNAL or (name == AUTO and part.topic in INTERNAL_TOPICS):
         return _internal(part)
     if name == AUTO:
-        return by_schema(part, False) if by_schema else None
+        return by_schema(part, is_certain=False) if by_schema else None
     if name == CONNECT:
         return _connect(part, by_schema)
     if name == RAW:
@@ -49,7 +52,7 @@ def _decode(name: str, part: Part, by_schema: SchemaDecode | None) -> Decoded | 
     if name == SCHEMA:
         if by_schema is None:
             raise Undecodable("no registry is named")
-        if (decoded := by_schema(part, True)) is None:
+        if (decoded := by_schema(part, is_certain=True)) is None:
             raise Undecodable("it does not begin with the id of a schema")
         return decoded
     if window := window_parts(name):

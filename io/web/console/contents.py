@@ -188,8 +188,8 @@ class Lens:
             omitted = Content(None, "", 0, TOO_LARGE, note=note)
             return Message(partition, record.offset, record.timestamp, omitted, omitted, (), complete=False)
         headers = tuple([self._header(name, value) for name, value in record.headers[:HEADERS_MAX]])
-        key = self.content(record.key, record.headers, True, record.value)
-        value = self.content(record.value, record.headers, False, record.key)
+        key = self.content(record.key, record.headers, key=True, other=record.value)
+        value = self.content(record.value, record.headers, key=False, other=record.key)
         return Message(
             partition, record.offset, record.timestamp, key, value, headers, len(record.headers) <= HEADERS_MAX
         )

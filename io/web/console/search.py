@@ -197,7 +197,7 @@ def _settled(page: list[Message], lanes: list[_Lane], slowest: _Lane) -> Found:
     The next request finds the later matches again, so the pages stay in order."""
     settled = list(takewhile(slowest.is_beyond, page))
     _keep_only(settled, lanes)
-    return Found(settled, {lane.number: lane.left for lane in lanes}, True)
+    return Found(settled, {lane.number: lane.left for lane in lanes}, stopped=True)
 
 
 def _keep_only(page: list[Message], lanes: list[_Lane]) -> None:

@@ -146,7 +146,7 @@ class _Haystack:
         """The stored bytes, followed by a copy with characters in place of JSON's escapes if they have any."""
         if (part, any_case) not in self._searched:
             if any_case:
-                data = _folded(self._searched_bytes(part, False))
+                data = _folded(self._searched_bytes(part, any_case=False))
             elif b"\\" in (data := self._stored_bytes(part)):
                 data += b"\n" + ESCAPE.sub(lambda escape: _unescaped(escape[0]), data)
             self._searched[part, any_case] = data

@@ -141,7 +141,7 @@ class Decoder:
         """Decode a record's value or, with `key`, its key. Return None if it names no schema. Raises `Undecodable`."""
         if data is None:
             return None
-        return self.detect(Part(topic, key, data, tuple(headers)), True, page)
+        return self.detect(Part(topic, key, data, tuple(headers)), is_certain=True, page=page)
 
     def detect(self, part: Part, is_certain: bool = False, page: PageBudget | None = None) -> Decoded | None:
         """Decode a key or value that names a schema, and return None for other data. Without `is_certain`, a prefix

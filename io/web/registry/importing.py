@@ -50,7 +50,7 @@ class SchemaCopier:
     def differences(self) -> list[str]:
         """Names the versions that the target lacks, or has with another id.  It changes nothing.  Raises `Failed`."""
         with _failing():
-            copies, originals = _versions(self._target, False), _versions(self._source, False)
+            copies, originals = _versions(self._target, deleted=False), _versions(self._source, deleted=False)
         return [
             f"version {version} of subject {subject} has the id {original['id']} at the source, and "
             + ("is missing at the target" if copy is None else f"{copy['id']} at the target")
@@ -59,8 +59,8 @@ class SchemaCopier:
         ]
 
     def _round(self) -> list[str]:
-        source_live, source_all = _versions(self._source, False), _versions(self._source, True)
-        target_live, target_all = _versions(self._target, False), _versions(self._target, True)
+        source_live, source_all = _versions(self._source, deleted=False), _versions(self._source, deleted=True)
+        target_live, target_all = _versions(self._target, deleted=False), _versions(self._target, deleted=True)
         for context in sorted({"", *(_context(subject) for subject, _ in source_all)} - self._closed):
             self._target.ask(dict, "PUT", f"{_path('mode', context)}?force=true", {"mode": "IMPORT"})
             self._closed.add(context)

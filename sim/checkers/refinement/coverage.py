@@ -175,7 +175,8 @@ def tied(nodes: int = 1) -> tuple[Spec, ...]:
     """Return the specifications that runs with this number of nodes must cover. Those of a single node are also
     compared in a cluster."""
     if nodes == 1:
-        return logs.module(True), producers.module(), groups.module()
+        is_sync = True  # By position, as all callers pass it, so that the cache returns the same module.
+        return logs.module(is_sync), producers.module(), groups.module()
     brokers = frozenset(range(1, nodes + 1))
     settings = ElectionSettings(MIN_ISR, unclean=False, synced=True)
     return (

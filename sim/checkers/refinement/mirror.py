@@ -40,7 +40,7 @@ from odradek.sim.world import Violation, World
 from odradek.sim.world.disk import POWER_CUT
 from odradek.sim.world.host import Host
 from odradek.specs.checker.spec import Spec
-from odradek.specs.tla.values import Fn, Value, boolean
+from odradek.specs.tla.values import FALSE, TRUE, Fn, Value, boolean
 
 EMPTY: Final[frozenset[Value]] = frozenset()
 
@@ -110,7 +110,7 @@ class MirroredPartition:
     def __init__(self, world: World, partition: NamedPartition, compacts: bool, is_synced: bool) -> None:
         values: dict[str, Value] = dict.fromkeys(module().variables, EMPTY)
         values |= dict.fromkeys(("srcStart", "srcEnd", "end", "resets", "copied"), 0)
-        values |= {"compacts": boolean(compacts), "timely": boolean(True), "late": boolean(False)}
+        values |= {"compacts": boolean(compacts), "timely": TRUE, "late": FALSE}
         state = tuple([(values | {"state": "mirroring"})[name] for name in module().variables])
         self.walk = Walk(module(), f"the copy of {partition}", state, world.count)
         self.is_synced = is_synced
@@ -240,7 +240,7 @@ class Mirrored(Tie):
             mirrored = self.partitions.get((replica.name, replica.partition.partition))
             if mirrored is not None and mirrored.timely and _has_delete_horizon(host, name):
                 mirrored.timely = False
-                mirrored.walk.set_variables({"timely": boolean(False)})
+                mirrored.walk.set_variables({"timely": FALSE})
 
     def began(self, host: Host) -> None:
         self.last_bounds[host.name] = {}

@@ -69,7 +69,7 @@ class Page:
     def assumed(self, state: State) -> None:
         """Record a change that is no action, within a step that is still in progress."""
         if state != self.state:
-            self.lines.append(Line(((ASSUME, ()),), state, True))
+            self.lines.append(Line(((ASSUME, ()),), state, partial=True))
 
     def acted(self, who: Value, own: Collection[str], scene: State, label: Label, after: State) -> None:
         """Records an action of node `who` in `scene`, a state in which other nodes are as they were when they sent a
@@ -78,15 +78,15 @@ class Page:
         mine = {name: with_value(now[name], who, apply(then[name], who)) for name in own}
         if any(now[name] != value for name, value in mine.items()):
             now |= mine
-            self.lines.append(Line(((ASSUME, ()),), tuple(now.values()), True))
+            self.lines.append(Line(((ASSUME, ()),), tuple(now.values()), partial=True))
         held = {name: value for name, value in now.items() if then[name] != value}
         witnesses = (who, frozenset(held).intersection(own))
         if held:
-            self.lines.append(Line(((RECALL, witnesses),), scene, True))
-        self.lines.append(Line((label,), after, True))
+            self.lines.append(Line(((RECALL, witnesses),), scene, partial=True))
+        self.lines.append(Line((label,), after, partial=True))
         if held:
             result |= trace.resumed(held, result, *witnesses)
-            self.lines.append(Line(((RESUME, ()),), tuple(result.values()), True))
+            self.lines.append(Line(((RESUME, ()),), tuple(result.values()), partial=True))
 
     def text(self) -> Iterator[str]:
         """The lines as JSON."""

@@ -104,7 +104,7 @@ class _Campaign:
         if plan.full.test.traced:  # Likewise: each traced process gets the test authority.
             from odradek.sim.testing.network.security.certificates import issuer  # noqa: PLC0415 - start-up time
 
-            issuer(True)
+            issuer(is_simulated=True)
         if failure := self._learner.start(plan.full.nodes):
             return Findings([], failure)
         is_aimed = bool(plan.aimed_kinds) and max(plan.chosen_seeds, default=AIMED_SEEDS) >= AIMED_SEEDS

@@ -65,6 +65,6 @@ class SimulatedLoop(asyncio.selector_events.BaseSelectorEventLoop):
     async def create_unix_connection(self, protocol_factory: Any, path: Any = None, **options: Any) -> Any:
         connection: Any = SimulatedSocket(socket.AF_UNIX) if options.get("sock") is None else options["sock"]
         if path is not None:
-            connection.setblocking(False)
+            connection.settimeout(0)  # Non-blocking.
             await self.sock_connect(connection, os.fspath(path))
         return await self.create_connection(protocol_factory, **options | {"sock": connection})

@@ -69,8 +69,9 @@ def install(rocksdict: ModuleType) -> None:
 def _stop(number: int, path: str) -> None:
     instance: Any = _instances.pop(number, None)
     if instance is not None:
+        waits_for_their_end = True
         with suppress(Exception):  # rocksdict raises a plain `Exception` if the life has closed the instance.
-            instance.cancel_all_background(True)
+            instance.cancel_all_background(waits_for_their_end)
             _stopped.append(instance)
             _kills[path] += 1
 

@@ -128,7 +128,9 @@ class Facts:
 
     def _of_effect(self, index: int, summary: Summary, examined: set[str], findings: list[Findings]) -> Sighting:
         """Return the sighting of an effect. Besides the `examined` aspects, it decides what the effect carries."""
-        subject = self._usual.outcome(Result(self._inputs[index].topic, "", True, frozenset([summary])))
+        subject = self._usual.outcome(
+            Result(self._inputs[index].topic, "", is_confirmed=True, summaries=frozenset([summary]))
+        )
         carried = {Fact(Verb.CARRIES, label, "").aspect for labels in self._sources[index].values() for label in labels}
         return _sighting(subject, examined | carried, findings)
 

@@ -120,7 +120,7 @@ class Origins:
         owned: OwnedEffects = {}
         for index, responses in observation.responses.items():
             for step, response in enumerate(responses):
-                target = Target(f"{RESPONSES} step {step} of {self.inputs[index].topic}", True)
+                target = Target(f"{RESPONSES} step {step} of {self.inputs[index].topic}", is_append_only=True)
                 owned.setdefault(target, []).append(Owned(response.fields, {index}))
         for target, effects in observation.effects.items():
             if self.roles.of(target, observation).role is not Role.IGNORED:

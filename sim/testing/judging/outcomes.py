@@ -143,7 +143,7 @@ class RunOutcomes:
         summaries = frozenset(self.effects[index])
         nearest = min(self._expected(index), key=lambda own: len(own ^ summaries), default=frozenset())
         differing = sorted(summaries - nearest) or sorted(summaries.intersection(changed)) or sorted(nearest)
-        target = differing[0].target if differing else Target(self._usual.inputs[index].topic, True)
+        target = differing[0].target if differing else Target(self._usual.inputs[index].topic, is_append_only=True)
         return Difference(NEW_OUTCOME, target, f"has the outcome '{judged.outcome}'", index)
 
     def _kind(self, index: int, result: Result, found: list[Difference]) -> tuple[Kind, list[Difference]]:

@@ -98,7 +98,7 @@ class PerKey(NamedTuple):
 
     def _had_full_state(self, expected: Fields, seen: list[Fields]) -> bool:
         """Return whether a log has reached the full state of a key. An older record was then merely repeated."""
-        earlier = (self._compare(expected, effect, False) for effect in seen)
+        earlier = (self._compare(expected, effect, has_redelivery=False) for effect in seen)
         return self.target.is_append_only and any(result is None or result[0] == DUPLICATE for result in earlier)
 
     def _compare(self, expected: Fields, seen: Fields, has_redelivery: bool) -> tuple[str, str] | None:

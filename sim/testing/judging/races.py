@@ -77,7 +77,7 @@ def _is_derived(target: Target, path: str, runs: list[Rows], entities: Entities)
         sums = [(number_of(value), _numbers(own, source)) for value, own in states]
         if is_copy or _is_total(sums, is_called_total or name_of(source) == name_of(path)):
             return True
-    return is_called_total and _is_total(counts, True)
+    return is_called_total and _is_total(counts, has_fitting_name=True)
 
 
 def _numbers(inputs: list[Input], path: str) -> list[float]:

@@ -77,7 +77,7 @@ class Values:
                 self._learn(summary, usual.compared_fields(summary.target).union(totals.get(summary.target, ())))
         choices = {result.source: others for result, others in usual.alternatives.items() if len(others) > 1}
         for source, (first, second, *_) in choices.items():
-            summary = min(first.summaries ^ second.summaries, default=Summary(Target(source, True)))
+            summary = min(first.summaries ^ second.summaries, default=Summary(Target(source, is_append_only=True)))
             self._add(Decision(f"outcomes of {usual.outcome(first).source}", summary))
 
     def with_responses(self, run: Observation, by_input: Mapping[int, Effects]) -> dict[int, Effects]:
@@ -86,7 +86,9 @@ class Values:
         for index, effects in merged.items():
             for step, response in enumerate(run.responses.get(index, ())):
                 if response.is_success and response.body:
-                    target = Target(f"the responses of {label_of(self._usual.inputs[index].topic)}", True)
+                    target = Target(
+                        f"the responses of {label_of(self._usual.inputs[index].topic)}", is_append_only=True
+                    )
                     effects[Summary(target, (("step", str(step)),))] = [response.fields]
         return merged
 

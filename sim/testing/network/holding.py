@@ -21,4 +21,4 @@ class SimulatedConnection(NamedTuple):
         self.conn.net.world.after(int(seconds * SECOND), "net", partial(self.conn.reset, 0))
 
     def reply(self, data: bytes, seconds: float) -> None:
-        self.conn.net.world.after(int(seconds * SECOND), "net", partial(self.conn.send, False, data))
+        self.conn.net.world.after(int(seconds * SECOND), "net", partial(self.conn.send, to_server=False, data=data))

@@ -101,11 +101,11 @@ class RelayedConnection:
         self._life.conversation.clients.servers.add(self._server)
         if self._life.calls.on_send is not None:
             self._life.calls.on_send(Call(self._life.name, self._server, self, requests, name))
-        return await self._carries(True)
+        return await self._carries(to_server=True)
 
     async def carries_reply(self) -> bool:
         """Wait while the server's bytes are held, and return whether they go on to the life."""
-        return await self._carries(False)
+        return await self._carries(to_server=False)
 
     async def _carries(self, to_server: bool) -> bool:
         await self._life.hold(lambda: self._held_until[to_server])

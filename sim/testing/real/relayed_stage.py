@@ -166,7 +166,7 @@ class RelayedStage(RealStage):
     def _listen(self, port: int, relay: Relaying) -> int:
         """Give the connections to a port, or with 0 to a free one, to `relay`. Returns the port."""
         listener = socket.create_server((HOST, port))
-        listener.setblocking(False)
+        listener.settimeout(0)  # Non-blocking.
         self._listeners.append(listener)
         self._in_background(self._accept(listener, relay))
         return int(listener.getsockname()[1])
@@ -214,7 +214,7 @@ class RelayedStage(RealStage):
 
     async def _connect(self, life: Life, port: int) -> Stream | None:
         connection = socket.socket()
-        connection.setblocking(False)
+        connection.settimeout(0)  # Non-blocking.
         connection.bind((HOST, 0))
         self._clients[connection.getsockname()[1]] = service_of(life.name)
         try:

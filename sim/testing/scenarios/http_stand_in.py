@@ -92,7 +92,7 @@ async def serve_connections(
 ) -> None:
     """Give each connection to `serve`, with the name of its service. Raises what that raises."""
     loop = asyncio.get_running_loop()
-    listener.setblocking(False)
+    listener.settimeout(0)  # Non-blocking.
     try:
         async with asyncio.TaskGroup() as connections:
             while True:

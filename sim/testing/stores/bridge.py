@@ -164,7 +164,7 @@ class Bridge(Front):
         assert server is not None
         real = _socket.socket(_socket.AF_UNIX)
         real.connect(self.engine.socket_path)
-        real.setblocking(False)
+        real.settimeout(0)  # Non-blocking.
         newest_before = server.newest
         server.wake(server.main)
         self.step()
@@ -212,7 +212,7 @@ class Bridge(Front):
             committed = link.decoder.from_server(output) if output else False
             reply_lost = committed and not link.client_closed and self.loses_reply(link.life)
             if not reply_lost:
-                conn.send(False, output)
+                conn.send(to_server=False, data=output)
                 link.decoder.waits()
         if link.server_closed:
             self._forget(link)

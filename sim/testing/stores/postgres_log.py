@@ -39,7 +39,7 @@ class LogReader:
         self._rows: list[Write] = []
         self._socket = _socket.socket(_socket.AF_UNIX)
         self._socket.connect(socket_path)
-        self._socket.setblocking(False)
+        self._socket.settimeout(0)  # Non-blocking.
         slot = f"odradek_{len(server.followers)}"
         settings = {"user": user, "database": database, "replication": "database", "wal_sender_timeout": "0"}
         self._commands = [

@@ -117,7 +117,7 @@ class _Link:
         if self._server is None:
             self._unsent += data
         else:
-            self._server.send(True, data)
+            self._server.send(to_server=True, data=data)
 
     def broke(self, conn: Conn) -> None:
         if conn is self._client and self._exchanges is not None and self._exchanges.awaits_response:
@@ -143,7 +143,7 @@ class _Link:
         elif self not in self._proxy.links:
             self._proxy.net.world.soon(partial(server.close, by_server=False))
         else:
-            server.send(True, self._unsent)
+            server.send(to_server=True, data=self._unsent)
 
     def _from_server(self, data: bytes) -> None:
         if self._exchanges is not None:
@@ -152,4 +152,4 @@ class _Link:
             if has_committed and not self._is_client_gone and self._proxy.loses_reply(self._life):
                 self.close()
                 return
-        self._client.send(False, data)
+        self._client.send(to_server=False, data=data)

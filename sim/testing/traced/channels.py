@@ -117,7 +117,7 @@ class Socket(Channel):
         """The values that the program has set, by level and option."""
         self.error = 0
         """The value of SO_ERROR."""
-        simulated.setblocking(False)
+        simulated.settimeout(0)  # Non-blocking.
 
     def take_error(self) -> int:
         error, self.error = self.error, 0
@@ -403,5 +403,5 @@ class Channels:
 def _moved_up(descriptor: int) -> _socket.socket:
     real = _socket.socket(fileno=fcntl.fcntl(descriptor, fcntl.F_DUPFD_CLOEXEC, FIRST_DESCRIPTOR))
     posix.close(descriptor)
-    real.setblocking(False)
+    real.settimeout(0)  # Non-blocking.
     return real

@@ -37,6 +37,8 @@ ISOLATIONS = {"all": "All messages", "committed": "Committed only"}
 FORMATS = {"jsonl": ("application/x-ndjson", b"", json_lines), "csv": ("text/csv", CSV_HEAD, csv_lines)}
 LIMIT, LIMIT_MAX = 50, 500
 DOWNLOAD_STEP = 10_000
+READ_UNCOMMITTED = False
+"""The argument `committed` of `windows` that returns the records of open and aborted transactions too."""
 POSITION = re.compile(r"([0-9]{1,10})\.([0-9]{1,19})")
 
 
@@ -160,7 +162,7 @@ def message_of(visit: Visit, topic: Topic, lens: Lens) -> tuple[Message, range]:
         ranges = logs if near == "before" else _from(logs, {number: offset}, backward=False)
         ranges = ranges if near == "after" else _from(ranges, {number: offset + 1}, backward=True)
         outcomes = Outcomes(topic.name)
-        read = partial(windows, client, topic.name, False, note=outcomes.note)
+        read = partial(windows, client, topic.name, READ_UNCOMMITTED, note=outcomes.note)
         messages = outcomes.mark(client, find(read, ranges, Search(lens, near == "before", 1)).messages)
     log = logs[number]
     if not messages:
@@ -198,7 +200,7 @@ def _marked(visit: Visit, plan: Plan, ranges: Ranges) -> Found:
         return _find(visit, plan, ranges)
     outcomes = Outcomes(plan.topic)
     with visit.client() as client:
-        found = find(partial(windows, client, plan.topic, False, note=outcomes.note), ranges, plan.search)
+        found = find(partial(windows, client, plan.topic, READ_UNCOMMITTED, note=outcomes.note), ranges, plan.search)
         return found._replace(messages=outcomes.mark(client, found.messages))
 
 
@@ -222,7 +224,7 @@ def _plan(visit: Visit, topic: Topic) -> Plan:
     with visit.client() as client:
         whole = _logs(client, partitions, committed)
         if origin == "offset":
-            whole = _from(whole, dict.fromkeys(whole, visit.number("at", 0, INT64_MAX, label="Offset")), False)
+            whole = _from(whole, dict.fromkeys(whole, visit.number("at", 0, INT64_MAX, label="Offset")), backward=False)
         if starts := [times[name] for name in ("at", "earliest") if name in times]:
             whole = _from(whole, _first_offsets(client, partitions, max(starts)), backward=False)
         if "latest" in times:

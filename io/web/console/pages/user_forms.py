@@ -32,7 +32,7 @@ def create(visit: Visit) -> Response:
             if name in users(client):
                 raise Rejected(f"User {name} exists already.", 409)
             set_password(client, name, password)
-            _wait_until_listed(client, name, True)
+            _wait_until_listed(client, name, expected=True)
         return visit.done(f"Created user {name}.", url("users"))
 
     return visit.form("create_user", act)
@@ -45,7 +45,7 @@ def delete(visit: Visit) -> Response:
         visit.confirm(name)
         with visit.client() as client:
             delete_user(client, name)
-            _wait_until_listed(client, name, False)
+            _wait_until_listed(client, name, expected=False)
         return visit.done(f"Deleted user {name}.", url("users"))
 
     return visit.form("delete_user", act, step=steps.deleting_credentials(name), name=name)

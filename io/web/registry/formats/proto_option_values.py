@@ -102,8 +102,10 @@ def _string(data: bytes) -> str:
     try:
         data.decode()
     except UnicodeError:
-        return f'"{CEscape(data, False)}"'
-    escaped = re.sub(r"\\(?:\d{3}|.)", lambda found: CONTROL_ESCAPES.get(found[0], found[0]), CEscape(data, True))
+        return f'"{CEscape(data, as_utf8=False)}"'
+    escaped = re.sub(
+        r"\\(?:\d{3}|.)", lambda found: CONTROL_ESCAPES.get(found[0], found[0]), CEscape(data, as_utf8=True)
+    )
     return f'"{escaped}"'
 
 

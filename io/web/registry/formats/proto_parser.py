@@ -287,7 +287,7 @@ class ProtoParser:
         if field.type == Field.TYPE_STRING:
             return self._tokens.string()
         if field.type == Field.TYPE_BYTES:  # Confluent's registry stores these without quotes.
-            return CEscape(self._tokens.data() if self._tokens.at_string() else self._value().encode(), False)
+            return CEscape(self._tokens.data() if self._tokens.at_string() else self._value().encode(), as_utf8=False)
         return str(self._tokens.integer(-(10**31), 10**31)) if INTEGER.fullmatch(self._tokens.next) else self._value()
 
     def _value(self) -> str:

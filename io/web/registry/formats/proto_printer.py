@@ -245,4 +245,4 @@ def _range(first: int, last: int, high: int) -> str:
 
 
 def quoted(text: str) -> str:
-    return f'"{CEscape(text.encode(), True)}"'
+    return f'"{CEscape(text.encode(), as_utf8=True)}"'

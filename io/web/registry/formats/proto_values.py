@@ -141,7 +141,11 @@ class Wire:
         if (packed := packed_type(self._pool, text)) is None:
             self.has_unknown_any = True
             name = text.rpartition("/")[2][:100]
-            self._lose(Loss(path, f"is an Any of the type {name}, which is not in the schema: it stays base64", True))
+            self._lose(
+                Loss(
+                    path, f"is an Any of the type {name}, which is not in the schema: it stays base64", shows_bytes=True
+                )
+            )
             return
         after, self.at = self.at, value[0]
         self.charge(packed, value[1], (*path, "value"))

@@ -209,11 +209,11 @@ class CallFault:
         if not is_aimed or not self._meets_attempt():
             return
         if self._fault.kind == CALL_REFUSED:
-            call.connection.drop(True, self._refuse(call.life))
+            call.connection.drop(to_server=True, seconds=self._refuse(call.life))
         elif self._fault.kind == CALL_ERROR and is_to_service:
             delay_s = self._refuse(call.life)
             call.connection.reply(UNAVAILABLE, delay_s)
-            call.connection.drop(True, delay_s + REPLY_S)
+            call.connection.drop(to_server=True, seconds=delay_s + REPLY_S)
         elif site.is_kafka or is_to_service:
             self._disturb_reply(call.life, [call.connection])
         else:
@@ -254,11 +254,13 @@ class CallFault:
         if connections and self._fault.kind == CALL_SLOW:
             self._record(life, f"waited {self._fault.ms / 1000:.1f} s for the reply to its {self._call_name()}")
             for connection in connections:
-                connection.hold(False, (self._began_ms + self._fault.ms - self._observed.clock()) / 1000)
+                connection.hold(
+                    to_server=False, seconds=(self._began_ms + self._fault.ms - self._observed.clock()) / 1000
+                )
         elif connections and not self.has_struck:
             self._record(life, f"lost its connection after its {self._call_name()}, before the reply")
             for connection in connections:
-                connection.drop(False, REPLY_S)
+                connection.drop(to_server=False, seconds=REPLY_S)
 
     def _hang_up(self, life: str) -> None:
         """Let the callers of an instance go away in the middle of its work. Many frameworks then cancel the handler."""

@@ -49,7 +49,7 @@ class Injector:
         if fault.kind in (OUTAGE, OUTAGE_AND_KILL):
             outage = shut_out(self._stage, self._run.world.services, fault.ms / 1000, kills=fault.kind != OUTAGE)
             await asyncio.gather(outage, self._pacer.play(share, ()))
-            return Strike(True)
+            return Strike(has_struck=True)
         if fault.kind in ENDINGS:
             first = len(self._events)
             await self._pacer.play(share, [fault._replace(at_ms=0)])

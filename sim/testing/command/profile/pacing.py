@@ -81,12 +81,12 @@ class Pacer:
     @property
     def written(self) -> dict[int, Location]:
         """The inputs that must have their effects: the records, and the requests with a 2xx response."""
-        return self.records | self._requests_by_success(True)
+        return self.records | self._requests_by_success(is_success=True)
 
     @property
     def unconfirmed(self) -> dict[int, Location]:
         """The requests that were sent, and got no 2xx response."""
-        return self._requests_by_success(False)
+        return self._requests_by_success(is_success=False)
 
     def _requests_by_success(self, is_success: bool) -> dict[int, Location]:
         indexes = (index for index, response in self.requests.responses.items() if response.is_success == is_success)

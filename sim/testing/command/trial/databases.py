@@ -242,10 +242,13 @@ def _changed_rows(initial_tables: Tables, tables: Tables) -> Iterator[tuple[Targ
         rows = tables.get(name, Counter())
         initial = initial_tables.get(name, Counter())
         for row in (rows - initial).elements():
-            yield Target(name, False), flattened(row=row.encode())
+            yield Target(name, is_append_only=False), flattened(row=row.encode())
         if rows.total() < initial.total():
             for row in (initial - rows).elements():
-                yield Target(f"the deletions from {name.split(maxsplit=2)[2]}", False), flattened(row=row.encode())
+                yield (
+                    Target(f"the deletions from {name.split(maxsplit=2)[2]}", is_append_only=False),
+                    flattened(row=row.encode()),
+                )
 
 
 def _key_effects(redis: Redis, keys: Iterable[Key]) -> Iterator[tuple[Target, Fields]]:

@@ -112,7 +112,9 @@ class Surroundings:
             return 404, b"", {}
         reply = max(matching, key=lambda reply: len(reply.path))
         if request.method not in READING_METHODS and reply.status < 400:
-            target = Target(route_of(address, request), True, request.method in ("PUT", "DELETE"))
+            target = Target(
+                route_of(address, request), is_append_only=True, allows_duplicates=request.method in ("PUT", "DELETE")
+            )
             is_form = "urlencoded" in request.headers.get("content-type", "") and FORM.match(request.body)
             body = dict(parse_qsl(request.body.decode(errors="replace"))) if is_form else request.body
             fields = flattened(path=unquote(request.path), query=request.query, body=body)
@@ -121,7 +123,7 @@ class Surroundings:
         return reply.status, reply.body, {"content-type": reply.media_type}
 
     def _note_mail(self, address: str, mail: Mail) -> None:
-        mails = self._calls.setdefault(Target(mail_target(address), True), {})
+        mails = self._calls.setdefault(Target(mail_target(address), is_append_only=True), {})
         parts = {"from": mail.sender, "to": mail.recipients, "subject": mail.subject, "body": mail.text}
         html = flattened(html=mail.html) if mail.html else {}
         mails[len(mails)] = flattened(**parts, attachments=mail.attachments) | html
@@ -141,7 +143,7 @@ class Surroundings:
         self.has_open_transaction = False
         for topic in self._written_topics():
             is_left_out = bool(outputs) and not any(matches(name, topic) for name in outputs)
-            target = Target(topic, True, allows_duplicates=is_left_out)
+            target = Target(topic, is_append_only=True, allows_duplicates=is_left_out)
             found = []
             for partition in await self._client.partitions(topic):
                 messages, is_stable = await self._client.read(partition)

@@ -122,14 +122,14 @@ def _socket(descriptor: int) -> SimulatedSocket:
 @replaces("socket", c_int)
 def open_socket() -> int:
     opened = SimulatedSocket()
-    opened.setblocking(False)
+    opened.settimeout(0)  # Non-blocking.
     return opened.fileno()
 
 
 @replaces("pipe", c_int, ctypes.POINTER(c_int))
 def pipe(descriptors: "ctypes._Pointer[c_int]") -> int:
     for index, end in enumerate(SimulatedSocket.pair()):
-        end.setblocking(False)
+        end.settimeout(0)  # Non-blocking.
         descriptors[index] = end.fileno()
     return 0
 

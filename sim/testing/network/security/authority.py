@@ -85,7 +85,7 @@ class Authority:
     def _issuer(self) -> "Issuer":
         from odradek.sim.testing.network.security.certificates import issuer  # noqa: PLC0415 - start-up time
 
-        return issuer(self._is_simulated)
+        return issuer(is_simulated=self._is_simulated)
 
     def _write(self, name: str, content: bytes) -> str:
         self._directory.mkdir(exist_ok=True)

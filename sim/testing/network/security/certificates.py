@@ -39,9 +39,21 @@ class Issuer:
     def __init__(self, key: rsa.RSAPrivateKey, server_key: rsa.RSAPrivateKey) -> None:
         self._key = key
         self._server_key = server_key
-        signs_certificates = x509.KeyUsage(False, False, False, False, False, True, True, False, False)
+        signs_certificates = x509.KeyUsage(
+            digital_signature=False,
+            content_commitment=False,
+            key_encipherment=False,
+            data_encipherment=False,
+            key_agreement=False,
+            key_cert_sign=True,
+            crl_sign=True,
+            encipher_only=False,
+            decipher_only=False,
+        )
         builder = self._builder(AUTHORITY_NAME, key, 1).add_extension(signs_certificates, critical=True)
-        self._certificate = builder.add_extension(x509.BasicConstraints(True, None), critical=True).sign(key, SHA256())
+        self._certificate = builder.add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True).sign(
+            key, SHA256()
+        )
 
     def authority_pem(self) -> bytes:
         return self._certificate.public_bytes(Encoding.PEM)
@@ -74,7 +86,7 @@ class Issuer:
 
 
 @cache
-def issuer(is_simulated: bool) -> Issuer:
+def issuer(*, is_simulated: bool) -> Issuer:
     """Return the issuer of this process."""
     if is_simulated:
         return Issuer(_key_from(*AUTHORITY_PRIMES), _key_from(*SERVER_PRIMES))

@@ -74,7 +74,9 @@ class Gateway:
         if self.is_closed or not data:
             return b""
         if not self._has_begun and CLIENT_HELLO.startswith(data[:2]):
-            self._tls = _wrap_bio(self._authority.server_context(self._host), self._incoming, self._outgoing, True)
+            self._tls = _wrap_bio(
+                self._authority.server_context(self._host), self._incoming, self._outgoing, server_side=True
+            )
         self._has_begun = self._tls is not None or data[: len(STARTTLS) + 1].upper() != STARTTLS
         try:
             plain = data if self._tls is None else self._decrypt(self._tls, data)

@@ -43,7 +43,9 @@ def difference(client, name, monkeypatch):
         sides = extents(client, places)
         with client.twin(100, 100) as other:
             reader = verify._Reader
-            monkeypatch.setattr(verify, "_Reader", lambda who, _, *rest: reader(who, places[who is other], *rest))
+            monkeypatch.setattr(
+                verify, "_Reader", lambda who, _, *rest, **named: reader(who, places[who is other], *rest, **named)
+            )
             monkeypatch.setattr(verify, "extents", lambda who, at: {at[0]: sides[places[who is other]]})
             tally = SimpleNamespace(add=lambda *_: None)
             try:

@@ -103,7 +103,7 @@ def test_python_is_traced_so_that_no_library_keeps_state_across_a_kill(sim_servi
 
 
 def test_python_that_works_only_untraced_gets_that_advice_and_stays_traced(sim_service, tracing, monkeypatch):
-    monkeypatch.setenv("PINNED", issuer(False).authority_pem().decode())
+    monkeypatch.setenv("PINNED", issuer(is_simulated=False).authority_pem().decode())
 
     code, output = sim_service("--faults none --seeds 1 --http https://settings.example service.py", PINS_ITS_AUTHORITY)
 
