@@ -98,7 +98,7 @@ def test_a_request_is_denied_exactly_without_its_rights(key, at_controller):
         least = [entry(*needed[:2]) for needed in needs]
         assert denials(version, {}, *least) == set(), version
         for need in (
-            needed for needed in needs if needed.without not in IN_OTHER_TESTS and (key, needed) not in OF_MEMBERS
+            needed for needed in needs if needed.if_denied not in IN_OTHER_TESTS and (key, needed) not in OF_MEMBERS
         ):
             values = CASES.get(need.when and need.when.text, {})
             but = [entry(*need[:2], permission=Permission.DENY), *least]
