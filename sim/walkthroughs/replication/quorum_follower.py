@@ -44,7 +44,7 @@ UPDATE_VOTER_MS: Final = 6000
 """The least time between two reports of a voter's address."""
 CHUNK_BYTES: Final = 10
 STRANGER: Final = 9
-"""A node that is in no voter set."""
+"""A node that is no voter, unless `append_voters` happens to draw it."""
 SNAPSHOT_DAMAGE_AT: Final = (0, 11, 21, -3)
 """Positions in a snapshot: in its magic bytes, its end offset, its number of records and its last record."""
 LENGTH_AT: Final = 8
@@ -227,8 +227,10 @@ def _metadata_follows_the_leader(sandbox: Sandbox) -> None:
     update = follower.leader.take(quorum.UpdateRaftVoterRequest, SOON_MS)
     sandbox.expect("the port in UpdateRaftVoter", update.body.listeners[0].port, QUORUM_PORT)
     # The response names a new leader with its address, and the voter fetches there.
+    voters = follower.voter_sets[max(follower.voter_sets)]
+    stranger = STRANGER + 1 if STRANGER in voters else STRANGER
     successor = quorum.CurrentLeader(
-        leader_id=STRANGER, leader_epoch=follower.epoch + 1, host="peer0", port=QUORUM_PORT
+        leader_id=stranger, leader_epoch=follower.epoch + 1, host="peer0", port=QUORUM_PORT
     )
     update.respond(quorum.UpdateRaftVoterResponse(error_code=ErrorCode.FENCED_LEADER_EPOCH, current_leader=successor))
     position = result_of(follower.leader.take(fetch.FetchRequest).body)
