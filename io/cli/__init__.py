@@ -1,0 +1,1 @@
+"""This package has the options and the output of every command of `odradek`."""

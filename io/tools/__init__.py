@@ -1,0 +1,1 @@
+"""This package has the work behind the commands and the console. It parses no arguments and prints nothing."""

@@ -1,0 +1,1 @@
+"""This package has the web server, and the console and the schema registry that it serves."""

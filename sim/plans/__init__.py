@@ -1,0 +1,1 @@
+"""This package has the plan of a run, and draws, varies and shrinks such plans."""

@@ -1,0 +1,1 @@
+"""This package is the model checker: it searches the states of a specification, and validates traces."""

@@ -1,0 +1,1 @@
+"""This package serves a node's metrics and health pages over HTTP."""

@@ -1,0 +1,1 @@
+"""This package runs several nodes on one machine, for `odradek cluster serve`."""

@@ -1,0 +1,1 @@
+"""This package has the replacements for Kafka's shell tools."""

@@ -1,0 +1,1 @@
+"""This package plans and performs the reassignments that balance a cluster."""

@@ -1,0 +1,1 @@
+"""This package examines a cluster, and judges its health."""

@@ -1,0 +1,1 @@
+"""This package runs a mirror on real connections, shows its status, and verifies its copies."""

@@ -1,0 +1,1 @@
+"""This package reads and verifies a data directory without a node, for `odradek log`."""

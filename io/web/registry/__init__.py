@@ -1,0 +1,1 @@
+"""This package is the schema registry, with its client."""

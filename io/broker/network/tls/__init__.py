@@ -1,0 +1,1 @@
+"""This package has a node's TLS handshakes and encrypted connections."""

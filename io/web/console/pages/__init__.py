@@ -1,0 +1,1 @@
+"""This package has the pages and forms of the console."""
