@@ -221,7 +221,7 @@ class Limits:
     durability setting. A journal begins with the state of all logs, so it is replaced later if that state is large."""
 
     checkpoint_logs_max: int = 512
-    """The maximum number of logs whose state is written to a new journal in one piece. The next piece is written when
+    """The maximum number of logs whose state is written to a new journal at once. The next part is written when
     the previous one is durable."""
 
     journal_repeat_distance_bytes: int = 4 * KIB
@@ -518,7 +518,7 @@ class Limits:
     page cache. They stay there until the peer reads them."""
 
     tls_piece_bytes: int = 64 * KIB
-    """The most bytes that are encrypted or decrypted at once; at most `send_piece_bytes`. Larger pieces are slower.
+    """The most bytes that are encrypted or decrypted at once; at most `send_piece_bytes`. Larger chunks are slower.
     Each connection keeps buffers of this size, because those of OpenSSL never shrink."""
 
     send_timeout_ms: int = 30_000
