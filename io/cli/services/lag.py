@@ -140,7 +140,9 @@ def _why(group: GroupLag) -> str:
     worst = group.worst
     is_news = worst is not None and (worst.status is not Status.OK or not group.warns)
     reasons = [f"{worst.place}: {worst.meaning}"] if worst is not None and is_news else []
-    return "; ".join([*reasons, *(one.public_fact for one in group.observations if one.is_recent)])
+    return "; ".join(
+        [*reasons, *(observation.public_fact for observation in group.observations if observation.is_recent)]
+    )
 
 
 def _options(argv: list[str]) -> argparse.Namespace:

@@ -101,7 +101,11 @@ def observe(
     found = [
         *_behind_transactions(group, transactions, now_ms),
         *_pending(stuck, evidence.pending, transactions, now_ms),
-        *(one for one in _of_notes(group, notes) if is_in_trouble or one.cause not in ONLY_IN_TROUBLE),
+        *(
+            observation
+            for observation in _of_notes(group, notes)
+            if is_in_trouble or observation.cause not in ONLY_IN_TROUBLE
+        ),
     ]
     if evidence.rebalances is not None and keeps_rebalancing:
         found.append(sentences.rebalancing(group.group.name, evidence.rebalances))
@@ -111,9 +115,11 @@ def observe(
     if turnover is not None and members_return and is_in_trouble:
         found.append(sentences.members_leave(turnover, _outlasted_poll_interval(turnover, notes)))
 
-    holds = [one for one in found if one.cause in HOLDS_BACK_MEMBERS]
+    holds = [observation for observation in found if observation.cause in HOLDS_BACK_MEMBERS]
     unexplained = [
-        lag for lag in stuck if lag.age.open_transaction is None and not any(one.concerns(lag.place) for one in holds)
+        lag
+        for lag in stuck
+        if lag.age.open_transaction is None and not any(observation.concerns(lag.place) for observation in holds)
     ]
     found += _stuck_offsets(group, unexplained, now_ms, members_return=members_return)
     found += _no_commits(group, unexplained, now_ms)

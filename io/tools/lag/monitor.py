@@ -107,7 +107,7 @@ class GroupLag(NamedTuple):
 
     def status_of(self, partition: PartitionLag) -> Status:
         """The status of one partition, with the observations that concern it."""
-        warns = any(one.warns and one.concerns(partition.place) for one in self.observations)
+        warns = any(observation.warns and observation.concerns(partition.place) for observation in self.observations)
         return max(partition.status, Status.WARN) if warns else partition.status
 
     def meaning_of(self, partition: PartitionLag) -> str:
@@ -131,7 +131,7 @@ class GroupLag(NamedTuple):
 
     def _reasons(self, partition: PartitionLag) -> list[str]:
         """The meaning of the partition's status, unless it would blame a member that is held back, and the facts."""
-        observations = [one for one in self.observations if one.concerns(partition.place)]
+        observations = [observation for observation in self.observations if observation.concerns(partition.place)]
         causes = {observation.cause for observation in observations}
         facts = [observation.fact for observation in observations]
         if partition.status is Status.OK:
