@@ -345,6 +345,7 @@ def test_what_the_packages_import_is_installed_with_them():
         for node in source.nodes
         for name in imported_by(node)
     }
+    imported.discard("typing_extensions")  # Only mypy imports it, and has it built in.
     foreign = imported - sys.stdlib_module_names - {"odradek", "pytest", "_pytest"}  # These only under pytest.
     extras = [packages for extra, packages in described["optional-dependencies"].items() if "test" not in extra]
     optional = {re.split(r"[^\w-]", package)[0] for packages in extras for package in packages}
