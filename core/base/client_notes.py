@@ -1,8 +1,8 @@
 """This module keeps a node's latest notes about its clients, so that a team can learn why its application suffers.
 
 A note says that something has happened to a client, a group or a topic: a quota has delayed it, say, or its offsets
-have expired.  If the same thing happens again to the same subject, the note is counted, and takes the latest numbers.
-Notes are kept in memory only, and decide nothing.  Adding one emits no effect and sets no timer.
+have expired.  If the same thing happens again to the same subject, the note's count rises, and its details are
+replaced. Notes are kept in memory only, and decide nothing.  Adding one emits no effect and sets no timer.
 `requests/visible_notes.py` decides who may see them.
 
 Each kind of note has its own table, so a flood of one kind hides no other.  A full table is shared fairly among the
@@ -33,19 +33,19 @@ OFFSETS_MAX: Final = 128
 TOPICS_PER_EVENT: Final = 10
 """If one request or transaction concerns many topics, only so many of them get a note."""
 
-PAUSE_NS: Final = 15 * 60_000 * MS
+COUNT_RESET_NS: Final = 15 * 60_000 * MS
 """If a note is repeated after a longer pause, its count, its total and its first time begin anew."""
 STALE_NS: Final = 3_600_000 * MS
 """In a full table, entries of this age give way to all younger ones."""
 KEPT_NS: Final = 24 * 3_600_000 * MS
-"""Older entries are no longer shown, and are dropped when their table gets another."""
+"""Older entries are no longer shown, and are dropped when their table gets a new entry."""
 
 NO_PARTITION: Final = -1
 
 
 class NoteKind(StrEnum):
-    """What has happened.  Each kind lists its `reason`, its `numbers`, and what its `amount` counts.  The values are
-    sent to clients, and never change."""
+    """What has happened.  Each kind lists its `reason`, its `numbers`, and what its `amount` counts.  An offset called
+    `last` is inclusive, and one called `end` is exclusive.  The values are sent to clients, and never change."""
 
     THROTTLED = "throttled"
     """A quota has delayed a client.  The reason is the quota, such as `consumer_byte_rate`.  Numbers: `delay_ms`, and
@@ -53,7 +53,7 @@ class NoteKind(StrEnum):
     ACCESS_DENIED = "access-denied"
     """A client lacks a right.  The reason is the operation, such as `READ`.  Number: `api_key`."""
     REQUEST_REFUSED = "request-refused"
-    """A request has exceeded a bound.  The reason is the setting that raises it.  Numbers: `api_key`, `error_code`."""
+    """A request has exceeded a bound.  The reason is the setting for that bound.  Numbers: `api_key`, `error_code`."""
     TOPIC_CREATED = "topic-created"
     """A topic was created automatically, because a client has named it."""
     TOPIC_NOT_CREATED = "topic-not-created"
@@ -80,7 +80,7 @@ class NoteKind(StrEnum):
     """A member has missed a timeout.  The reason is the event in the group's history, such as `session expired`.
     Numbers, where they are known: `session_timeout_ms`, `rebalance_timeout_ms`."""
     MEMBER_LEFT = "member-left"
-    """A member has left, with the note's message as its reason.  The numbers are those of `MEMBER_REMOVED`."""
+    """A member has left.  The `message` is the reason that it gave.  The numbers are those of `MEMBER_REMOVED`."""
     COMMIT_REFUSED = "commit-refused"
     """The offsets of a client that is no current member were refused.  The reason is the name of the error."""
 
@@ -152,7 +152,7 @@ class ClientEvent(NamedTuple):
     transactional_id: str = ""
     reason: str = ""
     """A constant that programs may compare (see `NoteKind`)."""
-    is_for_readers: bool = False
+    is_visible_with_read: bool = False
     """Whether all who may read the topic may learn of the client, as they learn of the topic's writers."""
     message: str = ""
     """A text for people, which may come from a client."""
@@ -208,7 +208,7 @@ class ClientNotes:
         topic_id = topic_id or self._id_of(event.topic)
         notes, subject = self.by_kind.setdefault(event.kind, {}), _subject(event)
         note = notes.pop(subject, None)
-        if note is None or note.topic_id != topic_id or now - note.last_at > PAUSE_NS:
+        if note is None or note.topic_id != topic_id or now - note.last_at > COUNT_RESET_NS:
             note = KeptNote(event, topic_id, now)
         if event.offsets:
             changes = {change.partition: change for change in (*note.latest.offsets, *event.offsets)}
@@ -277,7 +277,7 @@ def _subject(event: ClientEvent) -> tuple[object, ...]:
     """Return the fields in which the occurrences of one note agree."""
     partition = NO_PARTITION if event.kind in _ONE_NOTE_PER_TOPIC else event.partition
     names = (event.topic, event.group, event.instance_id, event.transactional_id)
-    return (event.client, *names, partition, event.reason, event.is_for_readers)
+    return (event.client, *names, partition, event.reason, event.is_visible_with_read)
 
 
 def cut(text: str, bytes_max: int = TEXT_BYTES_MAX) -> str:
@@ -312,7 +312,9 @@ def fairest(entries: dict[Key, Entry], capacity: int, now: Instant) -> dict[Key,
     client id displaces only those of its host.  A quarter of the capacity is freed, so that the work is rare.
     """
     order = list(reversed(entries.items()))
-    for fields in (3, 2, 1):  # User, host and client id; user and host; the user.
+    # Each pass puts the first entry of every owner before any second one.  The sort is stable, so it keeps the order
+    # of the earlier passes within one owner.  An owner is first a client id, then a host, and then a user.
+    for fields in (3, 2, 1):
         turns = _turns(entry.client[:fields] for _, entry in order)
         order = [order[index] for index in sorted(range(len(order)), key=turns.__getitem__)]
     order.sort(key=lambda pair: now - pair[1].last_at >= STALE_NS)

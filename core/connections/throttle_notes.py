@@ -72,4 +72,6 @@ class ThrottleNotes(NamedTuple):
         )
         for topic, partition in (dict(islice(partitions, TOPICS_PER_EVENT)) or {"": NO_PARTITION}).items():
             is_writer = bool(topic) and call.api_key == ApiKey.PRODUCE
-            self.notes.add(event._replace(topic=topic, partition=partition, is_for_readers=is_writer), call.received)
+            self.notes.add(
+                event._replace(topic=topic, partition=partition, is_visible_with_read=is_writer), call.received
+            )

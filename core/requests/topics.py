@@ -149,7 +149,9 @@ class AutoCreateCall(Generic[Body]):
             if lacks_brokers or code == ErrorCode.POLICY_VIOLATION:
                 report_not_created(self.broker, self.call, result.name, result.error_message or "", out)
             elif not code and result.name not in INTERNAL_TOPICS:
-                created = ClientEvent(NoteKind.TOPIC_CREATED, self.call.identity, result.name, is_for_readers=True)
+                created = ClientEvent(
+                    NoteKind.TOPIC_CREATED, self.call.identity, result.name, is_visible_with_read=True
+                )
                 self.broker.client_notes.add(created, now.mono, TopicId(bytes(result.topic_id)))
         self.resume(self.broker, self.call, errors, out)
 
@@ -163,7 +165,7 @@ def report_not_created(broker: Broker, call: Call, name: str, why: str, out: Out
     reason, and a producer reports only a timeout."""
     client = call.session.log_fields(call.client_id)
     out.note(TOPIC_NOT_CREATED, level="warning", **client, topic=name[:NAME_CHARS_MAX], why=why)
-    event = ClientEvent(NoteKind.TOPIC_NOT_CREATED, call.identity, name, is_for_readers=True, message=why)
+    event = ClientEvent(NoteKind.TOPIC_NOT_CREATED, call.identity, name, is_visible_with_read=True, message=why)
     broker.client_notes.add(event, call.received)
 
 

@@ -3,11 +3,13 @@
 It serves DescribeNodeState with `about_clients`, and adds the notes about a group to DescribeGroupHistory.  The rules
 let an application's team see what concerns its application, with no right on the cluster:
 
-* The topic, the group and the transactional id that a note names each need DESCRIBE.  Without it the note is left out,
-  or only its transactional id, if it also names something else.  A user always sees that it was denied a right.
+* The topic, the group and the transactional id that a note names each need DESCRIBE.  Without it the note is left out.
+  If only the right on the transactional id is missing, and the note also names a topic or group, that id is blanked.  A
+  user always sees that it was denied a right.
 * Whoever may describe a group or a transactional id may learn of the clients that use it.
 * Whoever may READ a topic may learn of its writers, and of the client that had it created.
-* Any other client, such as a consumer of the topic, is shown only to its own team (`NoteViewer._is_in_team`).
+* Any other client, such as a consumer of the topic, is shown only to those who may describe a group that it may read
+  (`NoteViewer._is_in_team`).
 
 Invariant: a missing right omits something, and is neither an error nor logged as a denial.  The size of a response is
 bounded, and so is the work for it.
@@ -39,7 +41,7 @@ Fields = dict[str, object]
 """A note or a writer as a JSON object.  A later release may add fields."""
 
 
-class _Subject(NamedTuple):
+class _AclSubject(NamedTuple):
     """A note's client, in the form in which the authorizer checks its rights."""
 
     principal: str
@@ -56,7 +58,7 @@ class NoteViewer:
         self._session = session
         self._groups = groups
         self._now = now
-        self._teammates: dict[_Subject, bool] = {}
+        self._teammates: dict[_AclSubject, bool] = {}
         self._group_checks_left = CHECKS_MAX
         self.is_partial = False
         """Whether a bound has left out something that the sender may be allowed to see."""
@@ -134,9 +136,9 @@ class NoteViewer:
             return self.may(Operation.DESCRIBE, ResourceType.TRANSACTIONAL_ID, event.transactional_id)
         if is_own or not event.client.host:
             return True
-        if event.is_for_readers:
+        if event.is_visible_with_read:
             return self.may(Operation.READ, ResourceType.TOPIC, event.topic)
-        subject = _Subject(event.client.user, (event.client.host, 0))
+        subject = _AclSubject(event.client.user, (event.client.host, 0))  # ACLs ignore the port.
         if subject not in self._teammates:
             self._teammates[subject] = self._is_in_team(subject)
         return self._teammates[subject]
@@ -146,12 +148,13 @@ class NoteViewer:
         session = self._session
         return client.user == session.principal and (client.user != ANONYMOUS or client.host == session.peer[0])
 
-    def _is_in_team(self, client: _Subject) -> bool:
+    def _is_in_team(self, client: _AclSubject) -> bool:
         """Whether the sender may learn of a client that neither writes to a topic nor names a group.
 
         A Fetch names no group, and the leader of a partition does not know the members of groups.  So the ACLs decide:
-        the client belongs to the sender's team if it may READ a named group that the sender may DESCRIBE.  A right on
-        all groups shows no such link.  Those who may describe the cluster, or all groups, see every client.
+        the client belongs to the sender's team if it may READ a named group that the sender may DESCRIBE.  If the
+        client may read all groups, that links it to no team.  Those who may describe the cluster, or all groups, see
+        every client.
         """
         authorizer, session, group = self._broker.authorizer, self._session, ResourceType.GROUP
         if self.may(Operation.DESCRIBE, ResourceType.CLUSTER, CLUSTER_NAME):
@@ -179,7 +182,7 @@ class NoteViewer:
         event = note.latest
         is_own_denial = event.kind is NoteKind.ACCESS_DENIED and self._is_own(event.client)
         transactional_id = event.transactional_id
-        # What members say may name their topics.  Those who may join the group learn its topics anyway.
+        # A member's reason for leaving may name its topics.  Those who may join the group learn its topics anyway.
         hides_message = event.message and event.group and not self.may(Operation.READ, ResourceType.GROUP, event.group)
         return {
             "kind": event.kind.value,
@@ -223,7 +226,8 @@ def _size_of(event: ClientEvent) -> int:
 
 
 def about_clients(broker: Broker, session: Session, request: DescribeNodeStateRequest, now: Now) -> bytes:
-    """Return the JSON object with which DescribeNodeState reports notes and writers."""
+    """Return the JSON object with which DescribeNodeState reports notes and writers.  Its `hidden_writers` has the
+    positions, in the request, of the topics whose writers the sender may not see."""
     viewer = NoteViewer(broker, session, request.groups, now)
     topics = None if request.topics is None else frozenset(request.topics)
     document = {

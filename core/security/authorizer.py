@@ -197,7 +197,7 @@ def _denial(call: AuthorizedRequest, operation: int, resource_type: int, name: s
         group=name if resource_type == ResourceType.GROUP else "",
         transactional_id=name if resource_type == ResourceType.TRANSACTIONAL_ID else "",
         reason=Operation(operation).name,
-        is_for_readers=bool(topic) and operation == Operation.WRITE,
+        is_visible_with_read=bool(topic) and operation == Operation.WRITE,
         numbers={"api_key": call.api_key},
     )
 

@@ -1,5 +1,6 @@
-"""This checker demands an excuse from the world's record for each active controller that is replaced. While the voters
-elect another one, no topic is created, no ISR changes and no dead broker loses its partitions.
+"""This checker demands an injected fault, or another cause that the simulator knows of, for each active controller that
+is replaced. While the voters elect another one, no topic is created, no ISR changes and no dead broker loses its
+partitions.
 
 A replacement is judged in the step that makes it certain: the controller stops leading the quorum, or another node
 begins a later epoch. The end of the controller's process needs no excuse here.
@@ -46,7 +47,7 @@ class ActiveController:
         self.host = host
         self.raft = raft
         self.epoch = raft.epoch
-        self.began = host.world.now
+        self.elected_at = host.world.now
         self.voters: VoterSet = raft.voters
 
 
@@ -127,30 +128,33 @@ class ControllerChanges:
             self._world.count(EXCUSED + cause)
             return
         how = "resigns" if challenger is None else f"is deposed by {challenger.name}"
-        led_ms = (self._world.now - active.began) // MS
+        led_ms = (self._world.now - active.elected_at) // MS
         what = f"{active.host.name} {how} after {led_ms} ms as the controller of epoch {active.epoch}"
         raise Violation(RULE, f"{what}, and no fault, stop or change of voters explains that")
 
     def _excuse(self, active: ActiveController, challenger: Host | None) -> str:
         """Return the cause that explains the replacement of a controller now, or "" if there is none."""
         controller, raft, now = active.host, active.raft, self._world.now
-        began = now if challenger is None else self._campaigning_since.get(challenger.name, now)
-        since = (began if challenger is not None and held_up(challenger, began) else now) - aftermath_ns(raft)
+        campaign_began = now if challenger is None else self._campaigning_since.get(challenger.name, now)
+        # A fault counts if it has lasted until `since`. A challenger that was held up acts on what it knew before.
+        was_challenger_held_up = challenger is not None and bool(held_up(challenger, campaign_began))
+        since = (campaign_began if was_challenger_held_up else now) - aftermath_ns(raft)
         if has_damage(controller) or self._is_metadata_at_risk():
             return DAMAGE
         if self._voters_changed_at >= since or not raft.is_voter:
             return CHANGE_OF_VOTERS
-        if challenger is not None and self._has_kept_its_majority(active, began):
+        if challenger is not None and self._has_kept_its_majority(active, campaign_began):
             return ""
         if own_faults := held_up(controller, since):
-            return max(own_faults).fault
+            latest = max(own_faults)
+            return latest.fault
         if self._impairments.gives_way_for_a_fault(controller):
             return IMPAIRMENT
         others = [voter for voter in raft.voters.voters if voter.key.id != raft.key.id]
         absent = [voter.key.id for voter in others if self._was_absent(voter, active, since)]
         if len(raft.voters.voters) - len(absent) < raft.voters.majority:
             return LOST_QUORUM
-        if challenger is not None and active.began >= since:
+        if challenger is not None and active.elected_at >= since:
             # The pre-votes for it were granted before the voters knew who had won.
             has_followed = self._followed_epochs.get(challenger.name) == active.epoch
             if not has_followed or challenger.plan.node_id in absent:
@@ -162,7 +166,8 @@ class ControllerChanges:
         voters = active.raft.voters
         names = [self._hosts[node_id].name for node_id in voters.ids if node_id in self._hosts]
         followers = sum(self._following_since.get(name, since) < since for name in names)
-        return followers + (active.began < since) >= voters.majority
+        own_vote = 1 if active.elected_at < since else 0
+        return followers + own_vote >= voters.majority
 
     def _was_absent(self, voter: Voter, active: ActiveController, since: Instant) -> bool:
         """Return whether a fault may have kept another voter from fetching from the controller after `since`."""
@@ -182,12 +187,14 @@ def aftermath_ns(raft: Raft) -> int:
     up to two election timeouts."""
     config = raft.config
     reconnect_ms = config.request_timeout_ms + raft.limits.link_retry_ms_max
-    return (max(reconnect_ms, config.fetch_timeout_ms * 3 // 2) + 2 * config.election_timeout_ms) * MS
+    check_quorum_ms = config.fetch_timeout_ms * 3 // 2  # As in Kafka, a leader resigns after so long without fetches.
+    return (max(reconnect_ms, check_quorum_ms) + 2 * config.election_timeout_ms) * MS
 
 
 def _may_fetch_too_slowly(controller: Host, raft: Raft) -> bool:
     """Return whether the delays of the plan can let a fetch timeout end without any fault."""
-    message_ns = controller.net.delay_us[1] * 1000
+    _, longest_delay_us = controller.net.delay_us
+    message_ns = longest_delay_us * 1000
     fetch_ns = max(raft.config.fetch_wait_ms * MS, EXCHANGE_MESSAGES * message_ns) + 2 * message_ns
     disk_ns = FETCH_DISK_EFFECTS * controller.timed_disk.slowest_without_faults
     return fetch_ns + disk_ns >= raft.config.fetch_timeout_ms * MS

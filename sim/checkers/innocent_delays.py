@@ -4,9 +4,9 @@
 waits at most `DELAY_MS`. Two rules check that. Each allows the usual delays of the network and the disks in addition.
 
 * InnocentIsServed: an *operation*, such as a write with all its retries, ends within that time. The rule applies once
-  the committed leader has completed an operation of this client since the last fault on any node, and for as long as
-  the committed state of the partition stays the same. So recoveries and elections have their own rules and times. A
-  machine that stays broken is no excuse if the partition and the quorum can do without it.
+  the leader that the committed metadata names has completed an operation of this client since the last fault on any
+  node, and for as long as the committed state of the partition stays the same. So recoveries and elections have their
+  own rules and times. A machine that stays broken is no excuse if the partition and the quorum can do without it.
 * InnocentGetsResponse: a Fetch gets some response within that time after its own wait, if the world leaves its node and
   the link to it alone. This rule also applies while other nodes are down, when many requests wait.
 
@@ -35,7 +35,7 @@ from odradek.sim.world.net import Net
 DELAY_MS: Final = 2000
 """The bound of the section "Requests that wait" in `docs/reference/limits.md`."""
 REQUEST_MESSAGES: Final = 4
-"""The most messages of one request and its response, if the network splits each in two."""
+"""The most messages of one request and its response, because the simulated network may deliver each in two parts."""
 PARTS: Final = tuple(part for part in ALL_PARTS if part not in (Part.WORKER, Part.BUCKET))
 """The parts of a machine that a topic without compaction and tiering needs."""
 
@@ -45,7 +45,7 @@ RESPONDED: Final = "innocent fetches with a response in time"
 
 
 class Success(NamedTuple):
-    """An operation that the committed leader has completed, which shows that the partition had all that it needs."""
+    """An operation that the partition's leader has completed, which shows that the partition had all that it needs."""
 
     began: Instant
     state: PartitionImage
@@ -97,7 +97,7 @@ class InnocentDelays:
         return wait
 
     def _on_operation_due(self, wait: Wait) -> None:
-        wait.is_late = not wait.has_ended and self._is_owed(wait)
+        wait.is_late = not wait.has_ended and self._must_be_in_time(wait)
 
     def operation_ended(self, wait: Wait, served_by: str) -> None:
         """Judge an operation. `served_by` is the node that has stored or returned a record in it, if any has.
@@ -108,11 +108,11 @@ class InnocentDelays:
         if wait.is_late and state == wait.state:
             what = f"{wait.client} has waited for {waited_ms} ms without any fault, of {wait.allowed_ms} ms allowed"
             raise Violation("InnocentIsServed", what)
-        self._world.count(IN_TIME if state == wait.state and self._is_owed(wait) else EXCUSED)
+        self._world.count(IN_TIME if state == wait.state and self._must_be_in_time(wait) else EXCUSED)
         if served_by and state == wait.state and self._hosts[served_by].plan.node_id == state.leader:
             self._successes[wait.client] = Success(wait.began, state)
 
-    def _is_owed(self, wait: Wait) -> bool:
+    def _must_be_in_time(self, wait: Wait) -> bool:
         """Return whether nothing has happened to the cluster or the partition since the client's last success."""
         success = self._successes.get(wait.client)
         if success is None or success.state != wait.state:
@@ -142,7 +142,7 @@ class InnocentDelays:
 
     def _on_fetch_response(self, wait: Wait, host: Host, response: Any) -> bool:
         wait.has_ended = True
-        self._world.count(RESPONDED, self._was_left_alone(wait.client, [host], wait.began))
+        self._world.count(RESPONDED, 1 if self._was_left_alone(wait.client, [host], wait.began) else 0)
         return True
 
     def _has_connection(self, client: str, node: str, since: Instant) -> bool:
@@ -164,11 +164,12 @@ class InnocentDelays:
     def _was_left_alone(self, client: str, hosts: list[Host], since: Instant) -> bool:
         """Return whether no fault has struck these nodes, or the links among them and the client, since that time."""
         machines = {client, *[host.name for host in hosts]}
-        return self._world.disturbances.left_alone_since(machines, PARTS) < since and not any(map(has_damage, hosts))
+        last_fault_ended = self._world.disturbances.left_alone_since(machines, PARTS)
+        return last_fault_ended < since and not any(map(has_damage, hosts))
 
     def _network_ms(self, messages: int) -> int:
         """Return the longest that so many messages take without a fault. On a link of a limited bandwidth, those of the
-        client's own request also wait for one slice of every other connection."""
+        client's own request also wait while every other connection sends for `SLICE_MS`."""
         net = self._net
-        turns_ms = REQUEST_MESSAGES * len(net.conns) * SLICE_MS if net.machines.bytes_per_s else 0
-        return messages * (net.delay_us[1] // 1000 + 1) + turns_ms
+        queueing_ms = REQUEST_MESSAGES * len(net.conns) * SLICE_MS if net.machines.bytes_per_s else 0
+        return messages * (net.delay_us[1] // 1000 + 1) + queueing_ms

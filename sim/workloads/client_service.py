@@ -1,12 +1,14 @@
 """The part of the workload `lasting-fault` in which the plan's own clients must be served.
 
 The producers, consumers, group members and transactions of the plan go on working for as long as a machine is broken.
-When the ending's own requests are done, each of these clients forgets its leaders and coordinators, and must complete
-one operation. What an operation is depends on the kind of client (`ROLES`). The evidence is the responses that the
-client receives, so the programs need not report anything.
+That is the last phase with a fault, called the *ending* (`lasting_fault.py`), which first sends some requests of its
+own. Then each of these clients forgets its leaders and coordinators, and must complete one operation. What an operation
+is depends on the kind of client (`ROLES`). The evidence is the responses that the client receives, so the programs need
+not report anything.
 
-Invariant (ClientsAreServed): each such operation succeeds within the time of the promise plus the client's request
-timeout. It is excused only if the healthy nodes lack something of `operating/needs.py`, or if it needs a broken link.
+Invariant (ClientsAreServed): each such operation succeeds within the 45 s that `docs/reference/limits.md` promises,
+plus the client's request timeout. It is excused only if it needs a broken link, or if the healthy nodes lack something
+that it needs, such as a majority or enough replicas (`operating/needs.py`).
 """
 
 from collections.abc import Callable, Sequence
@@ -53,9 +55,10 @@ class Role(NamedTuple):
     """The APIs that must succeed, in this order. Alternatives are joined by `|`. EndTxn must be a commit."""
     topics: Sequence[str] = ()
     """The topics that the client needs, beyond those in its options."""
-    messages: int = 20
-    """The client is meant to succeed only if each of its `OWN_TIMEOUTS` has time for this many slow messages."""
-    hurries: bool = True
+    network_messages: int = 20
+    """The client is meant to succeed only if each of its `OWN_TIMEOUTS` has time for this many slow messages in a row,
+    which is ample for one operation with its connections and look-ups."""
+    must_be_hurried: bool = True
     """Whether the client must be told to stop its pauses and misbehaviour (`Client.hurry`). The other clients succeed
     soon without that, and their programs would take it for the end of the faults."""
     needs_every_link: bool = False
@@ -69,7 +72,7 @@ COMMITTING: Final = Role(["OffsetCommit"], [OFFSETS_TOPIC])
 COPYING: Final = Role(
     ["Fetch", "Produce", "TxnOffsetCommit", "EndTxn"],
     [*transactions.TOPICS, TRANSACTIONS_TOPIC, OFFSETS_TOPIC],
-    messages=40,
+    network_messages=40,
     needs_every_link=True,
 )
 TABLES: Final = (compacted_topics.TABLE[0], compacted_topics.WINDOW[0])
@@ -84,14 +87,14 @@ ROLES: Final[dict[str, Role]] = {
     "table-writer": PRODUCING._replace(topics=TABLES),
     "table-keeper": PRODUCING._replace(topics=TABLES),
     mixed.KIND: Role(
-        ["ConsumerGroupHeartbeat|SyncGroup|Heartbeat"], [*mixed_members.TOPICS, OFFSETS_TOPIC], hurries=False
+        ["ConsumerGroupHeartbeat|SyncGroup|Heartbeat"], [*mixed_members.TOPICS, OFFSETS_TOPIC], must_be_hurried=False
     ),
-    streams.KIND: Role(["StreamsGroupHeartbeat"], [*stream_threads.SOURCES, OFFSETS_TOPIC], hurries=False),
+    streams.KIND: Role(["StreamsGroupHeartbeat"], [*stream_threads.SOURCES, OFFSETS_TOPIC], must_be_hurried=False),
     shares.KIND: Role(
-        ["ShareFetch"], [shares.TOPIC, SHARE_STATE_TOPIC, OFFSETS_TOPIC], hurries=False, needs_every_link=True
+        ["ShareFetch"], [shares.TOPIC, SHARE_STATE_TOPIC, OFFSETS_TOPIC], must_be_hurried=False, needs_every_link=True
     ),
-    innocent.PRODUCER: PRODUCING._replace(hurries=False),
-    innocent.CONSUMER: FETCHING._replace(hurries=False),
+    innocent.PRODUCER: PRODUCING._replace(must_be_hurried=False),
+    innocent.CONSUMER: FETCHING._replace(must_be_hurried=False),
 }
 """The role of each kind of client that is judged. A standard producer with a transactional id is `TRANSACTING`.
 The reader of compacted topics has none, because it looks up no leader, and tries random nodes and offsets."""
@@ -143,7 +146,7 @@ class ClientService:
         self._world = run.world
         self._operator = run.operator
         self._message_ms = int(run.plan.net["delay_us_max"]) // 1000
-        # The disturbers get their last operations before the machine breaks, and so may have no work left.
+        # The clients that reassign partitions or change voters have finished before the machine breaks.
         self._clients = [client for client in run.clients if client.plan.kind in ROLES and client not in run.disturbers]
         self._acl_admins = [client for client in run.clients if client.plan.kind == user_rights.KIND]
         """The clients that grant rights, without which others are not served."""
@@ -151,7 +154,7 @@ class ClientService:
         self._sharing: set[str] = set()
         """The members of a share group that have begun to fetch. Before that, they wait for every broker."""
         for client in self._clients:
-            client.left = UNTIL_THE_END
+            client.left = UNTIL_THE_END  # The number of its remaining operations.
         run.response_checks.append(self._observe)
 
     def fault_began(self) -> None:
@@ -194,7 +197,7 @@ class ClientService:
             plan = clients[0].plan
             role = TRANSACTING if plan.kind in PRODUCERS and options_of(plan).transactional_id else ROLES[plan.kind]
             if role is not COPYING:
-                demands.append(Demand(role, clients, clients if role.hurries else [], had_all_at))
+                demands.append(Demand(role, clients, clients if role.must_be_hurried else [], had_all_at))
         if members := self._of_kind("member"):
             demands.append(Demand(COMMITTING, members, members, had_all_at))
         if copiers := self._of_kind("copier"):
@@ -212,7 +215,7 @@ class ClientService:
         first = demand.clients[0]
         options = [client.plan.options for client in (*demand.clients, *demand.hurried)]
         timeouts_ms = [own[name] for own in options for name in OWN_TIMEOUTS if name in own]
-        if any(timeout_ms < demand.role.messages * self._message_ms for timeout_ms in timeouts_ms):
+        if any(timeout_ms < demand.role.network_messages * self._message_ms for timeout_ms in timeouts_ms):
             self._world.count(NOT_JUDGED + "short timeouts")
         elif options_of(first.plan).acks == 0:
             self._world.count(NOT_JUDGED + "acks=0")
@@ -262,6 +265,7 @@ class ClientService:
         return partial(self._on_response, demands, node, api)
 
     def _on_response(self, demands: list[Demand], node: str, api: str, response: Any) -> bool:
+        """Count a success for the demands. Returns True, which passes the response on to the client."""
         errors = [ErrorCode(code).name for code in sorted(codes(response))]
         for demand in demands:
             demand.last_request = f"{api} to {node}, with {' and '.join(errors) or 'no error'}"

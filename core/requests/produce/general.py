@@ -476,7 +476,7 @@ class ProduceTask:
             data.index,
             transactional_id=self.body.transactional_id or "",
             reason=refused.code.name,
-            is_for_readers=True,
+            is_visible_with_read=True,
             message=refused.message or "",
             numbers={"bytes": len(data.records or b""), "acks": self.pending.acks},
         )

@@ -18,7 +18,7 @@ from odradek.io.tools.causes.note_sentences import PRODUCER_QUOTA
 DEPARTURES = (NoteKind.MEMBER_LEFT, NoteKind.MEMBER_REMOVED)
 
 
-class Reader(NamedTuple):
+class ReadingGroup(NamedTuple):
     """A group that may have sent a Fetch."""
 
     group: Group
@@ -44,16 +44,17 @@ def is_sender(member: Member, note: ClientNote) -> bool:
     return (member.host.removeprefix("/"), member.client_id) == (note.host, note.client_id)
 
 
-def notes_by_group(notes: Collection[ClientNote], readers: Iterable[Reader]) -> dict[str, list[ClientNote]]:
+def notes_by_group(notes: Collection[ClientNote], readers: Iterable[ReadingGroup]) -> dict[str, list[ClientNote]]:
     """Return the notes about consumers that belong to one of the `readers`, by its name. `notes` must include those
     about the readers' groups, which tell of their former members."""
     by_name = {reader.group.name: reader for reader in readers}
-    members: dict[tuple[str, str], list[tuple[Reader, Member]]] = {}
+    members: dict[tuple[str, str], list[tuple[ReadingGroup, Member]]] = {}
     for reader in by_name.values():
         for member in reader.group.members:
             members.setdefault((member.host.removeprefix("/"), member.client_id), []).append((reader, member))
     departures: dict[tuple[str, str], list[ClientNote]] = {}
     for note in notes:
+        # A process that has taken over an instance id may have lost it again since, of which there is no note.
         if note.kind in (*DEPARTURES, NoteKind.MEMBER_REPLACED) and note.group in by_name:
             departures.setdefault((note.host, note.client_id), []).append(note)
 
@@ -66,17 +67,22 @@ def notes_by_group(notes: Collection[ClientNote], readers: Iterable[Reader]) -> 
         former = {
             departure.group
             for departure in departures.get(client, ())
-            if departure.age_ms <= note.age_ms and _includes(by_name[departure.group].partitions, note)
+            if _is_after(departure, note) and _includes(by_name[departure.group].partitions, note)
         }
         if len(candidates := present | former) == 1:
             found.setdefault(candidates.pop(), []).append(note)
     return found
 
 
-def _may_have_sent(reader: Reader, member: Member, note: ClientNote) -> bool:
+def _is_after(later: ClientNote, earlier: ClientNote) -> bool:
+    return later.age_ms <= earlier.age_ms
+
+
+def _may_have_sent(reader: ReadingGroup, member: Member, note: ClientNote) -> bool:
     if reader.joined_at.get(member.id, 0) > note.last_at:
         return False
-    # A member that may not describe a topic loses its partitions of it, and every member does in an eager rebalance.
+    # A member that lacks DESCRIBE on a topic loses its partitions of it, and every member does in an eager rebalance.
+    # Then the partitions of its whole group count.
     is_unassigned = note.kind is NoteKind.ACCESS_DENIED or not member.assigned
     return _includes(reader.partitions if is_unassigned else member.assigned or (), note)
 

@@ -17,7 +17,7 @@ from odradek.io.client.admin.notes import ClientNote, NodeNotes, NoteKind, descr
 from odradek.io.client.errors import ClientError, Unsupported
 from odradek.io.client.tasks import together
 from odradek.io.tools.causes import groups as rules
-from odradek.io.tools.causes.attribution import Reader, notes_by_group
+from odradek.io.tools.causes.attribution import ReadingGroup, notes_by_group
 from odradek.io.tools.causes.groups import GroupEvidence, KeyCount, Transactions
 from odradek.io.tools.causes.losses import PastLosses
 from odradek.io.tools.causes.note_sentences import observations_of
@@ -102,7 +102,7 @@ class CauseWatch:
 
     def _read_notes(
         self, client: Client, report: Report, groups: Mapping[str, GroupLag]
-    ) -> tuple[NodeNotes, list[Reader]]:
+    ) -> tuple[NodeNotes, list[ReadingGroup]]:
         """Read the notes about the groups and their topics. Returns them with all groups that may have caused them.
         The other groups of the cluster are looked at only if a note matches one of `groups`."""
         readers = [_reader(group.group, group.partitions) for group in groups.values()]
@@ -126,7 +126,7 @@ class CauseWatch:
             return describe_notes(client, topics, groups)
         return NO_NOTES
 
-    def _with_join_times(self, reader: Reader) -> Reader:
+    def _with_join_times(self, reader: ReadingGroup) -> ReadingGroup:
         known = self._evidence(reader.group.name).turnover
         return reader if known is None else reader._replace(joined_at=known.joined_at)
 
@@ -224,12 +224,12 @@ def observe_missing_groups(client: Client, names: Collection[str]) -> dict[str, 
     return {name: by_importance([one for _, one in observations_of(notes.of_group(name))]) for name in names}
 
 
-def _reader(group: Group, with_offsets: Iterable[TopicPartition]) -> Reader:
+def _reader(group: Group, with_offsets: Iterable[TopicPartition]) -> ReadingGroup:
     assigned = (partition for member in group.members for partition in member.assigned or ())
-    return Reader(group, {*with_offsets, *assigned}, {})
+    return ReadingGroup(group, {*with_offsets, *assigned}, {})
 
 
-def _all_readers(client: Client, report: Report) -> list[Reader]:
+def _all_readers(client: Client, report: Report) -> list[ReadingGroup]:
     """Read all groups that this user may describe. Raises `ClientError`."""
     by_broker = together(report.reading.cluster.nodes, lambda node: states_at(client.node(node))).checked()
     return [

@@ -5,7 +5,7 @@ import pytest
 from odradek.io.client import TopicPartition
 from odradek.io.client.admin.groups import Group, Member
 from odradek.io.client.admin.notes import ClientNote, NoteKind
-from odradek.io.tools.causes.attribution import Reader, notes_by_group
+from odradek.io.tools.causes.attribution import ReadingGroup, notes_by_group
 
 PARTITION = TopicPartition("t", 0)
 CLIENT = {"host": "10.0.0.1", "client_id": "rdkafka"}
@@ -14,11 +14,11 @@ JUMP = ClientNote(NoteKind.READ_BELOW_START, last_at=5000, age_ms=2000, topic="t
 
 def group(name, host="/10.0.0.1", client_id="rdkafka", assigned=PARTITION, joined_at=0):
     member = Member("member", None, client_id, host, (assigned,))
-    return Reader(Group(name, "Stable", "", "", (member,)), {assigned}, {"member": joined_at})
+    return ReadingGroup(Group(name, "Stable", "", "", (member,)), {assigned}, {"member": joined_at})
 
 
 def stopped(name):
-    return Reader(Group(name, "Empty", "", "", ()), {PARTITION}, {})
+    return ReadingGroup(Group(name, "Empty", "", "", ()), {PARTITION}, {})
 
 
 def left(name, age_ms):
