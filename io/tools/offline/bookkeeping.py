@@ -24,8 +24,18 @@ from odradek.io.tools.offline.decoding import metadata_content
 
 Reader = Callable[[Path], Iterator[Row]]
 
-_KINDS = ("RANGE", "CERTIFICATE", "CUT", "GONE", "START", "STATE", "DROP", "QUARANTINED", "SWAP")
-_KIND_NAMES = {getattr(journal, name): name for name in _KINDS}
+_KIND_NAMES = {
+    journal.RANGE: "RANGE",
+    journal.SYNCED: "CERTIFICATE",
+    journal.CUT: "CUT",
+    journal.GONE: "GONE",
+    journal.START: "START",
+    journal.STATE: "STATE",
+    journal.DROP: "DROP",
+    journal.QUARANTINED: "QUARANTINED",
+    journal.SWAP: "SWAP",
+}
+"""The types of the journal's entries in the output. Scripts read them, so they do not follow the names in the code."""
 
 
 def reader_of(path: Path) -> Reader | None:
