@@ -223,12 +223,8 @@ class SimulatedBucket:
                 for callback in self.on_change:
                     callback(sent)
             if not why:
-                self._carry(
-                    disk,
-                    _received_bytes(sent, event),
-                    is_outgoing=False,
-                    then=lambda: complete_after(event, response_ms),
-                )
+                received = _received_bytes(sent, event)
+                self._carry(disk, received, is_outgoing=False, then=lambda: complete_after(event, response_ms))
 
         if why:
             complete_after(ObjectFailed(effect.then, why), min(request_ms + response_ms, timeout_ms))
