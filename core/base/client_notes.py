@@ -33,7 +33,7 @@ OFFSETS_MAX: Final = 128
 TOPICS_PER_EVENT: Final = 10
 """If one request or transaction concerns many topics, only so many of them get a note."""
 
-COUNT_RESET_NS: Final = 15 * 60_000 * MS
+RECOUNT_AFTER_NS: Final = 15 * 60_000 * MS
 """If a note is repeated after a longer pause, its count, its total and its first time begin anew."""
 STALE_NS: Final = 3_600_000 * MS
 """In a full table, entries of this age give way to all younger ones."""
@@ -208,7 +208,7 @@ class ClientNotes:
         topic_id = topic_id or self._id_of(event.topic)
         notes, subject = self.by_kind.setdefault(event.kind, {}), _subject(event)
         note = notes.pop(subject, None)
-        if note is None or note.topic_id != topic_id or now - note.last_at > COUNT_RESET_NS:
+        if note is None or note.topic_id != topic_id or now - note.last_at > RECOUNT_AFTER_NS:
             note = KeptNote(event, topic_id, now)
         if event.offsets:
             changes = {change.partition: change for change in (*note.latest.offsets, *event.offsets)}

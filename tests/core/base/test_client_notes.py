@@ -6,11 +6,11 @@ from types import SimpleNamespace
 import pytest
 
 from odradek.core.base.client_notes import (
-    COUNT_RESET_NS,
     KEPT_NS,
     NAME_BYTES_MAX,
     NOTES_PER_KIND,
     OFFSETS_MAX,
+    RECOUNT_AFTER_NS,
     STALE_NS,
     TEXT_BYTES_MAX,
     ClientEvent,
@@ -36,13 +36,13 @@ def everything(notes, now=0):
 def test_a_repeated_event_is_counted_and_begins_anew_after_a_pause():
     notes = ClientNotes()
     notes.add(denial(amount=2, numbers={"offset": 1}), 5)
-    notes.add(denial(amount=3, numbers={"offset": 9}), 5 + COUNT_RESET_NS)
+    notes.add(denial(amount=3, numbers={"offset": 9}), 5 + RECOUNT_AFTER_NS)
     (note,) = everything(notes)
     assert (note.first_at, note.count, note.total, note.latest.numbers) == (5, 2, 5, {"offset": 9})
 
-    notes.add(denial(amount=1), 6 + 2 * COUNT_RESET_NS)
+    notes.add(denial(amount=1), 6 + 2 * RECOUNT_AFTER_NS)
     (note,) = everything(notes)
-    assert (note.first_at, note.count, note.total) == (6 + 2 * COUNT_RESET_NS, 1, 1)
+    assert (note.first_at, note.count, note.total) == (6 + 2 * RECOUNT_AFTER_NS, 1, 1)
 
 
 def test_a_note_is_shown_for_a_day():
