@@ -97,7 +97,9 @@ class Exposure:
             return
         self._changed[host.name].clear()
         self._torn[host.name].clear()
-        for name, log in host.node.store.logs.items():
-            if log.start > 0 or any(segment.revision for segment in log.segments):
-                self._trimmed[host.name].add(name)
+        has_stopped_cleanly = host.halted == ""  # That exposes no further log, so the client's checks stay on.
+        if not has_stopped_cleanly:
+            for name, log in host.node.store.logs.items():
+                if log.start > 0 or any(segment.revision for segment in log.segments):
+                    self._trimmed[host.name].add(name)
         self._report(host)
