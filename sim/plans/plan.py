@@ -235,6 +235,7 @@ def _field_to_json(value: object) -> str:
 
 
 FORMER_DURATIONS: Final[dict[str, str | None]] = {
+    "features.tiering.describer.FIRST_MS_MAX": "features.tiering.cluster_backup.FIRST_MS_MAX",
     "features.tiering.downloads.WARN_MS": "features.tiering.evidence.WARN_MS",
     "metadata.founding.PROBE_MS": None,
     "metadata.founding.REPORTED_MS": None,

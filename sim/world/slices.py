@@ -14,7 +14,7 @@ from types import ModuleType
 from typing import Final, NamedTuple
 
 from odradek.core.features.gate import service as gate
-from odradek.core.features.tiering.backup import copies, describer, janitor
+from odradek.core.features.tiering.backup import cluster_backup, copies, janitor
 from odradek.core.features.tiering.evidence import evidence, inspections, read_backs
 from odradek.core.features.tiering.reconciling import proposals, receipts, reconciler
 from odradek.core.features.tiering.uploading import upload
@@ -42,7 +42,7 @@ SLICES: Final = {
     "receipts": Slice(receipts, "PUTS_MAX"),
     "reconciliations": Slice(reconciler, "RUNNING_MAX"),
     "deletions of garbage": Slice(janitor, "DELETES_MAX"),
-    "deletions of descriptions": Slice(describer, "DELETES_AT_ONCE"),
+    "deletions of descriptions": Slice(cluster_backup, "DELETES_AT_ONCE"),
     "copies of compacted logs": Slice(copies, "COPIES_AT_ONCE"),
     "scans for gaps": Slice(gate, "SCANS_MAX"),
     "reports of a request": Slice(gate, "REPORTS_MAX"),

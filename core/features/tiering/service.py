@@ -19,7 +19,7 @@ from odradek.core.controller.state import level
 from odradek.core.controller.state.era import Origin
 from odradek.core.controller.state.image import PartitionImage
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.tiering.backup.describer import BackupWriter
+from odradek.core.features.tiering.backup.cluster_backup import BackupWriter
 from odradek.core.features.tiering.backup.janitor import Horizon, Janitor
 from odradek.core.features.tiering.bucket.store_requests import Completion, StoreRequests
 from odradek.core.features.tiering.caching.cache import ChunkCache

@@ -32,7 +32,7 @@ def bucket_caches(instances: Instances) -> Iterator[Total]:
         yield Total("the memory of cached indexes", pages.bytes, sum(size for _, size in pages._kept.values()))
 
 
-@recounts("features/tiering/backup/janitor._busy", "features/tiering/backup/describer._deleting")
+@recounts("features/tiering/backup/janitor._busy", "features/tiering/backup/cluster_backup._deleting")
 def bucket_deletions(instances: Instances) -> Iterator[Total]:
     for tiering in instances.of(Tiering):
         callbacks = [then for then, _, _ in tiering.store_requests.waiting.values()]

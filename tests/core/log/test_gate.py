@@ -25,7 +25,7 @@ REMOVALS = {
     "coordinator/history.py": {"log.advance_start": "a later copy of the coordinator's state is committed"},
     "features/mirroring/broker/appending.py": {"log.advance_start": DECISION},
     "features/mirroring/broker/replicas.py": {"log.reset": DECISION},
-    "features/tiering/backup/describer.py": {"DeleteObject": "a newer backup is stored"},
+    "features/tiering/backup/cluster_backup.py": {"DeleteObject": "a newer backup is stored"},
     "features/tiering/backup/janitor.py": {"DeleteObject": DECISION},
     "features/tiering/service.py": {"log.raise_start": DECISION, "log.reset": EVIDENCE},
     "kernel/discards.py": {"store.delete": EVIDENCE},
