@@ -14,6 +14,7 @@ from odradek.io.client.admin.notes import ClientNote, NoteKind
 from odradek.io.client.admin.txns import Transaction
 from odradek.io.tools.causes import sentences
 from odradek.io.tools.causes.attribution import is_sender
+from odradek.io.tools.causes.former_offsets import LogBounds
 from odradek.io.tools.causes.losses import LOSS_KINDS
 from odradek.io.tools.causes.note_sentences import LOSS_MS, PER_KIND_MAX, is_ongoing, observations_of
 from odradek.io.tools.causes.pending import PendingOffsets
@@ -92,7 +93,12 @@ def most_frequent_key(partition: TopicPartition, keys: Sequence[bytes | None]) -
 
 
 def observe(
-    group: GroupLag, evidence: GroupEvidence, notes: Sequence[ClientNote], transactions: Transactions, now_ms: int
+    group: GroupLag,
+    evidence: GroupEvidence,
+    notes: Sequence[ClientNote],
+    transactions: Transactions,
+    bounds: LogBounds,
+    now_ms: int,
 ) -> list[Observation]:
     """Return the group's sentences, except that about its recent losses. `notes` are those that belong to it."""
     keeps_rebalancing = evidence.rebalances is not None and evidence.rebalances.keeps_rebalancing
@@ -103,7 +109,7 @@ def observe(
         *_pending(stuck, evidence.pending, transactions, now_ms),
         *(
             observation
-            for observation in _of_notes(group, notes)
+            for observation in _of_notes(group, notes, bounds)
             if is_in_trouble or observation.cause not in ONLY_IN_TROUBLE
         ),
     ]
@@ -155,10 +161,11 @@ def _pending(
         yield sentences.pending_offsets(list(pending), holders, held, now_ms)
 
 
-def _of_notes(group: GroupLag, notes: Sequence[ClientNote]) -> Iterator[Observation]:
+def _of_notes(group: GroupLag, notes: Sequence[ClientNote], bounds: LogBounds) -> Iterator[Observation]:
     """Recent losses are left to `PastLosses`."""
     subscribed = {partition.topic for member in group.group.members for partition in member.assigned or ()}
-    for note, observation in observations_of(n for n in notes if n.kind not in LOSS_KINDS or n.age_ms > LOSS_MS):
+    others = [note for note in notes if note.kind not in LOSS_KINDS or note.age_ms > LOSS_MS]
+    for note, observation in observations_of(others, bounds):
         if observation.cause in HOLDS_BACK_MEMBERS:
             yield _where_it_holds(group, note, observation)
         elif observation.cause is Cause.OFFSETS_EXPIRED and group.group.members and note.topic not in subscribed:

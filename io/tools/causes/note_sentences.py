@@ -12,9 +12,10 @@ from odradek.core.errors import ErrorCode
 from odradek.io.base.text import plural, sized
 from odradek.io.client import TopicPartition
 from odradek.io.client.admin.notes import MAY_BE_COMMIT, ClientNote, NoteKind
+from odradek.io.tools.causes.former_offsets import NO_BOUNDS, LogBounds, way_back
 from odradek.io.tools.causes.sentences import FUTURE_ADVICE, LOSS_ADVICE, SECONDS_ADVICE
 from odradek.io.tools.causes.timestamps import SECONDS_BELOW
-from odradek.io.tools.causes.wording import ago, argument, client_named, duration, escaped, first_few, how_often
+from odradek.io.tools.causes.wording import ago, client_named, duration, escaped, first_few, how_often
 from odradek.io.tools.groups.rebalances import RECENT_MS, REPLACEMENTS_MIN
 from odradek.io.tools.lag.observation import Cause, Observation
 
@@ -55,6 +56,8 @@ class Noted(NamedTuple):
     note: ClientNote
     """The latest of the notes, with the `count` and the `total` of all, and the earliest `first_at`."""
     partitions: tuple[TopicPartition, ...]
+    bounds: LogBounds = NO_BOUNDS
+    """Where the logs begin and end now, for a note that has former offsets."""
 
     @property
     def client(self) -> str:
@@ -98,13 +101,13 @@ def merged(notes: Iterable[ClientNote]) -> list[Noted]:
     ]
 
 
-def observations_of(notes: Iterable[ClientNote]) -> list[tuple[ClientNote, Observation]]:
+def observations_of(notes: Iterable[ClientNote], bounds: LogBounds = NO_BOUNDS) -> list[tuple[ClientNote, Observation]]:
     """Return the sentences about these notes, each with the latest note that it is about."""
     found = []
     counts = Counter[NoteKind]()
     for noted in merged(note for note in notes if note.kind in _SENTENCES and not _is_over(note)):
         kind = noted.note.kind
-        if counts[kind] < PER_KIND_MAX and (observation := _SENTENCES[kind](noted)) is not None:
+        if counts[kind] < PER_KIND_MAX and (observation := _SENTENCES[kind](noted._replace(bounds=bounds))) is not None:
             counts[kind] += 1
             is_recent = noted.note.age_ms <= LOSS_MS or kind is NoteKind.RETENTION_BLOCKED
             found.append((noted.note, observation._replace(is_recent=is_recent, warns=observation.warns and is_recent)))
@@ -141,7 +144,10 @@ def _throttled(noted: Noted) -> Observation:
     )
     topic = f" on {escaped(note.topic)}" if note.topic else ""
     predicate = f"is throttled{topic} by the quota {escaped(note.reason)}{limit}: it was delayed {noted.when}"
-    advice = "more clients with this user and client id share the same quota: raise it; `odradek quota list` shows it"
+    advice = (
+        "further clients with this user and client id would share the same quota, so raise it instead; "
+        "`odradek quota list` shows it to an operator"
+    )
     return noted.of_client(Cause.QUOTA, predicate, advice)
 
 
@@ -154,7 +160,7 @@ def _denied(noted: Noted) -> Observation | None:
     if kind is None:
         return None
     fact = f"{noted.client} was denied {note.reason} on the {kind} {escaped(resources[kind])} {noted.when}"
-    advice = "grant the right if this user should have it; `odradek acl list` shows the rights"
+    advice = "grant the right if this user should have it; `odradek acl list` shows the rights to an operator"
     return Observation(Cause.ACCESS_DENIED, fact, advice, f"a client was denied {note.reason} on a {kind} {noted.when}")
 
 
@@ -190,7 +196,7 @@ def _records_rejected(noted: Noted) -> Observation | None:
     if note.reason in RETRIED_BY_PRODUCERS:
         return None
     predicate = f"had records for {noted.where} rejected with {escaped(note.reason)} {noted.when}"
-    advice = REJECTION_ADVICE.get(note.reason, "these records are not in the topic: read the producer's log")
+    advice = REJECTION_ADVICE.get(note.reason, "the producer's log shows whether it has sent them again")
     return noted.of_client(Cause.RECORDS_REJECTED, predicate, advice, _message(note))
 
 
@@ -260,23 +266,11 @@ def _commit_refused(noted: Noted) -> Observation | None:
     if noted.note.count < REPEATED_MIN or is_own_client(noted.note):
         return None
     predicate = f"had its commit refused with {escaped(noted.note.reason)} {noted.when}"
-    advice = "its records are read again: commit only while the consumer is a member, and poll in time"
+    advice = "its records may be read again: commit only while the consumer is a member, and poll in time"
     return noted.of_client(Cause.COMMITS_REFUSED, predicate, advice)
 
 
 # Offsets --------------------------------------------------------------------------------------------------------------
-
-
-def _way_back(note: ClientNote) -> str:
-    former = [change for change in note.offsets if change.old >= 0]
-    if not former:
-        return ""
-    listing = ", ".join(f"{change.partition}:{change.old}" for change in former)
-    group, partition = argument(note.group, "GROUP"), argument(f"{note.topic}:{former[0].partition}", "TOPIC:N")
-    return (
-        f"the former offsets by partition were {listing}. To go back to them, stop the group and reset each, as "
-        f"`odradek group reset-offsets {group} --topic {partition} --to {former[0].old}` shows for the first"
-    )
 
 
 def _changed_partitions(note: ClientNote) -> tuple[TopicPartition, ...]:
@@ -293,8 +287,8 @@ def _offsets_reset(noted: Noted) -> Observation | None:
             for change in note.offsets
         ]
     )
-    predicate = f"reset the group's offsets from outside the group {ago(note.age_ms)}: {changes}"
-    return noted.of_client(Cause.OFFSETS_RESET, predicate, _way_back(note))._replace(
+    predicate = f"reset the group's offsets from outside the group {noted.when}: {changes}"
+    return noted.of_client(Cause.OFFSETS_RESET, predicate, way_back(note, noted.bounds))._replace(
         partitions=_changed_partitions(note)
     )
 
@@ -302,7 +296,7 @@ def _offsets_reset(noted: Noted) -> Observation | None:
 def _offsets_deleted(noted: Noted) -> Observation:
     note = noted.note
     predicate = f"deleted the group's offsets of {escaped(note.topic)} {ago(note.age_ms)}"
-    observation = noted.of_client(Cause.OFFSETS_DELETED, predicate, _way_back(note))
+    observation = noted.of_client(Cause.OFFSETS_DELETED, predicate, way_back(note, noted.bounds))
     return observation._replace(partitions=_changed_partitions(note))
 
 
@@ -313,9 +307,8 @@ def _offsets_expired(noted: Noted) -> Observation:
         f"the group's offsets of {escaped(note.topic)} expired {ago(note.age_ms)}, after an offsets.retention.minutes "
         f"of {retention}, so its consumers begin by auto.offset.reset"
     )
-    return Observation(
-        Cause.OFFSETS_EXPIRED, fact, _way_back(note), fact, warns=True, partitions=_changed_partitions(note)
-    )
+    advice = way_back(note, noted.bounds)
+    return Observation(Cause.OFFSETS_EXPIRED, fact, advice, fact, warns=True, partitions=_changed_partitions(note))
 
 
 # Share groups ---------------------------------------------------------------------------------------------------------

@@ -19,6 +19,7 @@ from odradek.io.client.admin.partitions import reassignments
 from odradek.io.client.admin.txns import producers_by_partition
 from odradek.io.client.tasks import both, together
 from odradek.io.tools.causes import samples, sentences
+from odradek.io.tools.causes.former_offsets import log_bounds
 from odradek.io.tools.causes.note_sentences import (
     LOSS_MS,
     fenced_producers,
@@ -85,7 +86,7 @@ def observe_topics(
         by_broker = unless_failed(lambda: groups_by_broker(client).succeeded) or {}
         groups = [group.name for some in by_broker.values() for group in some]
         notes = describe_notes(client, topics, groups, writers=True)
-        return [*_of_notes(notes.notes), *_of_writers(notes), *_created(client, notes.notes)]
+        return [*_of_notes(client, notes.notes), *_of_writers(notes), *_created(client, notes.notes)]
 
     def from_settings() -> _Found:
         retentions.update(_retentions(client, topics))
@@ -125,7 +126,7 @@ def observe_cluster(client: Client, seconds: float) -> list[tuple[str, Observati
     def from_notes() -> _Found:
         notes = describe_notes(client).notes
         fenced = [("", observation) for _, observation in fenced_producers(notes)]
-        return [*_of_notes(notes), *fenced, *_created(client, notes)]
+        return [*_of_notes(client, notes), *fenced, *_created(client, notes)]
 
     found: _Found = []
     with briefly(client, seconds):
@@ -143,13 +144,14 @@ def _all_of(steps: Sequence[Callable[[], _Found]]) -> _Found:
 # Notes ----------------------------------------------------------------------------------------------------------------
 
 
-def _of_notes(notes: Iterable[ClientNote]) -> Iterator[tuple[str, Observation]]:
+def _of_notes(client: Client, notes: Iterable[ClientNote]) -> Iterator[tuple[str, Observation]]:
     by_topic: dict[str, list[ClientNote]] = {}
     for note in notes:
         if not note.group or note.kind in GROUP_NOTES_ON_TOPICS:
             by_topic.setdefault(note.topic, []).append(note)
+    bounds = log_bounds(client, (note for some in by_topic.values() for note in some))
     for name, some in by_topic.items():
-        for note, observation in observations_of(some):
+        for note, observation in observations_of(some, bounds):
             group = f"group {escaped(note.group)}: " if note.group else ""
             yield name, observation._replace(fact=group + observation.fact, public_fact=group + observation.public_fact)
 

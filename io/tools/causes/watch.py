@@ -18,6 +18,7 @@ from odradek.io.client.errors import ClientError, Unsupported
 from odradek.io.client.tasks import together
 from odradek.io.tools.causes import groups as rules
 from odradek.io.tools.causes.attribution import ReadingGroup, notes_by_group
+from odradek.io.tools.causes.former_offsets import LogBounds, log_bounds
 from odradek.io.tools.causes.groups import GroupEvidence, KeyCount, Transactions
 from odradek.io.tools.causes.losses import PastLosses
 from odradek.io.tools.causes.note_sentences import observations_of
@@ -84,6 +85,8 @@ class CauseWatch:
             if note.group in groups:
                 own_notes.setdefault(note.group, []).append(note)
         transactions = self._read_transactions(client, groups)
+        of_groups = [note for note in notes.notes if note.group in groups]
+        bounds = log_bounds(client, of_groups, LogBounds(report.reading.starts, report.reading.ends))
 
         now_ms = report.reading.at_ms
         observed = {}
@@ -91,7 +94,7 @@ class CauseWatch:
             own = own_notes.get(name, [])
             found = self._losses.update(group, own, notes, now_ms)
             found += _causes_of_losses(group, found, notes)
-            found += rules.observe(group, self._evidence(name), own, transactions, now_ms)
+            found += rules.observe(group, self._evidence(name), own, transactions, bounds, now_ms)
             observed[name] = group._replace(observations=by_importance(found))
         return report._replace(groups=report.groups | observed)
 
@@ -221,7 +224,8 @@ def observe_missing_groups(client: Client, names: Collection[str]) -> dict[str, 
     notes = NO_NOTES
     with briefly(client, VISIT_S):
         notes = describe_notes(client, (), names)
-    return {name: by_importance([one for _, one in observations_of(notes.of_group(name))]) for name in names}
+    bounds = log_bounds(client, notes.notes)
+    return {name: by_importance([one for _, one in observations_of(notes.of_group(name), bounds)]) for name in names}
 
 
 def _reader(group: Group, with_offsets: Iterable[TopicPartition]) -> ReadingGroup:

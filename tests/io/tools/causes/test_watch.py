@@ -4,6 +4,7 @@ from contextlib import suppress
 
 import pytest
 
+from odradek.io.base.advice import recommended_commands
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin import notes
 from odradek.io.client.errors import ServerError
@@ -11,7 +12,7 @@ from odradek.io.client.fetcher import fetch_batches
 from odradek.io.client.member import GroupMember
 from odradek.io.tools.causes.note_sentences import LOSS_MS
 from odradek.io.tools.causes.topics import SHORT_LIVED_MIN, observe_topics
-from odradek.io.tools.causes.watch import CauseWatch, observe_group
+from odradek.io.tools.causes.watch import CauseWatch, observe_group, observe_missing_groups
 from odradek.io.tools.lag import burrow
 from odradek.io.tools.lag.metrics import exposition
 from odradek.io.tools.lag.monitor import Monitor
@@ -156,3 +157,35 @@ def test_a_topic_that_is_deleted_meanwhile_fails_nothing(admin):
     admin.delete_topics(["t"]).checked()
 
     assert observe_topics(admin, topics)["t"].observations == ()
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "start", "target"),
+    [(1, 9, 1, "1"), (1, 9, 5, "earliest"), (1, 5, 5, None), (50, 0, 0, None)],
+    ids=["in the log", "deleted, but later records are left", "deleted, and nothing is left", "beyond the end"],
+)
+def test_the_way_back_from_a_reset_leads_only_to_offsets_that_the_log_has(admin, poll, old, new, start, target):
+    for offset in (old, new):
+        admin.commit("g", {PARTITION: offset})
+    admin.delete_records({PARTITION: start}).checked()
+
+    (reset,) = poll().groups["g"].observations
+
+    assert f"were 0:{old}" in reset.advice
+    assert (f"does not have 0:{old}" in reset.advice) == (target != str(old))
+    assert [command.split()[-1] for command in recommended_commands(reset.advice)] == ([target] if target else [])
+
+
+def test_the_way_back_to_expired_offsets_heeds_the_log_also_where_no_lag_is_read(monkeypatch):
+    cluster = LabCluster(1, offsets_retention_minutes="1", offsets_retention_check_interval_ms="1000")
+    admin = connect(monkeypatch, cluster)
+    topic(admin, "t", [record(b"x", ms=wall_ms(cluster))] * 10)
+    admin.commit("g", {PARTITION: 1})
+    admin.delete_records({PARTITION: 5}).checked()
+    cluster.run(2 * 60_000)
+
+    for (expiry,) in (
+        observe_missing_groups(admin, ["g"])["g"],
+        observe_topics(admin, admin.topics(["t"]))["t"].observations,
+    ):
+        assert recommended_commands(expiry.advice) == ["odradek group reset-offsets g --topic t:0 --to earliest"]
