@@ -138,7 +138,6 @@ class Session:
         "forwarding_id",
         "handlers",
         "has_input_ended",
-        "has_moved_offsets",
         "held",
         "in_flight_max",
         "is_draining",
@@ -148,6 +147,7 @@ class Session:
         "local",
         "login",
         "may_be_node",
+        "moved_groups",
         "muted_until",
         "newcomer",
         "opened",
@@ -210,8 +210,9 @@ class Session:
         """If set, it serves the client's next fetches without a fetch session (`requests/fetch/sessionless.py`)."""
         self.decoded_produces = 0
         """The number of produce requests that took the general path, and were decoded in full."""
-        self.has_moved_offsets = False
-        """Whether this connection has changed a committed offset of a group in which it is no member."""
+        self.moved_groups: dict[str, int] | None = None
+        """The groups whose offsets this connection has changed without being a member, each with the number of events
+        that its history had by then (`features/groups/handlers/resets.py`)."""
         self.last_commit: tuple[str, Instant] | None = None
         """The group and the time of the last commit by name that was confirmed to be for the present topics."""
         self.login: Login | None = None

@@ -195,6 +195,33 @@ def test_the_steady_commits_of_a_job_are_no_resets_in_a_group_that_once_had_a_me
     assert lines(lab, resets.OFFSETS_RESET, "offsets") == [("0:1->2",), ("0:4->0",)]
 
 
+def test_one_connection_can_reset_several_groups_forwards_and_one_group_again_after_it_has_run():
+    lab, client = booted(config=SMALL)
+    create(client, "t")
+    for group in ("g", "h"):
+        find(client, group)
+        for offset in (1, 2):
+            commit(client, group, "t", offset)
+    join_alone(lab.connect(), "g")
+    lab.sleep(11_000)
+    for group in ("g", "h"):
+        assert not commit(client, group, "t", 9)
+
+    assert lines(lab, resets.OFFSETS_RESET, "group offsets") == [("g", "0:1->2"), ("h", "0:1->2"), ("g", "0:2->9")]
+
+
+def test_the_steady_commits_of_a_mirror_for_many_groups_are_no_resets():
+    lab, client = booted(config=SMALL)
+    create(client, "t")
+    groups = [f"g{number}" for number in range(resets.MOVED_GROUPS_MAX + 2)]
+    for offset in (1, 2, 3, 4):
+        for group in groups:
+            find(client, group)
+            assert not commit(client, group, "t", offset)
+
+    assert lines(lab, resets.OFFSETS_RESET, "offsets") == [("0:1->2",)] * resets.MOVED_GROUPS_MAX
+
+
 def test_a_reset_that_is_refused_is_not_logged():
     lab, client = booted(config=SMALL)
     create(client, "t")

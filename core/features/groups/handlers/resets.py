@@ -2,8 +2,8 @@
 with the former offsets, to the node's notes about clients.
 
 A reset is an OffsetCommit from outside the group. So is every commit of a consumer that assigns its partitions itself,
-and the protocol does not distinguish the two. But such a consumer commits again and again on one connection, and only
-forwards. Those commits are not logged, except for the first.
+and the protocol does not distinguish the two. But such a consumer commits again and again on one connection, only
+forwards, and while no member comes or goes. Those commits are not logged, except for the first of each group.
 
 The functions that take a response are hooks of their call (`Call.response_hooks`), so only what succeeded is logged.
 """
@@ -13,9 +13,9 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from odradek.core.base.client_notes import MAY_BE_COMMIT, ClientEvent, ClientNotes, NoteKind, OffsetChange
+from odradek.core.base.client_notes import MAY_BE_COMMIT, ClientEvent, ClientNotes, NoteKind, OffsetChange, cut
 from odradek.core.base.machine import Out
-from odradek.core.connections.session import Call
+from odradek.core.connections.session import Call, Session
 from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.types import NO_OFFSET
 
@@ -41,6 +41,10 @@ OFFSETS_RESET: Final = "offsets of a group reset"
 OFFSETS_DELETED: Final = "offsets of a group deleted"
 GROUP_DELETED: Final = "group deleted"
 
+MOVED_GROUPS_MAX: Final = 16
+"""The most groups that a connection remembers. For further ones, only its moves backwards count as resets, because a
+mirror commits for very many groups."""
+
 Moves = dict[int, tuple[int, int]]
 """The old and the new offset of some partitions of one topic, by partition index."""
 
@@ -60,15 +64,36 @@ def watch_commit(notes: ClientNotes, shard: Shard, call: Call[OffsetCommitReques
             if old is not None and old.offset != partition.committed_offset:
                 moves.setdefault(topic.name, {})[partition.partition_index] = (old.offset, partition.committed_offset)
                 moves_back |= partition.committed_offset < old.offset
-    if moves and (moves_back or not call.session.has_moved_offsets):
+    if not moves:
+        return
+    events = group.history.dropped + len(group.history.events)
+    if moves_back or not _has_moved_before(call.session, group.id, events):
         reason = "" if moves_back or group.protocol_type else MAY_BE_COMMIT
-        call.response_hooks += (partial(_log_moves, notes, moves, reason),)
+        call.response_hooks += (partial(_log_moves, notes, moves, reason, events),)
+
+
+def _has_moved_before(session: Session, group: str, events: int) -> bool:
+    """Whether a connection has moved the offsets of a group since its history reached this number of events. If the
+    connection can remember no further group, that is assumed."""
+    moved = session.moved_groups
+    if moved is None:
+        return False
+    events_then = moved.get(cut(group))
+    return len(moved) >= MOVED_GROUPS_MAX if events_then is None else events_then == events
+
+
+def _remember_move(session: Session, group: str, events: int) -> None:
+    moved = session.moved_groups or {}
+    if cut(group) in moved or len(moved) < MOVED_GROUPS_MAX:
+        moved[cut(group)] = events
+    session.moved_groups = moved
 
 
 def _log_moves(
     notes: ClientNotes,
     moves: dict[str, Moves],
     reason: str,
+    events: int,
     call: Call[OffsetCommitRequest],
     response: OffsetCommitResponse,
     out: Out,
@@ -79,7 +104,7 @@ def _log_moves(
         of_topic = moves.get(name, {})
         moved = [(index, *of_topic[index]) for index in _succeeded(topic) if index in of_topic]
         if moved:
-            call.session.has_moved_offsets = True
+            _remember_move(call.session, call.body.group_id, events)
             offsets = ",".join([f"{index}:{old}->{new}" for index, old, new in moved])
             _log(OFFSETS_RESET, call, call.body.group_id, out, topic=name, offsets=offsets)
             _note(notes, NoteKind.OFFSETS_RESET, call, name, [OffsetChange(*move) for move in moved], reason)

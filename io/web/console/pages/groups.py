@@ -144,7 +144,9 @@ def reset(visit: Visit) -> Response:
             if "offsets" not in visit.given:
                 return _preview(visit, client, group)
             offsets = dict(map(_previewed, visit.text("offsets").split()))
-            (set_share_offsets if group.detail.share else commit)(client, name, offsets)
+            # A node takes a second move forwards on one connection for the commit of a consumer, and keeps no note.
+            with client.twin(client.deadline.left_s, client.patience_s) as own:
+                (set_share_offsets if group.detail.share else commit)(own, name, offsets)
         notice = f"Reset the offsets of {name} in {plural(len(offsets), 'partition')}."
         return visit.done(notice, url("group", group=name), lambda new: True)
 
