@@ -1,7 +1,8 @@
 """This module sums up the history of a group: how often it rebalanced, why, and because of which member. It also judges
 whether the group keeps rebalancing, which the verdicts on lag cannot see: such a group may well keep up.
 
-Invariant: a group whose members only start, or only stop, does not count as one that keeps rebalancing.
+Invariant: a group whose members only start, or only stop, does not count as one that keeps rebalancing. Nor does a
+rolling deployment of static members.
 """
 
 import re
@@ -82,7 +83,7 @@ def summarize(history: Explanation) -> Rebalances:
         span_ms=max(0, rebalances[-1].at - rebalances[0].at) if rebalances else 0,
         last_ago_ms=max(0, history.now - rebalances[-1].at) if rebalances else None,
         recent=recent[REBALANCE],
-        keeps_rebalancing=_keeps_rebalancing(recent) or bool(replaced),
+        keeps_rebalancing=_keeps_rebalancing(recent, takeovers.total(), _static_restarts(history)) or bool(replaced),
         causes=dict(Counter(str(event.details.get("why", "unknown")) for event in rebalances).most_common()),
         members=dict(Counter(_causing_members(history.events)).most_common()),
         replaced=replaced,
@@ -129,14 +130,30 @@ def _recent_events(history: Explanation) -> Iterator[HistoryEvent]:
     return (event for event in history.events if history.now - event.at <= RECENT_MS)
 
 
-def _keeps_rebalancing(recent: Counter[str]) -> bool:
+def _static_restarts(history: Explanation) -> int:
+    """The number of static members that have lately left the group once, and joined it again. Some clients leave when
+    they are closed, although they are static."""
+    departures = Counter[object]()
+    returned = set()
+    for event in _recent_events(history):
+        instance = event.details.get("instance")
+        if instance and event.event == LEFT:
+            departures[instance] += 1
+        elif event.event == JOINED and instance in departures:
+            returned.add(instance)
+    return sum(departures[instance] == 1 for instance in returned)
+
+
+def _keeps_rebalancing(recent: Counter[str], replacements: int, static_restarts: int) -> bool:
     """Whether the counts of a group's recent events show at least `REBALANCES_MIN` rebalances that scaling does not
     explain. Each member by which the group has grown or shrunk explains two rebalances, as in the cooperative protocol,
-    unless members keep both joining and leaving."""
-    joined = recent[JOINED]
-    removed = sum(recent[event] for event in REMOVALS)
+    unless members keep both joining and leaving. So does the replacement of a static member, whose new version may
+    subscribe to other topics, and so do the departure and the return of a static member that restarts once."""
+    joined = recent[JOINED] - static_restarts
+    removed = sum(recent[event] for event in REMOVALS) - static_restarts
     members_come_and_go = 2 * min(joined, removed) >= REBALANCES_MIN
     explained = 0 if members_come_and_go else 2 * abs(joined - removed)
+    explained += 2 * (replacements + 2 * static_restarts)
     return recent[REBALANCE] - explained >= REBALANCES_MIN
 
 

@@ -56,7 +56,7 @@ def open_transaction(stage):
     stage.keep_working(consumer)
 
 
-def pending_offsets(stage, **more):
+def hold_offset_in_transaction(stage, **more):
     stage.create()
     stage.write(8)
     first = stage.consumer(**more)
@@ -64,6 +64,10 @@ def pending_offsets(stage, **more):
     crashed = stage.open_transaction(f"{stage.name}-5f3a")
     crashed.send_offsets_to_transaction([Offset(stage.name, 0, 4)], first.consumer_group_metadata(), BOUND_S)
     first.close()
+
+
+def pending_offsets(stage, **more):
+    hold_offset_in_transaction(stage, **more)
     preview = stage.must(f"group reset-offsets {stage.name} --topic {stage.name} --shift-by 1")
     assert f"pending in an open transaction of the transactional id {stage.name}-5f3a" in preview
     stage.keep_working(stage.consumer(**more))
@@ -285,9 +289,11 @@ def static_restarts(stage, restarts):
     stage.keep_working(consumer)
 
 
-def rolling_deployment(stage):
-    stage.create(partitions=REPLACEMENTS_MIN)
-    members = [stage.consumer(group_instance_id=f"worker-{number}", **KIP_848) for number in range(REPLACEMENTS_MIN)]
+def rolling_deployment(stage, **more):
+    """More static members restart, one after the other, than the replacements of one member that give a warning."""
+    count = REPLACEMENTS_MIN + 1
+    stage.create(partitions=count)
+    members = [stage.consumer(group_instance_id=f"worker-{number}", **more) for number in range(count)]
 
     def all_have_partitions():
         for member in members:
@@ -297,7 +303,7 @@ def rolling_deployment(stage):
     wait_until(all_have_partitions, "all members", 0)
     for number, member in enumerate(members):
         member.close()
-        members[number] = stage.consumer(group_instance_id=f"worker-{number}", **KIP_848)
+        members[number] = stage.consumer(group_instance_id=f"worker-{number}", **more)
         wait_until(all_have_partitions, "the new member", 0)
     stage.repeat(all_have_partitions)
 
@@ -580,7 +586,9 @@ RELATIVES = [
 TWINS = [
     Row("had-read-the-deleted", partial(retention_overtakes, has_read=50), QUIET),
     Row("one-static-restart", partial(static_restarts, restarts=1), QUIET),
-    Row("rolling-deployment", rolling_deployment, QUIET),
+    Row("rolling-eager", rolling_deployment, QUIET),
+    Row("rolling-cooperative", partial(rolling_deployment, partition_assignment_strategy="cooperative-sticky"), QUIET),
+    Row("rolling-848", partial(rolling_deployment, **KIP_848), QUIET),
     Row("within-its-quota", partial(consumer_quota, rate=10**8, records=20), QUIET),
     Row("short-transactions", short_transactions, QUIET),
     Row("throttled-move", throttled_move, {TOPIC_DESCRIBE: "", HEALTH: ""}),

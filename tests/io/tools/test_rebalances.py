@@ -4,7 +4,7 @@ import pytest
 
 from odradek.core.features.groups.history.events import JOINED, LEFT, REBALANCE, REPLACED, TIMED_OUT
 from odradek.io.client.admin.group_history import Explanation, HistoryEvent
-from odradek.io.tools.groups.rebalances import RECENT_MS, REPLACEMENTS_MIN, summarize
+from odradek.io.tools.groups.rebalances import REBALANCES_MIN, RECENT_MS, REPLACEMENTS_MIN, summarize
 
 REJOINED = "leader rejoined"
 
@@ -53,3 +53,19 @@ def test_replacements_count_only_if_they_keep_taking_the_same_instance_id(instan
 
     assert summarize(history).keeps_rebalancing == keeps_rebalancing
     assert not summarize(history._replace(now=60_000 + RECENT_MS)).keeps_rebalancing
+
+
+@pytest.mark.parametrize(
+    ("restart", "rounds", "keeps_rebalancing"),
+    [([REPLACED], 1, False), ([LEFT, JOINED], 1, False), ([LEFT, JOINED], 2, True), ([TIMED_OUT, JOINED], 1, True)],
+    ids=["with other topics", "with clients that leave", "each leaves twice", "sessions expire"],
+)
+def test_a_rolling_deployment_of_static_members_explains_its_rebalances(restart, rounds, keeps_rebalancing):
+    events = []
+    for instance in [f"pod-{number}" for number in range(REBALANCES_MIN)] * rounds:
+        for cause in restart:
+            events.append(HistoryEvent(0, cause, instance, {"instance": instance}))
+            events += [HistoryEvent(0, REBALANCE, None, {"why": why}) for why in (cause, REJOINED)]
+    history = Explanation("g", "classic", "Stable", 1, "", 60_000, 0, False, events, [])
+
+    assert summarize(history).keeps_rebalancing == keeps_rebalancing
