@@ -5,8 +5,9 @@ durable boundary: the last byte that the commit journal has a copy of, or record
 quarantined, and keeps all its records. Only bad bytes above that boundary are a torn tail. If the journal is damaged,
 the boundary is unknown, and no tail is dropped.
 
-No byte is dropped because the boot id is unchanged: a volume that is mounted again has lost its page cache too. The
-journal's copies are always written back, and any sign of a lost write makes the rest a recovery from a power cut.
+An unchanged boot id does not prove that the files are complete: a volume that is mounted again has lost its page cache
+too. So the journal's copies are always written back, and after any sign of a lost write, the remaining logs are
+recovered as after a power cut.
 
 The functions are generators that yield disk effects, and receive their results (see `boot`).
 """
@@ -236,7 +237,7 @@ def _open_revisions(
 ) -> LogOpening:
     """Open a log, and remove the files that an interrupted compaction has left."""
     files = directory.files
-    if not any(map(revision_of, files.of(name))):
+    if not any(map(revision_of, files.of(name))):  # Compaction has rewritten none of its segments.
         return (yield from _open_files(directory, name, config, committer, now, out))
     replayed = directory.replayed.logs[name] = _replayed_log(directory, name)
     spare = {file: files[file] for file in leftovers(files, name, replayed, directory.knows_log_starts)}
@@ -271,8 +272,8 @@ def _open_files(
     stopped = directory.shutdown_states.get(name) if directory.shutdown_states is not None else None
     if stopped is not None and _matches_shutdown_state(directory, name, bases, stopped):
         log = restored_log(name, config, committer, now, stopped, stopped.start)
-        log.producers.floor = log.end
-        log.copy = stopped.copy
+        log.producers.floor = log.end  # No earlier state of the producers is known to which they could be rolled back.
+        log.copy = stopped.copy  # How far a follower had copied this compacted log.
         for segment in log.segments:
             segment.set_index_file(segment.index_file in directory.files)
         if log.active is not None:
@@ -286,6 +287,7 @@ def _open_files(
         log = yield from Scanner(directory, name, config, committer, now, replayed, out).run(bases)
     if log.quarantined:  # The scan ended at the damage.
         _list_files(directory, log, now)
+        # These are the log's start and end before the damage, as far as they are known.
         log.extent = max(log.start, replayed.start), max(log.written, replayed.extent[1])
         yield from sync_journaled(directory.files, name, replayed)
     return log

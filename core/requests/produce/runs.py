@@ -35,8 +35,8 @@ class ProduceRun:
     """A run is a group of batches for one partition that wait together for their acknowledgement. Their requests have
     the same `acks` and timeout.
 
-    The one object serves as the `Waiter` at the partition's leader. It is also the timer and the `Parked` entry of the
-    requests in `calls`. One of those that is no longer parked has lost its connection.
+    The one object serves as the `Waiter` at the partition's leader. For the requests in `calls`, it is also the key
+    of their timer, and their entry in `Broker.parked`. A request that is no longer there has lost its connection.
     """
 
     __slots__ = (
@@ -80,26 +80,29 @@ class ProduceRun:
         self.general_waits: list[tuple[ProduceCall, int]] = []
         """Those of the other requests that the general path has taken over, each with the number of its wait."""
         self.is_safe = False
-        """Whether the records are as safe as `acks` requires."""
+        """Whether the records are as safe as `acks` requires. Only the requests in `multi_partition` need to know, so
+        it is set only if there are any."""
 
     def wait(self, now: Now, out: Out) -> None:
         """Close the run to further batches, start the timeout of `calls`, and wait for the leader."""
         self.staged = None
         acks, timeout_ms = self.acks_and_timeout
         if self.calls and acks == -1:
+            # Without followers Kafka never times out, whereas here the request must wait for the disk.
             least_ms = SOLE_REPLICA_TIMEOUT_MS_MIN if self.leader.followers is None else 0
             self.broker.timers.set(self, now.mono + (timeout_ms if timeout_ms > least_ms else least_ms) * MS)
         self.leader.wait(acks, Wait(self.upto, self, 0), out)
 
     def reached(self, index: int, out: Out) -> None:
-        """The records are as safe as `acks` requires: respond to the requests that wait for no other run."""
+        """The records are as safe as `acks` requires: respond to the requests that wait for no other run. `index`
+        tells the waits of one `Waiter` apart; a run has only one, with the number 0."""
         if self.calls:
             parked, partition, start = self.broker.parked, self.leader.partition[1], self.log_start
             for call, form, base_offset in self._end():
                 if call.response_hooks:
                     self._to_general(call, form, base_offset).reached(0, out)
                 else:
-                    del parked[call]
+                    del parked[call]  # This does what `Broker.unpark` does, for a call without a timer of its own.
                     session = call.session
                     session.waited = True
                     session.finish(call, (form.success(call.correlation_id, partition, base_offset, start),), out)

@@ -1,4 +1,4 @@
-"""These walkthroughs check how a real controller registers, fences and releases brokers, and raises features."""
+"""These walkthroughs check how a real controller registers, fences and shuts down brokers, and raises features."""
 
 from typing import Any, Final
 
@@ -95,7 +95,8 @@ def _leaders(node: RealNode) -> list[int]:
 
 def _registrations_are_checked(sandbox: Sandbox) -> None:
     """A controller refuses a broker that does not fit the cluster. A new process replaces a live one only if it has
-    the same directory and no older connection. Only the registered process gets producer ids, each block once."""
+    the same directory, and its connection is not older than that of the live one. Only the registered process gets
+    producer ids, each block once."""
     node = RealNode(sandbox, {**ONLY_CONTROLLER, **SESSIONS}, {"brokers_max": BROKERS_MAX})
     first = ScriptedBroker(node, FIRST_BROKER).join()
     broker = ScriptedBroker(node, SECOND_BROKER)
@@ -187,7 +188,7 @@ def _silent_brokers_are_fenced(sandbox: Sandbox) -> None:
     renewed_ms = sandbox.now_ms
     _expect_fencing(other, "without heartbeats", joined_ms, SESSION_MS)
     _expect_fencing(broker, "after its last heartbeat", renewed_ms, SESSION_MS)
-    # A fenced broker is unfenced only when it knows the record that fenced it.
+    # A heartbeat unfences the broker, but it counts as caught up only when it knows the record that had fenced it.
     fencing_offset = _fetch_metadata(broker) - 1
     _expect_heartbeat(broker, "", current_metadata_offset=fencing_offset - 1)
     _expect_heartbeat(broker, "is_caught_up", current_metadata_offset=fencing_offset)
@@ -262,16 +263,18 @@ def leadership_is_handed_over(sandbox: Sandbox) -> None:
     _expect_heartbeat(idle, "is_caught_up")
     _expect_heartbeat(idle, "is_caught_up is_fenced should_shut_down", want_shut_down=True)
     # Another one hands over at once, but may go only when its successor knows that. It cannot rejoin an ISR.
-    both = {leaving.node: NO_EPOCH, successor.node: NO_EPOCH}
+    proposed_isr = {leaving.node: NO_EPOCH, successor.node: NO_EPOCH}
     for lag in (2, 1, 0):
         _expect_heartbeat(leaving, "is_caught_up", want_shut_down=True)
         sandbox.expect("the leaders during a controlled shutdown", _leaders(node), [successor.node] * 4)
-        successor.caller.expect(successor.isr_change("orders", 0, both, version=3), ErrorCode.INELIGIBLE_REPLICA)
+        successor.caller.expect(
+            successor.isr_change("orders", 0, proposed_isr, version=3), ErrorCode.INELIGIBLE_REPLICA
+        )
         _fetch_metadata(successor, lag)
     _expect_heartbeat(leaving, "is_caught_up is_fenced should_shut_down", want_shut_down=True)
     _expect_heartbeat(leaving, "is_caught_up is_fenced")
     admin.expect(UnregisterBrokerRequest(broker_id=leaving.node))
-    successor.caller.expect(successor.isr_change("orders", 0, both, version=3), ErrorCode.INELIGIBLE_REPLICA)
+    successor.caller.expect(successor.isr_change("orders", 0, proposed_isr, version=3), ErrorCode.INELIGIBLE_REPLICA)
 
     _check_balancing(node, leaving, successor)
 
@@ -280,11 +283,11 @@ def _check_balancing(node: RealNode, preferred: ScriptedBroker, successor: Scrip
     """The successor leads four partitions. Each returns at the first periodic check that finds its preferred leader
     in sync."""
     sandbox = node.sandbox
-    both = {preferred.node: NO_EPOCH, successor.node: NO_EPOCH}
+    proposed_isr = {preferred.node: NO_EPOCH, successor.node: NO_EPOCH}
     away, back = successor.node, preferred.node
     preferred.join()
     for index in (1, 2, 3):
-        successor.caller.expect(successor.isr_change("orders", index, both, version=3))
+        successor.caller.expect(successor.isr_change("orders", index, proposed_isr, version=3))
     # Nothing returns in a whole interval while balancing is off, nor before the first check when it is on.
     sandbox.sleep(BALANCE_MS + BATCH_PAUSE_MS)
     node.restart(settings={"auto.leader.rebalance.enable": "true"})
@@ -297,7 +300,7 @@ def _check_balancing(node: RealNode, preferred: ScriptedBroker, successor: Scrip
         )
     # A partition that comes into sync just after a check waits for the next one, and a later check elects nothing.
     sandbox.sleep(SOON_MS)
-    successor.caller.expect(successor.isr_change("orders", 0, both, version=3))
+    successor.caller.expect(successor.isr_change("orders", 0, proposed_isr, version=3))
     sandbox.sleep(BALANCE_MS - 3 * BATCH_PAUSE_MS)
     sandbox.expect("the leaders between two checks", _leaders(node), [away, back, back, back])
     sandbox.sleep(BALANCE_MS + 5 * BATCH_PAUSE_MS)
@@ -340,7 +343,8 @@ class ModelledFeatures:
         is_invalid = any(self._is_invalid(update, own_level) for update in updates)
         request = UpdateFeaturesRequest(feature_updates=updates, validate_only=validate_only)
         error = first_error((is_invalid, ErrorCode.INVALID_UPDATE_VERSION))
-        self.admin.expect(request, error, self.sandbox.rng.randint(1, 2))
+        version = self.sandbox.rng.randint(1, 2)
+        self.admin.expect(request, error, version)
         if not is_invalid and not validate_only:
             self.raised += sum(level > self.levels.get(name, 0) for name, level in wanted.items())
             self.levels |= {name: level for name, level in wanted.items() if level}
@@ -391,7 +395,7 @@ def features_wait_for_every_node(sandbox: Sandbox) -> None:
         sandbox.expect(
             "whether a record that needs level 3 is written",
             OLD_CONTROLLER not in model.node.image.controllers,
-            level > UNREGISTERS_CONTROLLERS_LEVEL,
+            level - 1 >= UNREGISTERS_CONTROLLERS_LEVEL,  # The cluster still has the level before.
         )
         model.try_updates()
         model.update(upgrade, validate_only=False)

@@ -31,14 +31,21 @@ RECORD_OVERHEAD: Final = 32
 """Maximum bytes of a record without its key and value: its length, its offset and two sizes with five bytes each, the
 timestamp with ten, attributes and header count with one each."""
 
+# The kinds of `Timer`.
 SESSION: Final = "session"
+"""A member's session ends."""
 PENDING: Final = "pending"
+"""A member id that was handed out, but has not joined, expires."""
 REJOIN: Final = "rejoin"
+"""A classic group stops waiting for JoinGroup requests."""
 SYNC: Final = "sync"
+"""A classic group stops waiting for SyncGroup requests."""
 EXPIRY: Final = "expiry"
+"""The shard looks for expired offsets and groups."""
 ERASE: Final = "erase"
+"""The shard goes on removing the offsets of deleted topics, or giving old offsets the ids of their topics."""
 DELETE: Final = "delete"
-
+"""The deletion of a large group goes on."""
 
 REPORTED_CHARS_MAX: Final = 300
 """The maximum number of characters of a client-supplied string in a note. A member's name and its reason may each have
@@ -118,9 +125,9 @@ class ShardContext:
                 fields[name] = value[:REPORTED_CHARS_MAX]
         event, table = GroupEvent(self.now.wall, text, fields), self.table
         group.history = table.memory_budget.histories.add(table.histories, group.id, group.history, event)
-        if text == (STORED if group.kind == CLASSIC else REBALANCE):  # As Kafka counts them.
+        if text == (STORED if group.kind == CLASSIC else REBALANCE):  # As Kafka counts rebalances.
             table.memory_budget.rebalances[group.kind] += 1
-        if text not in MOVES:
+        if text not in MOVES:  # Partitions move between members too often for the node's log.
             self.out.note(text, group=group.id, **fields)
 
     @property
@@ -152,7 +159,8 @@ class ShardContext:
     ) -> None:
         """Apply the changes and append them as one batch; the replies wait until it is committed.  With a `producer`
         they are offsets in its transaction."""
-        # The tombstone or the empty generation of a group with a long id may not fit, and cannot be rejected.
+        # A single record is written even if it is too large: the tombstone or the empty generation of a group with a
+        # long id cannot be rejected.
         assert len(changes) == 1 or self.fits_in_batch(changes)
         stored_groups = self.stored_groups
         undo: list[tuple[Any, Any]] = []
@@ -166,7 +174,7 @@ class ShardContext:
             undo.append((key, stored_groups.value_of(key)))
             stored_groups.put(key, value)
         records = tuple([change.record for change in changes])
-        self.out.append(records, self.now.wall, tuple(replies or ()), self._replaced(tuple(undo)), producer)
+        self.out.append(records, self.now.wall, tuple(replies or ()), self._keep_until_committed(tuple(undo)), producer)
 
     def end_txn(self, producer_id: int, commit: bool) -> list[OffsetKey]:
         """Apply a transaction marker that the node has appended.  Returns the keys of the offsets that it commits or
@@ -179,10 +187,11 @@ class ShardContext:
                 (key, stored_groups.value_of(key)),
             ]
         if undo:
-            self._replaced(tuple(undo))
+            self._keep_until_committed(tuple(undo))
         return stored_groups.end_txn(producer_id, commit)
 
-    def _replaced(self, undo: Undo) -> Undo:
+    def _keep_until_committed(self, undo: Undo) -> Undo:
+        """Keep the values that a write has replaced, so that the write can be undone unless it is committed."""
         self.uncommitted.add(undo)
         self.out.continuations.append(undo)
         return undo
@@ -208,6 +217,8 @@ class ShardContext:
                 self.out.reply(ticket, body, after_commit=True, confirm_leadership=True)
 
     def _label_change(self, change: StoredChange) -> None:
+        """Report a change that `write_in_batches` makes. Its offsets are always tombstones, which the specification
+        calls Expire. Its action Row is a change of a record about members or assignments."""
         key = change.key
         if isinstance(key, OffsetKey):
             self.label(key.group, "Expire", (key.topic, key.partition))
