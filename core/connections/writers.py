@@ -59,7 +59,9 @@ class Writers:
             self.reported_until = now + REPEAT_NS
         self.reported.add((session.conn, topic_id))
 
-        client = ClientIdentity(cut(session.principal, NAME_BYTES_MAX), session.peer[0], cut(client_id or ""))
+        host = session.peer[0]
+        user = cut(session.principal, NAME_BYTES_MAX) if host else ""  # A node's request to itself has neither.
+        client = ClientIdentity(user, host, cut(client_id or ""))
         writers = self.by_topic.pop(topic_id, {})
         self._count -= len(writers)
         writer = writers.pop(client) if client in writers else TopicWriter(client, now)

@@ -729,6 +729,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "inventory-only-reorders": _without(
         "core.controller.partitions.inventory", "if set(eligible) == set(state.elr) ==", "if False ==", "StepAllowed"
     ),
+    "node-writes-dead-letters": _without(
+        "sim.checkers.noted_causes", "in self._hosts and key != ApiKey.PRODUCE:", "in self._hosts:", "NotesAreTrue"
+    ),
     "snapshot-while-stopping": _without(
         "sim.checkers.refinement.quorum.snapshots",
         "self._download(member, snapshot)",

@@ -57,7 +57,7 @@ CAUSES: Final[Mapping[str, Sequence[ApiKey]]] = {
 
 
 class ReceivedRequest(NamedTuple):
-    """This is a request frame that a node has got from a client."""
+    """This is a request frame that a node has got from a client, or a Produce that it has got from a node."""
 
     node: str
     user: str
@@ -71,7 +71,7 @@ class NotedCauses:
     def __init__(self, hosts: Mapping[str, Host]) -> None:
         self._hosts = hosts
         self._peers: dict[tuple[str, int], str] = {}
-        """The address of each open connection from a client, by node and connection."""
+        """The address of each open connection from a client or a node, by node and connection."""
         self._requests: dict[str, list[ReceivedRequest]] = {}
         """The requests from each address."""
         self._topic_ids: dict[str, dict[bytes, None]] = {}
@@ -91,7 +91,7 @@ class NotedCauses:
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         if host.node is None:
             return
-        if type(event) is ev.Opened and event.conn >= 0 and event.peer[0] not in self._hosts:
+        if type(event) is ev.Opened and event.conn >= 0:
             self._peers[host.name, event.conn] = event.peer[0]
         elif type(event) is ev.Received:
             self._received(host, event.conn, [event.frame])
@@ -111,6 +111,8 @@ class NotedCauses:
         session = host.node.broker.sessions.get(conn)
         for frame in frames:
             key = int.from_bytes(frame[:2])
+            if peer in self._hosts and key != ApiKey.PRODUCE:  # Nodes write dead letters.
+                continue
             request = ReceivedRequest(host.name, "" if session is None else session.principal, key, bytes(frame))
             self._requests.setdefault(peer, []).append(request)
             for topic in host.node.broker.topics.values() if key == ApiKey.DESCRIBE_NODE_STATE else ():
@@ -119,7 +121,10 @@ class NotedCauses:
     # Truth -------------------------------------------------------------------------------------------------------
 
     def check_writer(self, node: str, writer: Fields) -> None:
-        """Raise `Violation` unless the writer has sent this node a Produce for its topic."""
+        """Raise `Violation` unless the writer has sent this node a Produce for its topic.  What a node writes to
+        itself passes through no connection, so only its name is checked."""
+        if (writer["user"], writer["host"], writer["client_id"]) == ("", "", f"node-{self._hosts[node].plan.node_id}"):
+            return
         if not any(request.node == node for request in self._sent_by(writer, (ApiKey.PRODUCE,))):
             raise Violation(TRUE, f"{node} has got no Produce from the writer {dict(writer)}")
 

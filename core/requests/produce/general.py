@@ -313,7 +313,9 @@ class ProduceTask:
         """Count the client among the writers of a topic, if one of its batches for that topic was taken."""
         call = self.pending.call
         if any(not result.error_code for result in self.results):
-            self.broker.writers.report(topic.id, call.session, call.client_id, self.body.transactional_id, now.mono)
+            # A node that writes dead letters to itself gets the client id that it has at other nodes.
+            client_id = call.client_id if call.session.peer[0] else f"node-{self.broker.config.node_id}"
+            self.broker.writers.report(topic.id, call.session, client_id, self.body.transactional_id, now.mono)
 
     def _rules(self, topic: Topic | None) -> Rules | None:
         """Return the rules for this request's batches in a topic, or None if all of them get the `_refusal`."""

@@ -9,6 +9,7 @@ from odradek.core.records.build import Record, build
 from odradek.core.records.read import keys_and_values
 from tests.support.exchanges import alter, batch, create, deletion, fetch, fetched_records, produce
 from tests.support.lab import Lab
+from tests.support.noted import writers
 from tests.support.odd_batches import batch_of
 from tests.support.sharing import ACCEPT, REJECT, RELEASE, SMALL, Sharer, positions, queue
 from tests.support.transacting import hold_appends, release_appends
@@ -50,6 +51,16 @@ def test_the_topic_is_created_if_the_broker_may_and_many_letters_take_several_ba
     a.ack((0, 449, REJECT))
     lab.sleep(1000)
     assert [(value, int(it["offset"])) for value, it in letters(client)] == [(None, at) for at in range(450)]
+
+
+def test_a_node_that_writes_letters_to_itself_is_listed_as_their_writer_without_a_user():
+    lab, client, a = queue(1, **COPIES)
+    create(client, "dlq.t", **ENABLED)
+    a.take()
+    a.ack((0, 0, REJECT))
+    lab.sleep(1000)
+    (writer,) = writers(client, ("dlq.t",))
+    assert (writer.user, writer.host, writer.client_id) == ("", "", f"node-{lab.node.broker.config.node_id}")
 
 
 def test_letters_wait_while_a_rule_for_topics_forbids_their_topic():
