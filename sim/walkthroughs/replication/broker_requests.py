@@ -364,7 +364,7 @@ def _standby_controller_defers(sandbox: Sandbox) -> None:
         (_envelope(InitProducerIdRequest()), ErrorCode.INVALID_REQUEST),
     ):
         cluster.caller.expect(envelope, error)
-    # The standby registers with each new leader, and after a failure tries again until it is refused for good.
+    # The standby registers again in a new epoch, and after a failure tries again until it is refused for good.
     active = cluster.peers[leader]
     kind = brokers.ControllerRegistrationRequest
     del active.handlers[kind]

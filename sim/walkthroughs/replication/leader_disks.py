@@ -58,7 +58,7 @@ def _damaged_leader_leaves_the_isr(sandbox: Sandbox) -> None:
             sandbox, "a request that waits at a damaged log", client.receive(SOON_MS), ErrorCode.KAFKA_STORAGE_ERROR
         )
     request = partition.expect_proposal(set(BROKERS))
-    # New metadata causes no second proposal while one is in flight, but a lost one is repeated.
+    # New metadata arrives while the proposal is in flight, and its connection breaks. The same ISR is proposed again.
     partition.commit(fencing(BROKERS[0], is_fenced=False))
     request.disconnect()
     partition.grant(set(BROKERS), REPEAT_MS)

@@ -102,7 +102,8 @@ class ModelledController:
         self._leave(broker.node, TOPICS if is_clean else ("sync",))
 
     def empty_disk(self) -> None:
-        """A broker that returns with an empty disk may lead only when it has copied from another."""
+        """A broker that returns with an empty disk no longer counts as complete. Until it has had a leader to copy
+        from, it is the last choice of an election."""
         node = self.rng.choice(BROKERS)
         self.brokers[node].register(previous_broker_epoch=EMPTY_DISK)
         self.live.discard(node)
@@ -213,7 +214,7 @@ class ModelledController:
             model.elect(self.live, unclean=False)
 
     def cancel_reassignment(self) -> None:
-        """A reassignment can be cancelled only if one of its original replicas may lead."""
+        """A reassignment can be cancelled only if an original replica is in sync, or unclean elections are allowed."""
         partition, model = self.rng.choice(list(self.partitions.items()))
         error = first_error(
             (not model.adding | model.removing, ErrorCode.NO_REASSIGNMENT_IN_PROGRESS),

@@ -172,7 +172,8 @@ class ModelledFollower(ScriptedQuorum):
         for error in (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.UNKNOWN_SERVER_ERROR):
             self.respond(records=valid, error_code=error)
             self.compare(error.name, BACKOFF_MS)
-        # Neither are those of a response that names another leader or none. Only an earlier epoch causes a backoff.
+        # Neither are those of a response that names an earlier epoch, another leader or none. Only an earlier epoch
+        # causes a backoff.
         for leader, epoch in (
             (LEADER, self.epoch - 1),
             (NO_LEADER, NO_EPOCH),

@@ -42,7 +42,7 @@ CANDIDATE: Final = 2
 ONE_STEP_PARTITIONS_MAX: Final = 1000
 """The snapshot of more partitions than this is encoded in several steps."""
 RECOVERY_JUMP: Final = 1000
-"""The number of offsets and of epochs that each recovery skips."""
+"""The offsets and the epochs between the snapshots of two scripted recoveries. A real recovery skips far more."""
 
 
 def _only_snapshot(cluster: ScriptedQuorum) -> tuple[SnapshotId, bytes]:

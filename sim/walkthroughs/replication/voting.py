@@ -43,13 +43,14 @@ LEADER, OTHER_VOTER = OTHERS = (0, 2)
 STRANGER: Final = 9
 OBSERVER: Final = 7
 FAR_AHEAD: Final = 99
-"""An epoch or an offset that the real voter never reaches."""
+"""An epoch or an offset far beyond the one that the real voter has when it gets the request."""
 ELECTION_MS: Final = 600
 ELECTION_BACKOFF_MS: Final = 240
 FETCH_MS: Final = 2000
 TIMEOUTS: Final = {ELECTION_TIMEOUT: ELECTION_MS, ELECTION_BACKOFF: ELECTION_BACKOFF_MS, FETCH_TIMEOUT: FETCH_MS}
 RESIGNATION_BACKOFF_MS: Final = 1600
-"""The longest pause of a successor before it runs. It is halved for each further successor that the leader names."""
+"""The longest pause of a voter that a resigning leader does not name as a successor. The pauses of the successors
+are multiples of a unit, which is this time, halved for each successor after the first."""
 LONG_WAIT_MS: Final = 9000
 """The wait of a fetch that must outlast its leader."""
 CONNECTION_FAILURES_MAX: Final = 5
@@ -114,8 +115,8 @@ class ModelledVoter(ScriptedQuorum):
         return result
 
     def request_vote(self) -> None:
-        """A voter grants a vote if it has none to keep and the log is recent enough, and a pre-vote if it hears no
-        leader."""
+        """A voter supports only a candidate whose log is recent enough. It then grants a vote if it knows no leader
+        and has voted for no other, and a pre-vote if it hears no leader."""
         epoch = self._draw_epoch()
         is_pre_vote = self.sandbox.happens(0.4)
         node, directory = candidate = (self.rng.choice(OTHERS), directory_of(self.rng.choice((0, 0, 0, STRANGER))))

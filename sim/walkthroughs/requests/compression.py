@@ -145,8 +145,8 @@ FORMATS: Final = {GZIP: _gzip_payloads, SNAPPY: _snappy_payloads, LZ4: _lz4_payl
 
 
 def _check_formats(model: ModelledCluster, codec: int, unpacked_max: int) -> None:
-    """Each payload gets its error from a strict topic. Another topic stores it unchecked if only a bound is at
-    fault."""
+    """Each payload gets its error from a strict topic. Another topic gives the same error, but stores a payload
+    unchecked that is marked as `beyond_bounds`."""
     records = model.admin.new_records(1, value_bytes=200)
     frame = compressed(body_of(records), codec)
 

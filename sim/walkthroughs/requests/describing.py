@@ -126,7 +126,7 @@ def _check_metadata(model: ModelledCluster, version: int) -> None:
         }
         model.client.check(*topic_metadata(model, names, version, **flags))
     if version >= TOPIC_IDS_SINCE:
-        # A topic can be named by its id, but not by neither a name nor an id.
+        # A topic can be named by its id. An entry with neither a name nor an id is invalid.
         names = ["deleted", "b", "b"]
         model.client.check(*topic_metadata(model, names, version, by_id=True, include_topic_authorized_operations=True))
         exchange = topic_metadata(model, [], version, include_topic_authorized_operations=True)
@@ -162,8 +162,8 @@ def _check_page(model: ModelledCluster, names: list[str], cursor: tuple[str, int
 
 
 def _check_pages(model: ModelledCluster) -> None:
-    """The pages together have each partition once. A cursor outside of the request's topics or partitions is
-    refused."""
+    """The pages together have each partition once. A cursor is refused if its topic is not among the requested
+    ones, or if its index is negative."""
     for names, first in (([], None), ([], ("between", 1)), (["missing", "c", "b", "a", "b", "..", "between"], None)):
         cursor = _check_page(model, names, first)
         while cursor:

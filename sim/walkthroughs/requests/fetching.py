@@ -299,7 +299,8 @@ def _check_rotation(model: ModelledCluster, partitions: list[NamedPartition]) ->
         served = [partition for partition, result in _results(response).items() if result.records]
         model.sandbox.expect(f"the partitions with records in response {epoch} of a session", served, [partition])
         request = FetchRequest(max_bytes=1, session_id=response.session_id, session_epoch=epoch)
-    # A wrong epoch, kind of topic name or id is refused, and harms no session. A closed session is gone.
+    # A wrong epoch is refused, and the session stays. A version that names topics by id is refused too, and so is
+    # the id of a session that never existed, or that was closed.
     for session_id, epoch, version, error in (
         (request.session_id, request.session_epoch - 1, BY_NAME, ErrorCode.INVALID_FETCH_SESSION_EPOCH),
         (request.session_id, request.session_epoch + 1, BY_NAME, ErrorCode.INVALID_FETCH_SESSION_EPOCH),
@@ -325,7 +326,7 @@ def fetch_sessions_are_bounded(sandbox: Sandbox) -> None:
         model.produce(partition)
     _check_rotation(model, partitions[:3])
     ends = [position(partition, model.logs[partition].end) for partition in partitions]
-    # Only with a partition that does not exist can a session be too large.
+    # The topic has just `PER_SESSION_MAX` partitions, so the one too many is one that does not exist.
     ends.append(position(("orders", PER_SESSION_MAX), 0))
 
     def poll(count: int, consumer: ModelledConsumer | None = None, *, in_session: bool = True) -> ModelledConsumer:

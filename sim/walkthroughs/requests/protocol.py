@@ -169,7 +169,7 @@ def advertised_versions_are_served(sandbox: Sandbox) -> None:
     advertised = {
         entry.api_key: entry for entry in model.client.check(as_own_command, ANY, SOFTWARE_NAME_SINCE).api_keys
     }
-    # The versions just outside of each advertised range close the connection.
+    # The versions just outside of each served range close the connection. Only Produce is advertised from a lower one.
     for key, api in APIS.items():
         entry = advertised.get(key)
         if entry is not None and key != ApiKey.API_VERSIONS:
@@ -259,7 +259,8 @@ def _check_headers_and_tags(model: ModelledCluster) -> None:
 
 
 def _check_decoded_size(model: ModelledCluster) -> None:
-    """Each byte of a frame allows 8 decoded bytes. A frame above 1 MiB is allowed only `DECODED_BYTES_MAX`."""
+    """A frame may decode to `DECODED_BYTES_MAX`, and to 8 more bytes for each of its own. A frame above 1 MiB is
+    allowed only `DECODED_BYTES_MAX`, and a little for each partition of the cluster."""
     few = DECODED_BYTES_MAX * 3 // 5 // DECODED_TOPIC_BYTES
     many = 4 * few
     for count, size, is_valid in (

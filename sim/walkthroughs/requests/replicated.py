@@ -156,7 +156,7 @@ def _check_open_transaction(model: ModelledCluster, partition: NamedPartition, o
         (model.deletion([(partition, log.last_stable_offset)]), 0),
         (model.deletion([(partition, -1)]), MARKER_WAIT_MS),
     )
-    # The marker ends the wait at once.
+    # The marker ends the wait before `MARKER_WAIT_MS` is over.
     client = model.begin(stable_end)
     model.produce(partition)
     transaction.end(commit=model.sandbox.happens())

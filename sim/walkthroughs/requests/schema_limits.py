@@ -24,7 +24,8 @@ VALUE_HEADER: Final = b"__value_schema_id"
 KEY_ID: Final = 1000
 NESTED_ID: Final = 2000
 VALUE_IDS: Final = 600
-"""The ids below this number are registered for values. They are more than the queue of lookups holds."""
+"""The ids below this number are registered for values. They are more than `IN_FLIGHT_MAX` and `BACKGROUND_MAX`
+together."""
 KEY: Final = numbered(KEY_ID)
 VALUE: Final = numbered(1)
 RECORDS: Final = (
@@ -93,12 +94,12 @@ def _check_long_queue(cluster: RegistryCluster, offender: SchemaClient) -> None:
     )
     sandbox.sleep(SLOW_LOOKUP_MS + 100)
     sandbox.expect("the end of the log", offender.offset(ORDERS), end + 2)
-    # The new id overtakes the queue, and the lookups that did not fit into it are never sent.
+    # The new id overtakes the queue, and the lookups that came beyond `BACKGROUND_MAX` were dropped.
     sandbox.expect("the lookups", cluster.lookups, [*cached[:IN_FLIGHT_MAX], new_id, *cached[IN_FLIGHT_MAX:-dropped]])
 
 
 def _check_nested_messages(cluster: RegistryCluster, client: SchemaClient) -> None:
-    """A message that is nested as deeply as a schema may be is still found by its name."""
+    """The name of a Protobuf message that is nested `NESTING_MAX` levels deep still counts as a subject."""
     client.configure(TOPIC, {"confluent.value.subject.name.strategy": "RecordNameStrategy"})
     text = "message M {" * NESTING_MAX + "}" * NESTING_MAX
     cluster.register(NESTED_ID, ".".join("M" * NESTING_MAX), schema={"schemaType": "PROTOBUF", "schema": text})

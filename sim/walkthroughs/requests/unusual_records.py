@@ -75,7 +75,7 @@ def _check_valid_records(client: SandboxClient, partition: NamedPartition) -> No
     if append_time >= 0:
         records = [record._replace(timestamp=append_time) for record in records]
     _compact(client, partition[0])
-    # Exactly the newest record of each key stays, and a lookup by time finds each of them.
+    # Exactly the newest record of each key stays, and a lookup by time finds the first of those that is not older.
     newest = sorted({record.key: record for record in records}.values())
     sandbox.expect("the records after compaction", client.read(partition)[:-1], newest)
     for timestamp in sorted({record.timestamp + later for record in newest for later in (0, 1)}):

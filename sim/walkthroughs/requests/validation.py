@@ -48,7 +48,8 @@ LIMITS: Final = {"walked_records_max": RECORDS_MAX, "walked_headers_max": HEADER
 MANY_HEADERS: Final = 520
 """This is more than the 512 headers that a node reads without a pause, and less than `HEADERS_MAX`."""
 UNIFORM_RECORDS_MIN: Final = 14
-"""From this number on, a node checks the records after the first together if they have one size."""
+"""A node that is not compiled checks the records after the first together, if at least 12 of them have its layout.
+So the least batch for that has 13 records, and a batch of this many has one to spare."""
 UNIFORM_BYTES_MAX: Final = 2048
 """Larger records are always checked one by one."""
 HEADERS_PER_RECORD: Final = 20
