@@ -23,9 +23,9 @@ from typing import TYPE_CHECKING
 from odradek.core.base.machine import Out
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.messages import KnownLeader
-from odradek.core.raft.ports import LeaderKnown, ProbeAddress
+from odradek.core.raft.ports import FIRST_BOOTSTRAP_SERVER, LeaderKnown, ProbeAddress
 from odradek.core.raft.roles import RaftFollower
-from odradek.core.raft.voters import Endpoints, ReplicaKey, Voter, has_new_address
+from odradek.core.raft.voters import NO_NODE, Endpoints, ReplicaKey, Voter, has_new_address
 from odradek.core.types import MS, Instant, NodeId, Now
 
 if TYPE_CHECKING:
@@ -85,6 +85,18 @@ def remember_announced(raft: Raft, role: RaftFollower, announced: Endpoints, now
     if not role.announced:
         role.probe_at = now.mono + (raft.config.fetch_timeout_ms * MS // 2 if are_voters_fixed else 0)
     role.announced = announced
+
+
+def fall_back_to_bootstrap_server(raft: Raft, role: RaftFollower, responder: NodeId) -> None:
+    """Handle that the leader itself has responded to a request that was sent to `responder`.
+
+    A replica with an empty log has no voter set, so it knows only the address that the leader claims.  If that has
+    failed, and the leader responds as a bootstrap server, the follower goes on there.  A claimed address that works
+    is kept, because a bootstrap server's name may stand for several nodes.
+    """
+    is_only_claimed = not known_endpoints(raft, role.leader, raft.epoch)
+    if responder < NO_NODE and is_only_claimed and role.leader in raft.peers.failures:
+        role.endpoints = (raft.bootstrap[FIRST_BOOTSTRAP_SERVER - responder],)
 
 
 def probe_leader(raft: Raft, role: RaftFollower, now: Now, out: Out) -> Instant | None:

@@ -311,6 +311,7 @@ def _begin_download(
         raft.back_off(token, now)
         return
     out.label(QUORUM, "BeginDownload", snapshot_id)
+    addresses.fall_back_to_bootstrap_server(raft, role, token.to)  # FetchSnapshot is sent only to the leader.
     role.download = Download(snapshot_id)
     out.note("fetching a metadata snapshot", end=snapshot_id.end, epoch=snapshot_id.epoch)
 

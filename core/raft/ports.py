@@ -131,6 +131,10 @@ class SnapshotStore(Protocol):
 # The facts that the quorum emits --------------------------------------------------------------------------------------
 
 
+FIRST_BOOTSTRAP_SERVER: Final = -2
+"""What stands for the node id of the first bootstrap server. Each further one has the next lower number."""
+
+
 class RequestToken(NamedTuple):
     """This value identifies a request that Raft has sent. The code that runs Raft passes it back to `Raft.on_response`
     or `Raft.on_no_response`."""

@@ -18,7 +18,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.raft import messages as m
 from odradek.core.raft.labels import QUORUM
 from odradek.core.raft.leader import RaftLeader
-from odradek.core.raft.ports import RequestToken, SendResponse
+from odradek.core.raft.ports import FIRST_BOOTSTRAP_SERVER, RequestToken, SendResponse
 from odradek.core.raft.roles import Candidate, Prospective, RaftFollower, Resigned, Role, Unattached, VoteTally
 from odradek.core.raft.voters import NO_DIRECTORY, NO_NODE, Endpoint, Endpoints, ReplicaKey, has_new_address
 from odradek.core.types import MS, Instant, NodeId, Now, Offset
@@ -145,7 +145,7 @@ def look_for_leader(raft: Raft, now: Now, out: Out) -> None:
     if raft.log.durable != raft.log.end:
         return
     nodes = [(node, raft.voters.endpoints_of(node)) for node in raft.voters.ids if node != raft.key.id]
-    nodes += [(NodeId(-2 - number), (endpoint,)) for number, endpoint in enumerate(raft.bootstrap)]
+    nodes += [(NodeId(FIRST_BOOTSTRAP_SERVER - number), (endpoint,)) for number, endpoint in enumerate(raft.bootstrap)]
     for to, endpoints in nodes:
         if raft.peers.idle(to, now.mono):
             at = (raft.log.end, raft.log.last_epoch)

@@ -732,6 +732,15 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "node-writes-dead-letters": _without(
         "sim.checkers.noted_causes", "in self._hosts and key != ApiKey.PRODUCE:", "in self._hosts:", "NotesAreTrue"
     ),
+    "snapshot-at-a-claimed-address": _without(
+        "core.raft.addresses",
+        "if responder < NO_NODE and is_only_claimed",
+        "if False and is_only_claimed",
+        "NodeServes",
+    ),
+    "coordinator-without-enough-brokers": _without(
+        "sim.operating.everyday", "too_few = ErrorCode.INVALID_REQUEST", "too_few = None", "RequestGranted"
+    ),
     "snapshot-while-stopping": _without(
         "sim.checkers.refinement.quorum.snapshots",
         "self._download(member, snapshot)",

@@ -167,8 +167,13 @@ class EverydayClient:
     def _request_at_coordinator(self, key_type: int, body: Any, version: int) -> Generator[ClientOperation, Any, Any]:
         """Find the client's coordinator, and send it a request. Return None if either fails."""
         client = self.client
+        had_brokers = self._has_enough_brokers()
         found = yield from self._request(FindCoordinatorRequest(key_type=key_type, coordinator_keys=(client.name,)))
-        if found is None or not self._is_granted(found.coordinators[0].error_code, "FindCoordinator"):
+        if found is None:
+            return None
+        # The first request for a coordinator creates its topic, and gets this error if there are too few brokers.
+        too_few = ErrorCode.INVALID_REQUEST
+        if not self._is_placed(found.coordinators[0].error_code, had_brokers, "FindCoordinator", too_few):
             return None
         node = client.net.names.owner_of(found.coordinators[0].host)
         if not (yield from client.reached(node)):
@@ -179,9 +184,11 @@ class EverydayClient:
         image = self.operator.evidence.image
         return len(image.brokers) >= REPLICAS_MAX and bool(image.live_brokers())
 
-    def _is_placed(self, code: int, had_brokers: bool, what: str) -> bool:
-        """Judge the result of a request that needs brokers for new replicas."""
-        is_unplaceable = code == ErrorCode.INVALID_REPLICATION_FACTOR
+    def _is_placed(
+        self, code: int, had_brokers: bool, what: str, too_few: ErrorCode = ErrorCode.INVALID_REPLICATION_FACTOR
+    ) -> bool:
+        """Judge the result of a request that needs brokers for new replicas, and gets `too_few` without them."""
+        is_unplaceable = code == too_few
         self._refusals = self._refusals + 1 if is_unplaceable and had_brokers and self._has_enough_brokers() else 0
         if is_unplaceable and self._refusals < REFUSALS_MAX:
             return False

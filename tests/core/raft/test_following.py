@@ -3,13 +3,16 @@
 import pytest
 
 from odradek.core.base.machine import Out
-from odradek.core.raft import following
-from odradek.core.raft.ports import Committed, SendRequest
+from odradek.core.raft import addresses, following
+from odradek.core.raft.ports import FIRST_BOOTSTRAP_SERVER, Committed, SendRequest
 from odradek.core.raft.roles import RaftFollower
+from odradek.core.raft.voters import Endpoint
 from odradek.core.wire.fetch import FetchRequest
 from tests.core.raft.raft_world import Plan, World
 
 QUIET = dict.fromkeys(("drop", "double", "crashes", "partitions", "snapshots", "resigns"), 0)
+CLAIMED = Endpoint("", "leader-pod", 9093)
+BOOTSTRAP_SERVER = Endpoint("", "leader", 9093)
 
 
 @pytest.fixture
@@ -51,3 +54,21 @@ def test_what_is_committed_elsewhere_is_committed_here_once_it_is_written(follow
     raft.log.written = end
     raft.log_moved(follower.world.now, out)
     assert [fact.high_watermark for fact in out.facts if isinstance(fact, Committed)] == [end]
+
+
+@pytest.mark.parametrize(
+    ("has_voter_set", "has_failed", "expected"),
+    [(False, True, BOOTSTRAP_SERVER), (False, False, CLAIMED), (True, True, CLAIMED)],
+)
+def test_a_snapshot_comes_from_a_bootstrap_server_only_if_the_only_other_address_has_failed(
+    follower, monkeypatch, has_voter_set, has_failed, expected
+):
+    raft, role = follower.raft, follower.raft.role
+    raft.bootstrap = (Endpoint("", "another-node", 9093), BOOTSTRAP_SERVER)
+    role.endpoints = (CLAIMED,)
+    monkeypatch.setattr(addresses, "known_endpoints", lambda *_: (CLAIMED,) if has_voter_set else ())
+    raft.peers.failures = {role.leader: 1} if has_failed else {}
+
+    addresses.fall_back_to_bootstrap_server(raft, role, responder=FIRST_BOOTSTRAP_SERVER - 1)
+
+    assert role.endpoints == (expected,)
