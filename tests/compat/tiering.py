@@ -173,7 +173,7 @@ def _terminated(number: int, frame: object) -> None:
 
 if __name__ == "__main__":
     signal.signal(signal.SIGTERM, _terminated)
-    parser = argparse.ArgumentParser(backup=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--records", type=int, default=40_000, help="in each topic (40000)")
     parser.add_argument("--kills", type=int, default=4, help="each has a topic of its own (4)")
     parser.add_argument("--seed", type=int, default=1)

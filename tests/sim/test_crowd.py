@@ -55,18 +55,25 @@ def test_plain_seeds_reach_the_fast_path_with_several_partitions(monkeypatch):
     assert responded
 
 
-def test_requests_with_several_partitions_break_no_rule_when_their_leaders_are_cut_off(monkeypatch):
-    scene = Scene("1", 3, 9000, partitions=6, topic={"min.insync.replicas": "2"})
+def with_a_leader_that_is_cut_off(seed):
+    scene = Scene(seed, 3, 9000, partitions=6, topic={"min.insync.replicas": "2"})
     for _ in range(2):
         scene.client("producer", 150, idempotent=True, **CLIENT_OPTIONS["plain"], **{COMBINES: 1.0})
     for other in (0, 1):
         scene.fault(2500, "part", "n1", other=other, way="both", ms=4000, overlaps=True)
     scene.change(short_ending=True, tied=True)
+    return scene.plan
+
+
+def test_requests_with_several_partitions_break_no_rule_when_their_leaders_are_cut_off(monkeypatch):
     failed = count_calls(monkeypatch, MultiPartitionProduce, "to_general")
 
-    outcome = perform(scene.plan, hashed=False)
+    for seed in range(1, 21):  # Only in some seeds does such a request wait at that very leader.
+        outcome = perform(with_a_leader_that_is_cut_off(str(seed)), hashed=False)
+        assert outcome.code == OK, f"seed {seed}: {outcome.rule}: {outcome.what}"
+        if failed:
+            break
 
-    assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"
     assert failed
 
 

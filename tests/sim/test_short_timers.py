@@ -114,7 +114,8 @@ def test_a_file_with_an_unknown_duration_is_refused(tmp_path, capsys):
 def test_a_stored_plan_may_name_the_durations_of_an_earlier_release():
     plan = from_json(to_json(calm_plan(dict.fromkeys([*FORMER_DURATIONS, WRITE_DELAY], 300))))
 
-    assert plan.durations == {"features.tiering.evidence.WARN_MS": 300, WRITE_DELAY: 300}
+    renamed = ("features.tiering.cluster_backup.FIRST_MS_MAX", "features.tiering.evidence.WARN_MS")
+    assert plan.durations == dict.fromkeys([*renamed, WRITE_DELAY], 300)
     assert plan.durations.keys() <= all_durations().keys()
 
 

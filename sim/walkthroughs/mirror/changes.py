@@ -220,13 +220,13 @@ def mirror_requests_follow_model(sandbox: Sandbox) -> None:
     )
     client.change(topic_growth(mirrored[2], 5))
     sandbox.expect("the error for one large topic", promote(mirrored[2:3]), [0])
-    _check_metadata_backups(client, sorted(model.topics.keys() - {"plain"})[-2:])
+    _check_descriptions(client, sorted(model.topics.keys() - {"plain"})[-2:])
     for name in model.topics:
         client.delete_topic(name)
     check_appends(client)
 
 
-def _check_metadata_backups(client: SandboxClient, last_names: list[str]) -> None:
+def _check_descriptions(client: SandboxClient, last_names: list[str]) -> None:
     """Check where a page of DescribeMirrors begins, and which reports about refused topics it has."""
     sandbox = client.sandbox
     for with_partitions, first, promised in (

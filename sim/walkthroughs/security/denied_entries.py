@@ -43,7 +43,7 @@ def denied_entries_reveal_nothing(sandbox: Sandbox) -> None:
     admin.change(acl_creation(*RIGHTS))
     before = admin.topics()
     alice = logged_in(cluster, "alice")
-    for check in (_check_creation, _check_settings, _check_metadata_backups, _check_offsets, _check_deletion):
+    for check in (_check_creation, _check_settings, _check_descriptions, _check_offsets, _check_deletion):
         check(alice)
     _check_user_without_rights(logged_in(cluster, "bob"))
     cluster.restart(settings={"delete.topic.enable": "false"})
@@ -107,7 +107,7 @@ def _check_settings(alice: Peer) -> None:
         alice.sandbox.expect(f"whether {resource} has changed", value == "50000", not error)
 
 
-def _check_metadata_backups(alice: Peer) -> None:
+def _check_descriptions(alice: Peer) -> None:
     secret_id = alice.cluster.image.topics["secret"].topic_id
     for entry in (MetadataRequestTopic(name="creatable"), MetadataRequestTopic(name=None, topic_id=secret_id)):
         request = MetadataRequest(topics=(entry,), include_topic_authorized_operations=True)
