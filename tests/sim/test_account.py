@@ -8,6 +8,7 @@ import pytest
 from odradek.core.controller.state.image import PartitionImage
 from odradek.core.effects import Append
 from odradek.core.log.segments.segment import log_file
+from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.records.build import Record, build
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
@@ -15,18 +16,21 @@ from odradek.sim.canaries.data_loss import small_plan
 from odradek.sim.checkers.account.accounting import ABANDONED, DESTROYED
 from odradek.sim.checkers.account.copies import Cause, Copies
 from odradek.sim.checkers.account.deletions import HIGH_WATERMARK, Deletions
+from odradek.sim.checkers.account.evidence import LIKE_A_TORN_WRITE
 from odradek.sim.checkers.account.exposure import Exposure
 from odradek.sim.checkers.account.risks import Risks
-from odradek.sim.checkers.account.stored import StoredRecord
+from odradek.sim.checkers.account.stored import StoredRecord, proven_bytes
 from odradek.sim.checkers.model import Payload
 from odradek.sim.clients import messages
 from odradek.sim.clients.admins import setup
-from odradek.sim.clients.client import Sleep
-from odradek.sim.plans.plan import TopicPlan
+from odradek.sim.clients.client import Connect, Sleep
+from odradek.sim.operating.acts import wait_until
+from odradek.sim.operating.aftermath import ELECTION_MS
+from odradek.sim.plans.plan import TopicPlan, configured
 from odradek.sim.report.account import account_lines
 from odradek.sim.report.box import summary
 from odradek.sim.run import OK, Run, perform
-from odradek.sim.workloads import operator
+from odradek.sim.workloads import controllers, operator
 from odradek.sim.world import Violation
 from odradek.sim.world.disk import Disk
 from odradek.sim.world.host import EPOCH_WALL_MS
@@ -258,6 +262,51 @@ def test_the_record_of_a_created_topic_may_be_missing_only_after_a_request_to_de
     assert run_with_own_topic(DELETIONS[api])[f"account: deleted by {api}"] == 1
     with pytest.raises(Violation, match=r"^AckedSurvives.*offset 0 of own-0"):
         run_with_own_topic(DELETIONS[api], is_observed=False)
+
+
+def run_with_torn_metadata(controller_count):
+    """Run a cluster whose first controller takes damage in the creation of a topic for a torn write, while all nodes
+    restart. Return the counters of the run."""
+
+    def program(client):
+        yield from setup(client, (TopicPlan(name="own", partitions=1, config={}),))
+        leader = run.operator.leader_of(OWN)
+        batch = messages.batch([Payload("only", 0)], [EPOCH_WALL_MS], b"")
+        yield Connect(leader)
+        yield from client.request(messages.produce(OWN, batch, -1), version=messages.BY_NAME, at=leader)
+        run.faults.risk_records()
+        # After a short life, only the last frames of the new journal record that the metadata log is durable.
+        damaged = run.operator.controllers[0]
+        run.operator.stop([damaged])
+        run.operator.start([damaged])
+        yield from wait_until(lambda: len(journals_of(damaged)) == 1 and damaged.raft is not None, ELECTION_MS)
+        run.operator.stop(run.hosts.values())
+        [(journal, size)] = journals_of(damaged)
+        segment = log_file(METADATA_LOG, 0)
+        creation_at = damaged.disk.files[segment].cache.index(b"\x04own")
+        for position in range(size - 1, 0, -32):  # No frame is shorter than this step.
+            if proven_bytes(damaged.disk, segment) > creation_at:
+                damaged.disk.flip(journal, position, 0)
+        damaged.disk.flip(segment, creation_at, 0)
+        run.operator.start(run.hosts.values())
+
+    def journals_of(host):
+        return [(name, size) for name, size in host.disk.listing() if name.startswith("journal/")]
+
+    plan = controllers.dedicated(small_plan("2", 3, ()), controller_count, stream("controllers"))
+    plan = configured(plan, {}, {"direct_sync_files": 0})  # Then only the journal is synced, until the next start.
+    run = Run(attrs.evolve(plan, clients=(), safety_ms=1000, beyond=True), hashed=False)
+    run.last_programs.append(("owner", program))
+    run.all()
+    return run.world.tallies
+
+
+def test_a_topic_is_lost_with_the_metadata_that_the_only_voter_takes_for_a_torn_write():
+    assert run_with_torn_metadata(controller_count=1)[f"account: lost by {LIKE_A_TORN_WRITE}"] == 1
+
+
+def test_the_same_damage_on_one_of_three_voters_loses_nothing():
+    assert run_with_torn_metadata(controller_count=3)["account: read back"] == 1
 
 
 def test_the_shares_end_with_the_records_that_are_unaccounted_for():

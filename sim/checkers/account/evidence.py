@@ -20,8 +20,10 @@ from odradek.core.controller.partitions.comparison import WAIT_DIVISOR
 from odradek.core.controller.state.image import TOPIC_RESOURCE, Image, PartitionImage
 from odradek.core.log.files.tokens import Appended
 from odradek.core.log.store import log_name, partition_of
+from odradek.core.metadata.metadata_log import METADATA_LOG
+from odradek.core.node import Node
 from odradek.core.replica.leader import Leader
-from odradek.core.types import MS, FileName, Instant, TopicPartition
+from odradek.core.types import MS, FileName, Instant, NodeId, TopicPartition
 from odradek.sim.checkers.account import stored
 from odradek.sim.checkers.account.copies import Cause, Copies
 from odradek.sim.checkers.account.deletions import Deletions
@@ -38,6 +40,7 @@ from odradek.sim.world.host import EPOCH_WALL_MS, WRONG_CLOCK_MS, Host
 
 JOURNAL: Final = "journal"
 """The folder of a node's commit journals."""
+LIKE_A_TORN_WRITE: Final = "damage like a torn write"
 RISKS_REVIEWED_MS: Final = 500
 """The interval at which the logs at risk are examined for the end of their risk."""
 
@@ -127,6 +130,8 @@ class Evidence:
         self._has_damaged_twins = False
         self._bad_journals: set[str] = set()
         """The nodes whose next or current recovery cannot read all that its commit journal has made durable."""
+        self._torn_metadata: dict[str, Cause] = {}
+        """By node, the damage at which its current recovery truncates the metadata log without noticing the loss."""
         for host in hosts.values():
             host.disk.fault_observers.append(partial(self._around_fault, host))
 
@@ -272,6 +277,8 @@ class Evidence:
         bad_journal = host.name in self._bad_journals or is_damaged(host.disk, JOURNAL)
         tails = stored.damaged_tails(host.disk, misread, trusts_journal=host.name not in self._bad_journals)
         self.risks.damaged_tails.update((log, host.plan.node_id) for log in tails)
+        if METADATA_LOG in tails:
+            self._torn_metadata[host.name] = self.cause(LIKE_A_TORN_WRITE, host.name)
         for partition in self.by_log.values():
             if bad_journal:
                 cause = self.cause("damage of the journal", host.name)
@@ -279,7 +286,7 @@ class Evidence:
                 partition.copies.discredit(intact(host.disk, partition.log), cause)
             if partition.log in tails:
                 # The node reports that it may lack unsynced records. Only a replica of a `sync` topic stays eligible.
-                cause = self.cause("damage like a torn write", host.name)
+                cause = self.cause(LIKE_A_TORN_WRITE, host.name)
                 if not partition.is_synced:
                     partition.copies.discredit(intact(host.disk, partition.log), cause)
                 torn = stored.written_from(host.disk, partition.log, tails[partition.log])
@@ -335,6 +342,8 @@ class Evidence:
             self._end_risks()
         if self._has_damaged_twins:
             self._follow_damaged_twins(host)
+        if host.name in self._torn_metadata and host.raft is not None:
+            self._follow_torn_metadata(host, node, host.raft.voters.ids)
         if host.skew_ms < WRONG_CLOCK_MS or len(self.hosts) == 1:
             self.wall_ms = max(self.wall_ms, EPOCH_WALL_MS + host.skew_ms + host.mono // MS)
         if changes.node_changed and node.broker.metadata.applied > self.applied:
@@ -427,6 +436,19 @@ class Evidence:
             old, partition.state = partition.state, topic.partitions[index]
             if old is not None and old != partition.state:
                 self._changed(partition, old, partition.state, image.live_brokers())
+
+    def _follow_torn_metadata(self, host: Host, node: Node, voter_ids: tuple[NodeId, ...]) -> None:
+        """Record the topics that are lost when the only voter becomes the controller with the part of its metadata that
+        lies before the damage. A voter that is one of several excuses nothing, because the others have the rest."""
+        metadata = node.broker.metadata
+        if voter_ids != (host.plan.node_id,):
+            del self._torn_metadata[host.name]
+        elif metadata.controller is not None:
+            cause = self._torn_metadata.pop(host.name)
+            for log, partition in self.by_log.items():
+                key = partition_of(log)
+                if key is not None and metadata.image.partition(key) is None:
+                    partition.forgotten = cause
 
     def _changed(self, partition: Partition, old: PartitionImage, new: PartitionImage, live: Collection[int]) -> None:
         before, after = self.eligible(old), self.eligible(new)
