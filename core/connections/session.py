@@ -80,7 +80,7 @@ class Call(Generic[Body]):
         self.client_id = client_id
         self.body = body
         """The decoded request. `Session.finish` sets it to None to free its memory, although the type does not say so:
-        whoever may run after the response must not read it."""
+        code that may run after the response must not read it."""
         self.size = size
         """The bytes of the frame and of its decoded objects."""
         self.pool = session.backlog.small

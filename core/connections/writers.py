@@ -1,6 +1,6 @@
-"""This module remembers who has recently written to each topic on this node.
+"""This module remembers which clients have recently written to each topic on this node.
 
-No request of Kafka's says who wrote a record.  Both paths of Produce report a client here after they have appended one
+Kafka has no request for a record's producer.  Both paths of Produce report a client here after they have appended one
 of its batches, and then leave the same connection and topic out for `REPEAT_NS`.  So nearly all requests pay only for
 one comparison.  The writers are kept in memory only, and decide nothing.
 

@@ -6,9 +6,9 @@ let an application's team see what concerns its application, with no right on th
 * The topic, the group and the transactional id that a note names each need DESCRIBE.  Without it the note is left out.
   If only the right on the transactional id is missing, and the note also names a topic or group, that id is blanked.  A
   user always sees that it was denied a right.
-* Whoever may describe a group or a transactional id may learn of the clients that use it.
-* Whoever may READ a topic may learn of its writers, and of the client that had it created.
-* Any other client, such as a consumer of the topic, is shown only to those who may describe a group that it may read
+* A user that may describe a group or a transactional id may learn of the clients that use it.
+* A user that may READ a topic may learn of its writers, and of the client that had it created.
+* Any other client, such as a consumer of the topic, is shown only to users that may describe a group that it may read
   (`NoteViewer._is_in_team`).
 
 Invariant: a missing right omits something, and is neither an error nor logged as a denial.  The size of a response is
@@ -144,7 +144,7 @@ class NoteViewer:
         return self._teammates[subject]
 
     def _is_own(self, client: ClientIdentity) -> bool:
-        """Whether a client has the sender's user.  Without a login, only their hosts tell clients apart."""
+        """Whether a client has the sender's user.  Without a login, only their hosts distinguish clients."""
         session = self._session
         return client.user == session.principal and (client.user != ANONYMOUS or client.host == session.peer[0])
 

@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     import typing_extensions  # The type checker has it built in. `typing` knows defaults only from Python 3.13 on.
 
     Body = typing_extensions.TypeVar("Body", covariant=True, default=object)  # noqa: PLC0105 - read in signatures
-    """The class of a message. Where an annotation leaves it out, it is `object`, whose fields nobody can read."""
+    """The class of a message. Where an annotation leaves it out, it is `object`, so mypy lets no code read a field."""
 else:
     Body = TypeVar("Body", covariant=True)  # noqa: PLC0105
 

@@ -155,7 +155,7 @@ class ControllerChanges:
         if len(raft.voters.voters) - len(absent) < raft.voters.majority:
             return LOST_QUORUM
         if challenger is not None and active.elected_at >= since:
-            # The pre-votes for it were granted before the voters knew who had won.
+            # The pre-votes for it were granted before the voters knew the winner.
             has_followed = self._followed_epochs.get(challenger.name) == active.epoch
             if not has_followed or challenger.plan.node_id in absent:
                 return CONTESTED_ELECTION

@@ -59,7 +59,7 @@ class Role(NamedTuple):
     """The client is meant to succeed only if each of its `OWN_TIMEOUTS` has time for this many slow messages in a row,
     which is ample for one operation with its connections and look-ups."""
     must_be_hurried: bool = True
-    """Whether the client must be told to stop its pauses and misbehaviour (`Client.hurry`). The other clients succeed
+    """Whether `Client.hurry` must be called to stop the client's pauses and misbehaviour. The other clients succeed
     soon without that, and their programs would take it for the end of the faults."""
     needs_every_link: bool = False
     """Whether any broker may have to reach any other for it, which is not promised while a link is broken."""

@@ -26,7 +26,9 @@ def stage(kafka):
         assert "offsets of pending-0 are pending in an open transaction. That stops a new member" in preview
         pending.keep_working(pending.consumer())
         table.open_transaction(waiting)
-        wait_until(lambda: any(one.assigned for one in pending.admin.describe_group("pending").members), "a member")
+        wait_until(
+            lambda: any(member.assigned for member in pending.admin.describe_group("pending").members), "a member"
+        )
         yield pending
     finally:
         pending.close()

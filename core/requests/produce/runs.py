@@ -78,7 +78,7 @@ class ProduceRun:
         self.multi_partition: list[MultiPartitionProduce] = []
         """The other requests, once for each of their batches in this run."""
         self.general_waits: list[tuple[ProduceCall, int]] = []
-        """Those of the other requests that the general path has taken over, each with the number of its wait."""
+        """The other requests that the general path has taken over, each with the number of its wait."""
         self.is_safe = False
         """Whether the records are as safe as `acks` requires. Only the requests in `multi_partition` need to know, so
         it is set only if there are any."""
@@ -95,7 +95,7 @@ class ProduceRun:
 
     def reached(self, index: int, out: Out) -> None:
         """The records are as safe as `acks` requires: respond to the requests that wait for no other run. `index`
-        tells the waits of one `Waiter` apart; a run has only one, with the number 0."""
+        distinguishes the waits of one `Waiter`; a run has only one, with the number 0."""
         if self.calls:
             parked, partition, start = self.broker.parked, self.leader.partition[1], self.log_start
             for call, form, base_offset in self._end():

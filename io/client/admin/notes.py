@@ -1,4 +1,4 @@
-"""This module reads what the nodes have noted about clients, and who has recently written to topics.
+"""This module reads what the nodes have noted about clients, and the recent writers of topics.
 
 The request is DescribeNodeState from version 1 on.  Each node knows only its own clients, and leaves out what the user
 may not see (`core/requests/visible_notes.py`).  Apache Kafka and earlier releases of Odradek keep no notes.

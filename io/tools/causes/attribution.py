@@ -46,7 +46,7 @@ def is_sender(member: Member, note: ClientNote) -> bool:
 
 def notes_by_group(notes: Collection[ClientNote], readers: Iterable[ReadingGroup]) -> dict[str, list[ClientNote]]:
     """Return the notes about consumers that belong to one of the `readers`, by its name. `notes` must include those
-    about the readers' groups, which tell of their former members."""
+    about the readers' groups, which name their former members."""
     by_name = {reader.group.name: reader for reader in readers}
     members: dict[tuple[str, str], list[tuple[ReadingGroup, Member]]] = {}
     for reader in by_name.values():

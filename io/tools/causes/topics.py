@@ -63,7 +63,7 @@ class TopicObservations(NamedTuple):
 
     observations: tuple[Observation, ...] = ()
     writers: tuple[Writer, ...] = ()
-    """The topic's recent producers, the latest first; empty also if the cluster does not tell this user."""
+    """The topic's recent producers, the latest first; empty also if the cluster does not show them to this user."""
     retention: str = ""
     """What the topic keeps, in words; empty if its settings were not read."""
     hides_writers: bool = False
@@ -169,7 +169,7 @@ def _of_writers(notes: NodeNotes) -> Iterator[tuple[str, Observation]]:
 
 
 def _created(client: Client, notes: Iterable[ClientNote]) -> _Found:
-    """Say who had each topic created automatically. Of several clients that raced, the first is named."""
+    """Name the client that had each topic created automatically. Of several that raced, the first is named."""
     creations = [note for note in notes if note.kind is NoteKind.TOPIC_CREATED and not is_internal(note.topic)]
     first = {noted.note.topic: noted for noted in merged(creations)}
     if not first:

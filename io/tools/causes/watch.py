@@ -119,7 +119,7 @@ class CauseWatch:
             others = []
             with briefly(client, self._seconds):
                 others = _all_readers(client, report)
-            if not others:  # Without the other groups, no note can be said to match one group alone.
+            if not others:  # Without the other groups, it is unknown whether a note matches one group alone.
                 return notes, []
         readers += [reader for reader in others if reader.group.name not in groups]
         return self._describe_notes(client, topics, [reader.group.name for reader in readers]), readers

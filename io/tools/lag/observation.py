@@ -72,7 +72,7 @@ class Observation(NamedTuple):
     lost: int = 0
     """The number of records that were deleted unread."""
     is_recent: bool = True
-    """False for something that is over, and is only kept for whoever investigates later."""
+    """False for something that is over, and is only kept for a later investigation."""
 
     @property
     def text(self) -> str:

@@ -3,7 +3,8 @@
 Both faults strike a whole disk, but most logs on it are complete in their own segment files. A log is *exposed* on a
 node if those files are not enough: a power cut has changed their bytes, or the node has deleted, truncated or
 compacted records, which only its journal shows. If the files lack what a process had appended, however that process
-ended, the log is exposed to the loss of the journal alone. Only the journal tells such a torn log from a damaged one.
+ended, the log is exposed to the loss of the journal alone. Only the journal distinguishes such a torn log from a
+damaged one.
 
 Invariant: a log that is not exposed has the same records after a recovery as before, whatever became of the journal.
 """

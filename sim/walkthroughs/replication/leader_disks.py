@@ -46,7 +46,8 @@ def _find_damage(partition: LedPartition) -> None:
 
 
 def _damaged_leader_leaves_the_isr(sandbox: Sandbox) -> None:
-    """A leader that finds damage fails its waiting requests, and proposes an ISR without itself, once at a time."""
+    """A leader that finds damage fails its waiting requests, and proposes an ISR without itself. It sends no second
+    proposal while the first is in flight."""
     partition = _replicated_partition(sandbox)
     consumer = Caller(partition.node, PORT)
     consumer.send(partition.fetch_at(CONSUMER, partition.log.end, max_wait_ms=LONG_WAIT_MS, min_bytes=1))
@@ -58,8 +59,10 @@ def _damaged_leader_leaves_the_isr(sandbox: Sandbox) -> None:
             sandbox, "a request that waits at a damaged log", client.receive(SOON_MS), ErrorCode.KAFKA_STORAGE_ERROR
         )
     request = partition.expect_proposal(set(BROKERS))
-    # New metadata arrives while the proposal is in flight, and its connection breaks. The same ISR is proposed again.
+    # New metadata makes the leader review its ISR while the proposal is in flight.
     partition.commit(fencing(BROKERS[0], is_fenced=False))
+    partition.expect_none(AlterPartitionRequest)
+    # The proposal's connection breaks. The same ISR is proposed again.
     request.disconnect()
     partition.grant(set(BROKERS), REPEAT_MS)
 

@@ -321,7 +321,7 @@ def _send_fetches_that_do_not_count(led: LedPartition) -> None:
         led.sandbox.expect(
             "the top-level error", response.error_code, first_error((version == FETCH_SESSIONS_SINCE, refusal))
         )
-    # A log that has more records of an epoch than the leader's is told where that epoch ends.
+    # If a follower has more records of an epoch than the leader, the response reports where that epoch ends.
     for offset, epoch in ((end, 0), (end + 1, 1)):
         result = result_of(led.client.expect(led.fetch_at(FOLLOWER, offset, last_fetched_epoch=epoch)))
         led.sandbox.expect("the end of a diverging epoch", result.diverging_epoch, led.log.end_of_epoch(epoch))

@@ -144,7 +144,7 @@ class ModelledVoter(ScriptedQuorum):
         self.sandbox.expect(f"the vote for {result_of(request)}", self._send(request, error).vote_granted, granted)
 
     def begin_or_end_epoch(self) -> None:
-        """A valid BeginQuorumEpoch or EndQuorumEpoch tells the voter the epoch and its leader."""
+        """A valid BeginQuorumEpoch or EndQuorumEpoch makes the voter adopt its epoch and leader."""
         epoch = self._draw_epoch()
         leader = self.rng.choice((*OTHERS, *OTHERS, NODE, NO_LEADER))
         begins = self.sandbox.happens()
@@ -314,7 +314,7 @@ def _lead_and_resign(election: Election, epoch: int) -> None:
     majority_ms = sandbox.now_ms
     sandbox.sleep(FETCH_MS // 10)
     election.caller.expect(metadata_fetch(ahead, epoch, offset=1, last_epoch=epoch))
-    # A voter that has not fetched for half a fetch timeout is told of the leader again.
+    # A voter that has not fetched for half a fetch timeout gets BeginQuorumEpoch again.
     for node, since_ms in ((silent[0], elected_ms), (behind, majority_ms)):
         peers[node].peek(quorum.BeginQuorumEpochRequest)
         expect_delay(sandbox, "a repeated BeginQuorumEpoch", since_ms, FETCH_MS // 2)

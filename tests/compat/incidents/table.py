@@ -581,7 +581,7 @@ RELATIVES = [
         {TOPIC_DESCRIBE: "client NAME .* rejected with MESSAGE_TOO_LARGE.*max.message.bytes"},
     ),
 ]
-"""The same incidents with other kinds of groups and with the Java client, and further ones."""
+"""Incidents repeated with other kinds of groups and with the Java client, and further incidents."""
 
 TWINS = [
     Row("had-read-the-deleted", partial(retention_overtakes, has_read=50), QUIET),
@@ -594,6 +594,6 @@ TWINS = [
     Row("throttled-move", throttled_move, {TOPIC_DESCRIBE: "", HEALTH: ""}),
     Row("keys-that-repeat", partial(compacted, keys=UNIQUE_KEYS_MIN), {TOPIC_DESCRIBE: ""}),
 ]
-"""The nearest innocent cases, about which nothing must be said."""
+"""The nearest innocent cases, for which the tools must report no cause."""
 
 ROWS = [*INCIDENTS, *RELATIVES, *TWINS]

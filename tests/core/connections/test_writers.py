@@ -1,4 +1,4 @@
-"""A topic says who has recently written to it."""
+"""A node reports which clients have recently written to a topic."""
 
 import pytest
 

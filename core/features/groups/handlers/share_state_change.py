@@ -35,8 +35,8 @@ if TYPE_CHECKING:
     from odradek.core.features.groups.ports import GroupServices
 
 _COMMITTED: Final = HeartbeatResponse()
-"""The placeholder response with which the group's shard tells a `ShareStateChange` that its records are committed. If
-they fail, the shard sends a response with an error code instead."""
+"""The placeholder response with which the group's shard notifies a `ShareStateChange` that its records are committed.
+If they fail, the shard sends a response with an error code instead."""
 
 NOT_DONE: Final = "the state of a share group was not changed"
 
