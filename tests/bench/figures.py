@@ -20,10 +20,10 @@ Run = dict[str, Result]
 """The result of each load in one run."""
 
 NOT_MEASURED = "not measured"
-AS_INTERPRETED = "no clear change"
+NO_CLEAR_CHANGE = "no clear change"
 """The cell of a compiled figure that was above the interpreted one in one run, and below it in another."""
 RATES = ("records_per_s", "per_s")
-"""The names that the kinds of trials have for their records per second. Only in these fields is more better."""
+"""The names that the kinds of trials have for their records per second. Higher is better only for these."""
 
 
 class Row(NamedTuple):
@@ -139,14 +139,14 @@ def tables(runs: list[Run]) -> dict[str, str]:
     """Return each table of the page of benchmarks, by the heading of its section."""
     ratios = [["load: median (range)", *RATIO_COLUMNS]]
     for title, row in RATIO_ROWS.items():
-        ratios.append([title, *(_cell(row.ratios(runs, *pair), "{:.2f}".format) for pair in RATIO_COLUMNS.values())])
+        ratios.append([title, *(_cell(row.ratios(runs, *sides), "{:.2f}".format) for sides in RATIO_COLUMNS.values())])
     return {RATIOS_HEADING: markdown(ratios)} | {heading: _absolute(runs, rows) for heading, rows in TABLES.items()}
 
 
 def _absolute(runs: list[Run], rows: dict[str, Row]) -> str:
     sides = {title: side for title, side in SIDES.items() if any(row.values(runs[0], side) for row in rows.values())}
     compiled = {title: _compiled_cell(runs, row) for title, row in rows.items()}
-    has_compiled = bool(set(compiled.values()) - {NOT_MEASURED, AS_INTERPRETED})
+    has_compiled = bool(set(compiled.values()) - {NOT_MEASURED, NO_CLEAR_CHANGE})
     lines = [["", *sides, *([COMPILED_COLUMN] if has_compiled else []), RELEASE_COLUMN]]
     for title, row in rows.items():
         cells = [_cell(row.medians(runs, side), _three_digits) for side in sides.values()]
@@ -160,17 +160,17 @@ def _compiled_cell(runs: list[Run], row: Row) -> str:
     if not (medians := row.medians(runs, COMPILED)):
         return NOT_MEASURED
     ratios = row.ratios(runs, COMPILED, "sync")
-    return AS_INTERPRETED if min(ratios) <= 1 <= max(ratios) else _cell(medians, _three_digits)
+    return NO_CLEAR_CHANGE if min(ratios) <= 1 <= max(ratios) else _cell(medians, _three_digits)
 
 
 def _three_digits(value: float) -> str:
     return figure(float(f"{value:.3g}"))
 
 
-def _cell(of_runs: list[float], written: Callable[[float], str]) -> str:
+def _cell(of_runs: list[float], format_value: Callable[[float], str]) -> str:
     if not of_runs:
         return NOT_MEASURED
-    lowest, middle, highest = (written(value) for value in (min(of_runs), median(of_runs), max(of_runs)))
+    lowest, middle, highest = map(format_value, (min(of_runs), median(of_runs), max(of_runs)))
     return middle if lowest == highest else f"{middle} ({lowest} to {highest})"
 
 

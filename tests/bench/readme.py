@@ -1,10 +1,10 @@
 """Measures every figure of docs/reference/benchmarks.md, beside Odradek's last release and Apache Kafka, and writes
 them there with the commit and the machine. Only the OpenMessaging Benchmark is left out. README.md gets a few ratios.
 
-The installation must have the interpreted request path, as after the README's commands. The command compiles that path
-into a directory of its own, and measures both forms. It makes three separate runs, each of about 35 minutes. It needs
-Java, Maven, Go, a C compiler, and a machine on which nothing else runs. At its end, it names the figures that have
-become worse than those of that release.
+It needs a plain `pip install .`, as in the README, whose Python modules are interpreted. It runs `odradek compile`
+into a directory of its own, and measures the broker with and without that build. It makes three separate runs, each of
+about 35 minutes. It needs Java, Maven, Go, a C compiler, and a machine on which nothing else runs. At its end, it names
+the figures that have become worse than those of that release.
 
 Invariant: the page names the commit that was measured. So the checkout must have no changes, and the installed sources
 of core/ and io/ must equal those of the checkout.
@@ -38,7 +38,8 @@ BENCHMARKS = "docs/reference/benchmarks.md"
 RUNS = 3
 KNOWN_STARTS_S = (0.3, 1.0)
 """The start of a node on the fastest and on the slowest machine on which it was measured. Machines differ far more than
-the runs on one, so the README states this range. A measurement outside of it widens it."""
+the runs on one, so the README states this range. If a measurement lies outside of it, the README gets the wider range,
+which then belongs here too."""
 
 TABLE_PATTERN = r"^\|.*?\n(?!\|)"
 PARAGRAPH_PATTERN = r"^[^#\n].*?\n(?=\n)"
@@ -53,8 +54,8 @@ MEASUREMENT = """\
 beside Apache Kafka {kafka}. A cell has the median of {runs} separate runs, and in brackets their range. **All nodes \
 and clients shared {cores} cores** of the type {processor}, with {file_system} and CPython {python}. The \
 [record kernel](../operating/compiled.md) was {kernel}. The request path was interpreted, except in the columns \
-*compiled*, which show what `odradek compile` or a release wheel gives. Kafka's JIT compilers \
-still took up to {jit_percent:.0f} % of its processor time, and the tables subtract that time.
+*compiled*, which show what `odradek compile` or a release wheel gives. After the warm-up, Kafka's JIT compilers \
+still took up to {jit_percent:.0f} % of its processor time, and the tables subtract that from its processor times.
 """
 
 
@@ -77,7 +78,7 @@ def measured_commit(checkout: Path, package: Path) -> str:
 def compile_request_path(directory: Path, quick: bool) -> None:
     """Run `odradek compile`, unless the directory has a build already. Exits if the installation has one of its own."""
     if chosen_build() is not None:
-        raise SystemExit("the tables lead with the interpreted request path: use an installation that is not compiled")
+        raise SystemExit("this installation is compiled, but the tables need an interpreted one: use `pip install .`")
     if not (directory / MANIFEST).exists():
         progress("compiling the request path")
         directory.parent.mkdir(parents=True, exist_ok=True)
@@ -91,14 +92,16 @@ def measured_run(loads: list[str], quick: bool, folder: Path, compiled: Path) ->
     files = {load: folder / f"{load}.pickle" for load in published.LOADS}
     for load, result in published.measure([load for load in loads if not files[load].exists()], quick, compiled):
         print(result.tables, end="\n\n", flush=True)
-        files[load].write_bytes(pickle.dumps(result))
+        unfinished = files[load].with_suffix(".tmp")
+        unfinished.write_bytes(pickle.dumps(result))
+        unfinished.replace(files[load])
     return {load: pickle.loads(file.read_bytes()) for load, file in files.items() if file.exists()}
 
 
 def measurement(runs: list[figures.Run], commit: str, kafka_version: str) -> str:
     """Return the paragraph that names the commit and the machine."""
-    by_sides = [by_side for run in runs for result in run.values() for by_side in result.trials.values()]
-    of_kafka = [by_side["kafka"] for by_side in by_sides if "kafka" in by_side]
+    rows = [trials_by_side for run in runs for result in run.values() for trials_by_side in result.trials.values()]
+    of_kafka = [trials_by_side["kafka"] for trials_by_side in rows if "kafka" in trials_by_side]
     jit_shares = [median(getattr(trial, "jit_percent", 0) for trial in trials) for trials in of_kafka]
     text = MEASUREMENT.format(
         commit=commit,

@@ -93,14 +93,14 @@ def test_a_compiled_figure_stands_only_where_all_runs_agree_that_it_differs():
     tables = figures.tables(runs)
 
     head, *rows = cells(tables["Many clients"])
-    assert [row[head.index(figures.COMPILED_COLUMN)] for row in rows] == [figures.AS_INTERPRETED] * 5 + ["1"]
+    assert [row[head.index(figures.COMPILED_COLUMN)] for row in rows] == [figures.NO_CLEAR_CHANGE] * 5 + ["1"]
     assert [heading for heading in figures.TABLES if figures.COMPILED_COLUMN in tables[heading]] == ["Many clients"]
 
 
 def test_an_installation_with_a_compiled_request_path_is_refused(tmp_path, monkeypatch):
     monkeypatch.setattr(readme, "chosen_build", object)
 
-    with pytest.raises(SystemExit, match="lead with the interpreted"):
+    with pytest.raises(SystemExit, match="this installation is compiled"):
         readme.compile_request_path(tmp_path, quick=True)
 
 

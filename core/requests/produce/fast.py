@@ -1,12 +1,16 @@
 """This module is the fast path for a Produce to one topic that has the same form as an earlier one on its connection.
 
-The form of a request is the bytes that stay the same from one request to the next, such as the version, the client id,
-`acks` and the topic (`ProduceForm`).  A frame that matches it is not decoded, and gets a prepared response.  It may
-have any number of partitions.
+The *form* of a request is the bytes that stay the same from one request to the next, such as the version, the client
+id, `acks` and the topic (`ProduceForm`).  A frame that matches it is not decoded, and gets a prepared response.  It may
+have one partition or many.
 
-The fast path handles no errors, and never pauses.  It stages the batches of a request in their order, up to the first
-one that would be rejected, must wait, or cannot be checked within the current turn.  The general path (`general.py`)
-serves the request from that batch on.  It also builds every response that is not a plain success (`runs.py`).
+The fast path *stages* the batches of a request in their order: each log gives its batch offsets, and keeps it in memory
+for one write at the end of the step.  The batches of one such write are a *run*, and are acknowledged together
+(`runs.py`).
+
+The fast path handles no errors, and leaves no work for a later turn.  It stops at the first batch that would be
+rejected, must wait, or cannot be checked within the current turn.  The general path (`general.py`) serves the request
+from that batch on.  The general path also builds every response that is not a plain success.
 
 Invariant: a client and the disk get the same bytes on both paths.  Only the form is cached: topic, leader, rights and
 quotas are looked up in each step.
@@ -44,33 +48,32 @@ from odradek.core.wire.produce_form import (
 )
 
 LEARN_EVERY: Final = 64
-"""A connection builds a template of its Produce requests (`ProduceForm`) from its first one, so that later ones need
-not be decoded. It builds the template again after every this many requests that were decoded in full."""
+"""A connection learns the form of its Produce requests from its first one, and again after every this many requests
+that were decoded in full."""
 
 NAME_CHARS_MAX: Final = 512
-"""The most characters in the topic name and client id together for which a connection keeps a template of its Produce
-requests (`ProduceForm`)."""
+"""The most characters in the topic name and client id together for which a connection keeps a form."""
 
 BATCH_WORK: Final = 10
 """The units of work (about a microsecond each) that staging a small batch takes, without the check of its records."""
 
 OpenRuns = dict[Leader, ProduceRun]
-"""For each partition that has got batches in this step, its latest run. These runs do not wait yet."""
+"""For each partition that has got batches in this step, its latest run, which can still grow."""
 
 _WRITE: Final = int(Operation.WRITE)
 _TOPIC: Final = int(ResourceType.TOPIC)
 
 
 def learn_form(broker: Broker, call: Call[ProduceRequest], served: ServedApi, frame_bytes: int) -> None:
-    """Count a Produce request that was decoded in full, and from time to time keep a template of it (`ProduceForm`), so
-    that similar requests on its connection need not be decoded."""
+    """Count a Produce request that was decoded in full, and from time to time keep its form, so that similar
+    requests on its connection need not be decoded."""
     session, body = call.session, call.body
     session.decoded_produces += 1
     if session.decoded_produces % LEARN_EVERY != 1 or call.version not in FORM_VERSIONS or len(body.topic_data) != 1:
         return
-    if served.handler is not served.original:
+    if served.handler is not served.original:  # The driver has replaced the handler, which must see every request.
         return
-    if claims_to_be_node(broker, call):  # The fast path would give dead letters the rules of a client.
+    if claims_to_be_node(broker, call):  # Other rules hold for the dead-letter records that a node writes.
         return
     is_short = len(body.topic_data[0].name) + len(call.client_id or "") <= NAME_CHARS_MAX
     if is_short and body.transactional_id is None and body.acks in (-1, 1):
@@ -78,11 +81,12 @@ def learn_form(broker: Broker, call: Call[ProduceRequest], served: ServedApi, fr
 
 
 def take(broker: Broker, offered: dict[ConnId, list[memoryview]], now: Now, out: Out) -> None:
-    """Serve those request frames in `offered` that are Produce requests matching their connection's template, without
+    """Serve those request frames in `offered` that are Produce requests matching their connection's form, without
     decoding them. The effect `Taken` tells the I/O driver how many leading frames of each connection were served."""
     runs: OpenRuns = {}
     counts = []
     broker.scheduler.begin(now)
+    # Right after a jump of the wall clock, records wait on the general path until their timestamps can be judged.
     takes_none = broker.refuses_requests or (not now.may_expire and broker.watchdog.clock.is_being_compared(now))
     for conn, frames in offered.items():
         session = None if takes_none else broker.sessions.get(conn)
@@ -106,7 +110,16 @@ def _write_and_wait(runs: OpenRuns, now: Now, out: Out) -> None:
 class ExpectedProduce:
     """This is what a connection remembers of one Produce, in order to serve later requests of the same form."""
 
-    __slots__ = ("acks_and_timeout", "body", "broker", "client_id", "decoded_bytes", "form", "served", "writer_due")
+    __slots__ = (
+        "acks_and_timeout",
+        "body",
+        "broker",
+        "client_id",
+        "decoded_bytes",
+        "form",
+        "next_writer_report_at",
+        "served",
+    )
 
     def __init__(self, broker: Broker, call: Call[ProduceRequest], served: ServedApi, frame_bytes: int) -> None:
         body = call.body
@@ -117,7 +130,7 @@ class ExpectedProduce:
         topic_data = TopicProduceData(name=self.form.name, topic_id=self.form.topic_id)
         self.body = ProduceRequest(acks=body.acks, timeout_ms=body.timeout_ms, topic_data=(topic_data,))
         """The request without its partitions. The note about a throttled client takes the topic from it."""
-        self.writer_due: Instant = 0
+        self.next_writer_report_at: Instant = 0
         """From when the next batch makes the connection report its client as a writer of the topic."""
         self.acks_and_timeout: tuple[int, int] = (body.acks, body.timeout_ms)
         further_partitions = len(body.topic_data[0].partition_data) - 1
@@ -126,7 +139,7 @@ class ExpectedProduce:
         frame."""
 
     def serve(self, session: Session, frame: memoryview, now: Now, out: Out) -> bool:
-        """Serve a request frame without decoding it, if it matches the connection's Produce template and its first
+        """Serve a request frame without decoding it, if it matches the connection's form and its first
         batch needs no special handling. Otherwise return False, with nothing changed: the frame must then be decoded
         and handled in full."""
         runs: OpenRuns = {}
@@ -147,10 +160,10 @@ class ExpectedProduce:
             fields = form.read(frame)
             if fields is None or taken >= free_slots or (topic is None and (topic := self._topic(session)) is None):
                 break
-            correlation_id, partition, records, further = fields
+            correlation_id, partition, records, later_batches = fields
             size = len(frame) + self.decoded_bytes
-            if further:
-                size += len(further) * DECODED_PARTITION_BYTES
+            if later_batches:
+                size += len(later_batches) * DECODED_PARTITION_BYTES
             call = Call(session, PRODUCE, served.version, correlation_id, self.client_id, self.body, size, now.mono)
             if size >= broker.limits.bulk_request_bytes and not self._admit_bulk(call, topic, partition, now, out):
                 break
@@ -159,7 +172,7 @@ class ExpectedProduce:
                 break
 
             taken += 1
-            call.pool = broker.backlog.released  # The call has no reference to its frame.
+            call.pool = broker.backlog.released  # The frame is free again, so the call only counts as waiting.
             session.begin(call, out)
             if (
                 broker.access.quotas
@@ -168,17 +181,17 @@ class ExpectedProduce:
             ):
                 broker.throttler.charge(call, served.quota, len(frame), out)
             served.calls_until_timed -= 1
-            if not served.calls_until_timed:
+            if not served.calls_until_timed:  # The latency of this request is a sample for the metrics.
                 session.time(served, call, "Produce")
-            if not further:
+            if not later_batches:
                 run.calls.append((call, form, run.last_base_offset))
                 broker.parked[call] = run
-            elif not self._stage_further(call, frame, topic, run, [(partition, records), *further], runs, now, out):
+            elif not self._stage_later(call, frame, topic, run, [(partition, records), *later_batches], runs, now, out):
                 break
             if session.paused:
                 break
-        if now.mono >= self.writer_due and taken and topic is not None:
-            self.writer_due = now.mono + REPEAT_NS
+        if now.mono >= self.next_writer_report_at and taken and topic is not None:
+            self.next_writer_report_at = now.mono + REPEAT_NS
             broker.writers.report(topic.id, session, self.client_id, None, now.mono)
         return taken
 
@@ -189,18 +202,19 @@ class ExpectedProduce:
         the batch needs the general path."""
         scheduler = self.broker.scheduler
         leader = topic.leaders[partition] if 0 <= partition < len(topic.leaders) else None
+        # The last two are set while the leader hands its partition over.
         if leader is None or leader.failure or leader.under_min_isr or leader.is_paused or leader.defers_acks:
             return None
         log = leader.log
         try:
             header, work = quick_check(records, topic.rules, now.wall, scheduler.left)
-            if work == UNDECIDED:
+            if work == UNDECIDED:  # The batch needs the full validation, for example because it is compressed.
                 header, records, _, unchecked = scheduler.compute(accepting(records, header, topic.rules, now.wall))
-                if unchecked:
+                if unchecked:  # Its records are too large to decompress, which the general path reports.
                     return None
             else:
                 scheduler.left -= work
-            if header[5] & TRANSACTIONAL_BIT:
+            if header[5] & TRANSACTIONAL_BIT:  # Reading `header.attributes` by its name is slower.
                 return None
             base_offset = log.stage(records, header, leader.epoch, now, out)
         except (Refused, Interrupted):
@@ -210,8 +224,8 @@ class ExpectedProduce:
         run = runs.get(leader)
         if run is not None:
             if (
-                isinstance(base_offset, int)
-                and run.staged is log.staged
+                isinstance(base_offset, int)  # A retry gives a `Duplicate`, which gets a run of its own.
+                and run.staged is log.staged  # The log has not written since the run began.
                 and run.acks_and_timeout == self.acks_and_timeout
                 and (size := run.size + len(records)) <= RUN_BYTES_MAX
             ):
@@ -223,7 +237,7 @@ class ExpectedProduce:
         run = runs[leader] = ProduceRun(self.broker, leader, self.acks_and_timeout, base_offset, len(records))
         return run
 
-    def _stage_further(
+    def _stage_later(
         self,
         call: Call[ProduceRequest],
         frame: memoryview,
@@ -241,7 +255,7 @@ class ExpectedProduce:
         results = request.results
         run: ProduceRun | None = first_run
         for partition, records in batches:
-            if results:
+            if results:  # This is not the first batch.
                 run = self._stage_batch(topic, partition, records, runs, now, out) if scheduler.left > 0 else None
             if run is None:
                 _write_and_wait(runs, now, out)
@@ -263,6 +277,7 @@ class ExpectedProduce:
         parts = tuple([PartitionProduceData(index=partition, records=records) for partition, records in batches])
         topic_data = TopicProduceData(name=form.name, topic_id=form.topic_id, partition_data=parts)
         call.body = ProduceRequest(acks=self.body.acks, timeout_ms=self.body.timeout_ms, topic_data=(topic_data,))
+        # The request needs its frame again. A frame that did not fit into the first read has a buffer of its own.
         has_buffer = len(frame) > broker.limits.partial_bytes_first
         pool = broker.backlog.pool_of_frame(frame, len(frame)) if has_buffer else broker.backlog.small
         call.session.move(call, pool, call.size, out)
@@ -274,8 +289,8 @@ class ExpectedProduce:
             task.too_many_parked = not broker.park(call, task, None)
 
     def _admit_bulk(self, call: Call[ProduceRequest], topic: Topic, first_partition: int, now: Now, out: Out) -> bool:
-        """Have a large request measured, if offset commits may need to go ahead of such requests (`commit_priority`).
-        Returns False if it may have to wait for them, which it can do only on the general path."""
+        """Let `commit_priority` measure how long a large request takes: it makes such requests wait while they delay
+        offset commits. Returns False if this one may have to wait, which it can do only on the general path."""
         priority = self.broker.commit_priority
         leader = self.broker.local_leader(topic.name, first_partition)
         if leader is None or self.body.acks != -1 or not priority.concerns(leader, now):
@@ -286,7 +301,7 @@ class ExpectedProduce:
         return True
 
     def _topic(self, session: Session) -> Topic | None:
-        """Return the topic of the connection's Produce template, or None if the next Produce must be decoded and
+        """Return the topic of the connection's form, or None if the next Produce must be decoded and
         handled in full. That is so if other requests of the connection are ahead of it, or if the topic is unknown,
         internal or not authorized, uses LogAppendTime, or validates schema ids."""
         broker, calls, form = self.broker, session.calls, self.form
