@@ -434,7 +434,7 @@ AwaitBucket(r) ==
     /\ pos' = [pos EXCEPT ![r] = Forget]
     /\ UNCHANGED <<controller, ask, late, phase, hw, log, disk, told, count>>
 
-(* r has restarted with a local log that begins after n uploaded records, so these are committed. *)
+(* The local log of r begins after n uploaded records, so these are committed. *)
 TrustUploaded(r, n) ==
     /\ phase[r] = "up"     \* defensive: a stopped replica has no high watermark
     /\ ~Leads(r)     \* defensive: it would be safe for a leader too

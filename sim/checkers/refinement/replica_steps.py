@@ -167,8 +167,10 @@ class ReplicaStep:
         if self.leads and known["epoch"] != decided["epoch"]:
             self.produce(offsets.end)
         committed = batches_below(self.own("log"), high_watermark)
+        if not self.leads:
+            self._trust_removed(offsets.start)
         if known == NO_ROLE:
-            self._recall(committed, offsets.start)
+            self._recall(committed)
         elif committed < self.own("hw"):
             self.perform("Doubt", committed)
         self._take_role(action, partition_epoch)
@@ -184,12 +186,15 @@ class ReplicaStep:
             raise self.violation(f"no controller has decided partition epoch {partition_epoch}")
         return self.history.decided[partition_epoch]
 
-    def _recall(self, committed: int, local_start: int) -> None:
-        """Give a new process its first high watermark. Those batches must be removed ones, or an earlier process must
-        have known them as committed."""
+    def _trust_removed(self, local_start: int) -> None:
+        """Raise the high watermark to the start of the local log. It lies below that in a new process, and in an
+        elected replica that has just deleted the records before the start offset of its tier."""
         removed = self._removed_below(local_start)
         if len(removed) > self.own("hw"):
             self.perform("TrustUploaded", len(removed), told=removed)
+
+    def _recall(self, committed: int) -> None:
+        """Give a new process its first high watermark, which an earlier process must have known as committed."""
         if committed > self.own("hw"):
             prefix, omitted = self.own("log")[:committed], self.history.omitted
             if all(tuple(known[omitted : omitted + committed]) != prefix for known in self.replica.committed_prefixes):

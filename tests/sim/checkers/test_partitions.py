@@ -41,6 +41,7 @@ class Cluster:
     def __init__(self, sync=True, min_isr=2):
         self.knowledge = PartitionKnowledge(True, True, False)
         self.tallies = []
+        self.log_start = 0
         self.broker_epochs = dict.fromkeys(NODES, BROKER_EPOCH)
         self.ctl = known_metadata(1, 0, NODES)
         spec = module(frozenset(NODES), sync, min_isr)
@@ -71,7 +72,7 @@ class Cluster:
         copied.values, copied.ends = list(state.batches), list(range(1, len(state.batches) + 1))
 
         def offsets(of):
-            return LogOffsets(0, of.durable, of.length, of.length)
+            return LogOffsets(self.log_start, of.durable, of.length, of.length)
 
         reported = [
             Label("t-0", action, (offsets(before if action == "Diverge" else state), *witnesses))
@@ -423,6 +424,18 @@ def test_a_new_process_recalls_only_a_high_watermark_that_it_had(cluster, recall
 
     with nullcontext() if recalled == 1 else pytest.raises(Violation, match="which it never had"):
         cluster.learns(1, high_watermark=recalled)
+
+
+@pytest.mark.parametrize("log_start", [1, 2])
+def test_an_elected_replica_raises_its_high_watermark_only_up_to_the_records_that_it_has_deleted(cluster, log_start):
+    cluster.replicates(2)
+    cluster.commits(2)
+    cluster.walk.history.removed.extend(cluster.walk.replicas[1].copy.batches, 2)
+    cluster.decides(2, (2, 3))
+    cluster.log_start = log_start
+
+    with nullcontext() if log_start == 2 else pytest.raises(Violation, match="hw is 2, the specification says 1"):
+        cluster.learns(2, high_watermark=2)
 
 
 @pytest.mark.parametrize("is_power_cut", [True, False])
