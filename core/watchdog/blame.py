@@ -66,6 +66,9 @@ FAULTS_OF_TARGET: Final = (LinkState.STALLED_FETCH, LinkState.TOO_SLOW)
 """These failures are evidence only against the target. An ordinary test does not show them."""
 NOT_CONNECTED: Final = (LinkState.NO_CONNECTION, LinkState.NO_CONTROLLER_CONNECTION)
 FAILURES: Final = (*NOT_CONNECTED, LinkState.NO_RESPONSE, LinkState.DENIED, LinkState.TARGET_FULL, *FAULTS_OF_TARGET)
+FAILED_FETCHES: Final = (LinkState.SILENT_FETCH, LinkState.STALLED_FETCH)
+"""The network need not be the cause of these. Nodes also refuse each other's fetches while their metadata differs, as
+it does if one of them cannot fetch it from the active controller."""
 REPLICATION_FAILURES: Final = (LinkState.SILENT_FETCH, *FAULTS_OF_TARGET)
 
 
@@ -119,7 +122,8 @@ def judge(
 
     `links` connect running nodes, `bytes_per_s` is the traffic of each node, and `blamed` are the nodes that earlier
     judgements have blamed. A *witness* is a failure domain (`controller.sites`) with a node whose link to the suspect
-    has failed, which has since passed a test with another domain, and whose other links are not in doubt.
+    has failed, which has since passed a test with another domain, and whose other links are not in doubt. If that
+    blames no node, the links are judged once more without the `FAILED_FETCHES`, which may only follow from the fault.
 
     In this table, A, B, C and D are machines, and the links that are not named pass their tests. A "rack of three" is
     one rack in a cluster that has three racks.
@@ -136,6 +140,7 @@ def judge(
         A-B, of several nodes of B              none        B is one witness
         A-B, A-C; B and C share a rack of three none        that rack is one witness
         A-B, A-C; B-C is in doubt or untested   none        the whole network may be failing
+        A-B, A-C; only fetches fail on B-C      A           B may get no metadata from A, and so disagree with C
         A-B, A-C, B-C; or A and B with C and D  none        no minority explains them
         A-B, A-C, briefly; A is busy            none        a full queue also drops packets
         none; fetches from A are slow           none        bytes arrive; unless A is busy, its speed is tested
@@ -148,12 +153,13 @@ def judge(
     evidence = _Evidence(links, sites, bytes_per_s, frozenset(blamed))
     cleared = [node for node in sorted(blamed) if evidence.clears(node)]
     slow_leaders = sorted({link.target for link in links if link.state is LinkState.SLOW_FETCH} - evidence.busy)
-    for suspects in evidence.explanations():
-        if len(evidence.witnesses_against(suspects)) >= WITNESSES_MIN and evidence.shows_harm(suspects):
-            failures = {node: evidence.failures_of_machine(node) for node in sorted(suspects)}
-            return LinkJudgement(
-                {node: failed for node, failed in failures.items() if failed}, cleared, [], slow_leaders
-            )
+    tested = [link for link in links if link.state not in FAILED_FETCHES]
+    for considered in (evidence, _Evidence(tested, sites, bytes_per_s, frozenset(blamed))):
+        for suspects in considered.explanations():
+            if len(considered.witnesses_against(suspects)) >= WITNESSES_MIN and evidence.shows_harm(suspects):
+                failures = {node: evidence.failures_of_machine(node) for node in sorted(suspects)}
+                newly_blamed = {node: failed for node, failed in failures.items() if failed}
+                return LinkJudgement(newly_blamed, cleared, [], slow_leaders)
     return LinkJudgement({}, cleared, evidence.failed, slow_leaders)
 
 

@@ -120,6 +120,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.replica.hand_over", "counted += awaited_fenced_replicas(leader)", "pass", "StepAllowed"
     ),
     "coordinator-opens-no-connections": _without("core.watchdog.blame", " or cannot_serve", "", "HealthyNodesServe"),
+    "refused-fetches-shield-the-controller": _without(
+        "core.watchdog.blame", "if link.state not in FAILED_FETCHES]", "]", "HealthyNodesServe"
+    ),
     "new-disk-is-no-witness": _without(
         "core.watchdog.watchdog", "and report.needs_witness", "and False", "HealthyNodesServe"
     ),

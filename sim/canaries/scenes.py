@@ -981,6 +981,20 @@ def _new_disk_beside_a_closed_controller(plan: Plan) -> Plan:
     return with_choices(scene.plan, lasting_fault.NAME, **choices, meets_restart=False)
 
 
+def _voter_lags_behind_a_controller_with_a_wrong_mtu(plan: Plan) -> Plan:
+    """Return a plan in which the active controller begins to lose large messages, while a paused voter has missed so
+    many changes of topics that it cannot fetch them. It then fetches deleted partitions from the third node. In some
+    variants the paused voter is the controller itself, and the bug is not reached."""
+    scene = Scene(plan.seed, 3, 4000)
+    scene.configure({"broker.heartbeat.interval.ms": "2000", "broker.session.timeout.ms": "9000"})
+    scene.change(short_ending=True)
+    for _ in range(20):  # A change waits for the paused voter, so each client makes only one in that time.
+        scene.client("admin", 300, ops=12, start_ms=1000, acts=["create", "delete"])
+    scene.fault(3000, "pause", chosen(scene.rng, scene.names), ms=1500)
+    choices = {"fault": "large messages lost", "role": "controller", "requests": []}
+    return with_choices(scene.plan, lasting_fault.NAME, **choices, meets_restart=False)
+
+
 def _retried_at_three_leaders(plan: Plan) -> Plan:
     """Return a plan in which the brokers cannot reach each other, while a producer repeats one batch. The first leader
     loses it in a power cut, the second is killed, and the third commits it. Then the second returns."""
@@ -1000,6 +1014,7 @@ def _retried_at_three_leaders(plan: Plan) -> Plan:
 
 
 SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
+    "refused-fetches-shield-the-controller": _voter_lags_behind_a_controller_with_a_wrong_mtu,
     "lost-and-committed-again": _retried_at_three_leaders,
     "new-disk-is-no-witness": _new_disk_beside_a_closed_controller,
     "chunks-evicted-before-they-are-read": _more_partitions_than_cached_chunks,

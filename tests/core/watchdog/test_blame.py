@@ -9,6 +9,7 @@ from odradek.core.controller.partitions.sites import Site, failure_domains
 from odradek.core.watchdog.blame import (
     BUSY_FAILED_CHECKS,
     FAILED_CHECKS,
+    FAILED_FETCHES,
     FLOOR_BYTES_PER_S,
     LinkState,
     ObservedLink,
@@ -100,6 +101,21 @@ def test_slow_fetches_blame_no_leader_and_cause_a_speed_test_only_below_the_floo
 @pytest.mark.parametrize(("stalled", "blamed"), [("21 31", [1]), ("12 13", [])])
 def test_stalled_fetches_count_only_against_the_leader(stalled, blamed):
     assert list(judge(observed(THREE, stalled, LinkState.STALLED_FETCH), THREE, {}, ()).blamed) == blamed
+
+
+@pytest.mark.parametrize("refused", FAILED_FETCHES)
+@pytest.mark.parametrize(("sites", "failed", "blamed"), [(THREE, "21 31", [1]), (MACHINES, "21 31 24 34", [1, 4])])
+def test_witnesses_that_pass_their_tests_count_although_they_refuse_each_others_fetches(sites, failed, blamed, refused):
+    fetches = [ObservedLink(2, 3, refused, BUSY_FAILED_CHECKS), ObservedLink(3, 2, refused, BUSY_FAILED_CHECKS)]
+
+    assert list(judge(observed(sites, failed) + fetches, sites, {}, ()).blamed) == blamed
+
+
+@pytest.mark.parametrize(("failed_tests", "stalled"), [("", "21 31 23"), ("21", "31 23"), ("21 31 23", "23")])
+def test_stalled_fetches_between_the_witnesses_protect_a_node_that_the_tests_alone_do_not_blame(failed_tests, stalled):
+    fetches = [link for link in observed(THREE, stalled, LinkState.STALLED_FETCH) if link.has_failed]
+
+    assert not judge(observed(THREE, failed_tests) + fetches, THREE, {}, ()).blamed
 
 
 @pytest.mark.parametrize(

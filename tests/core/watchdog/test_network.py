@@ -13,6 +13,7 @@ from odradek.core.wire.frames import encode_request
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.peers import CheckPeerRequest, LinkReport, PeerStatus, ReportedLink
 from tests.support.bad_machines import MTU_BYTES, PROMISED_MS, BadMachines, state_of
+from tests.support.exchanges import creation
 
 LARGE = 2 * MTU_BYTES
 FOUND_MS = 30_000
@@ -54,6 +55,25 @@ def test_an_idle_leader_with_bad_links_stays_aside_until_it_passes_its_test(stri
 
     cluster.heal()
     assert cluster.run(PROMISED_MS, lambda: cluster.partition("led").leader == bad)
+
+
+@pytest.mark.parametrize("count", [3, 5])
+def test_only_the_controller_is_blamed_if_a_broker_that_gets_no_metadata_from_it_refuses_fetches(count):
+    cluster = BadMachines(count)
+    bad = cluster.controller
+    lagging, *others = (node for node in cluster.labs if node != bad)
+    cluster.loses_large = lambda source, target: (source, target) == (bad, lagging)
+    # One decision, too large for that link, makes the lagging broker the leader of partitions on all other brokers.
+    request = creation("new", MTU_BYTES // 40)  # The record of a partition has more than 40 bytes.
+    request.topics[0].replication_factor = count
+    cluster.client(others[0]).send(request)
+    assert cluster.run(FOUND_MS, lambda: "new" in cluster.image.topics)
+    lose_large_messages(cluster, bad)
+
+    assert cluster.run(PROMISED_MS, lambda: has_blamed(cluster))
+    cluster.run(FOUND_MS)
+    assert cluster.controller != bad
+    assert {node for node, _ in cluster.faults(*cluster.labs)} == {bad}
 
 
 @pytest.mark.parametrize("is_controller", [False, True])
