@@ -240,13 +240,15 @@ class Model:
         kept = self.partitions[partition]
         if kept.forgiven != since.forgiven or not (committed or self.alone):
             return
+        if not committed and kept.cuts != since.cuts:
+            return  # The power cut may have lost these records, and others may have their offsets by now.
         for offset, text in enumerate(texts, base):
             self._agree(kept, partition, offset, text, "acknowledged")
             if once and kept.where.setdefault(text, offset) != offset:
                 raise Violation("NoDuplicate", f"{text} is at {kept.where[text]} and at {offset} of {partition}")
             if committed:
                 kept.acked[offset] = text
-            elif kept.cuts == since.cuts:
+            else:
                 kept.written[offset] = text
 
     def read(self, partition: NamedPartition, offset: int, text: str, time_ms: int) -> None:

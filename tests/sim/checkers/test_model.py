@@ -1,5 +1,7 @@
 """What must be true of the records."""
 
+from contextlib import nullcontext
+
 import pytest
 
 from odradek.sim.checkers.model import Model, Payload, read_payload
@@ -104,6 +106,18 @@ def test_an_answer_that_was_under_way_during_a_loss_says_nothing(model):
     model.ack(LOOSE, 0, ["b"], since=since, committed=True, once=True)
 
     assert not model.partitions[LOOSE].acked
+
+
+@pytest.mark.parametrize(("is_power_cut", "committed"), [(True, False), (True, True), (False, False)])
+def test_a_late_response_may_name_a_used_offset_only_with_acks_1_and_after_a_power_cut(model, is_power_cut, committed):
+    model.send(FIRM, {"late": 0, "later": 0})
+    since = model.moment(FIRM)
+    if is_power_cut:
+        model.power_cut(elsewhere=False)
+    acked(model, FIRM, 0, "later")
+
+    with nullcontext() if is_power_cut and not committed else broken("LogEqualsModel"):
+        model.ack(FIRM, 0, ["late"], since=since, committed=committed, once=False)
 
 
 def test_a_leader_that_has_not_heard_of_its_successor_need_not_know_what_came_after(model):
