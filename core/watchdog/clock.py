@@ -6,9 +6,9 @@ while a clock runs evenly, so a jump of the node's own clock shows in the very s
 A node whose clock is wrong continues with the offset of the majority. So it writes no timestamps that would make other
 nodes delete, and rejects no records for their timestamps.
 
-Agreement is no proof of a clock, because nodes may share a machine or a time server. So a node follows a jump that the
-majority has made, but waits before it deletes by the new time. A node that starts during that wait learns of it from
-its peers.
+The nodes of one machine have one vote. Agreement is still no proof of a clock, because machines may share a host or a
+time server. So a node follows a jump that the majority has made, but waits before it deletes by the new time. A node
+that starts during that wait learns of it from its peers.
 
 Invariant: `Now.may_expire` is true only if `clock.jump.wait.ms` has passed since the last jump that the node has seen,
 and a majority has confirmed the clock since then and since the start, or there is no other clock.

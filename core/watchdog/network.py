@@ -119,7 +119,8 @@ class NetworkWatch:
         """For each recent check, how many connections this node had turned away by then."""
         self._running_checks: dict[tuple[NodeId, int], int] = {}
         """By node id and broker epoch: for how many checks that process has reported without interruption."""
-        self._sites: dict[NodeId, Site] = {}
+        self.sites: dict[NodeId, Site] = {}
+        """Where each node runs, as of the last check. Unlike the metadata, this includes the dedicated controllers."""
         self._judgement = LinkJudgement({}, [], [], [])
         self._suspects: list[NodeId] = []
         """The blamed nodes, and the ends of the links that are in doubt."""
@@ -258,7 +259,7 @@ class NetworkWatch:
     def _members(self, reports: Mapping[NodeId, LinkReport]) -> RunningNodes:
         """Update the sites, and return the running nodes. The metadata lacks the site of a dedicated controller."""
         config, image = self._broker.config, self._broker.metadata.image
-        sites = {node: self._sites[node] for node in self._peers.voters if node in self._sites}
+        sites = {node: self.sites[node] for node in self._peers.voters if node in self.sites}
         for node, report in reports.items():
             sites[node] = Site(None if report.machine < 0 else report.machine, report.rack)
         sites[self._id] = Site(config.broker_machine, config.broker_rack)
@@ -266,18 +267,18 @@ class NetworkWatch:
         # voter that accepts no connections, so it tests all voters.
         is_starting = not (self._broker.ready or self._broker.metadata.has_quorum_leader)
         voters = frozenset(node for node in self._peers.voters if is_starting or node in reports or node == self._id)
-        self._sites = dict.fromkeys(sorted(voters), Site(None, "")) | sites | broker_sites(image)
+        self.sites = dict.fromkeys(sorted(voters), Site(None, "")) | sites | broker_sites(image)
         # What a node reports is newer than the metadata.
         serves = {node: self._peers.known[node].status.broker_epoch != NO_BROKER_EPOCH for node in reports}
         serves[self._id] = self._broker.ready
         running = (*image.live_brokers(), *sorted(voters), self._id)
         brokers = frozenset(node for node in running if serves.get(node, True))
-        return RunningNodes(brokers, voters, self._sites)
+        return RunningNodes(brokers, voters, self.sites)
 
     # The judgement -----------------------------------------------------------------------------------------------
 
     def _judge(self, links: list[ObservedLink], reports: Mapping[NodeId, LinkReport], now: Now) -> None:
-        self.blamed = {node: blame for node, blame in self.blamed.items() if node in self._sites}
+        self.blamed = {node: blame for node, blame in self.blamed.items() if node in self.sites}
         self._doublings = {node: count for node, count in self._doublings.items() if node in self.judged_nodes}
         # A restart may be the repair, so it ends a doubled wait.
         for node in sorted(self.blamed.keys() - self.judged_nodes):
@@ -288,7 +289,7 @@ class NetworkWatch:
 
         traffic = {node: report.bytes_per_s for node, report in reports.items()} | {self._id: self._bytes_per_s()}
         self._judgement = judge(
-            [link for link in links if link.ends <= self.judged_nodes], self._sites, traffic, self.blamed
+            [link for link in links if link.ends <= self.judged_nodes], self.sites, traffic, self.blamed
         )
         for node in self._judgement.cleared:
             if self.blamed[node].until <= now.mono:

@@ -27,6 +27,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.observations import FaultKind, Observed
 from odradek.core.cluster.registration import BrokerRegistration, RegistrationState
 from odradek.core.config.address import Address
+from odradek.core.controller.partitions.sites import broker_sites, machines_of
 from odradek.core.controller.state import level
 from odradek.core.events import DiskMeasured
 from odradek.core.replica.context import NO_BROKER_EPOCH
@@ -271,9 +272,19 @@ class Watchdog:
         if not peers.voters or 2 * len(responding) <= len(expected):
             self.clock.await_peers()
         elif offsets_ms:
-            self.clock.compare(list(offsets_ms.values()))
+            self.clock.compare(self._one_for_each_machine(offsets_ms))
         else:
             self.clock.stand_alone(bool(peers.probes) and not peers.without_check_peer(), now)
+
+    def _one_for_each_machine(self, offsets_ms: dict[NodeId, int]) -> list[int]:
+        """Return one of these clock offsets for each other machine. Its nodes share a clock, and must not outvote a
+        machine with fewer responding nodes. If no other machine has responded, the peers on this one count."""
+        sites = broker_sites(self._broker.metadata.image)
+        machines = machines_of(sites if self.network is None else self.network.sites | sites)
+        own_id = NodeId(self._broker.config.node_id)
+        by_machine = {machines.get(node, node): offset_ms for node, offset_ms in offsets_ms.items()}
+        by_machine.pop(machines.get(own_id, own_id), None)
+        return list((by_machine or offsets_ms).values())
 
     def _check_network(self, was_paused: bool, now: Now, out: Out) -> tuple[str, list[NodeFault]]:
         """Return the name of the fault of this node's network, which is empty if it has none, and all faults of the

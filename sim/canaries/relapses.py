@@ -123,6 +123,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "refused-fetches-shield-the-controller": _without(
         "core.watchdog.blame", "if link.state not in FAILED_FETCHES]", "]", "HealthyNodesServe"
     ),
+    "one-machine-outvotes-a-clock": _without(
+        "core.watchdog.watchdog", "(by_machine or offsets_ms)", "offsets_ms", "RetryIsAnswered"
+    ),
     "new-disk-is-no-witness": _without(
         "core.watchdog.watchdog", "and report.needs_witness", "and False", "HealthyNodesServe"
     ),

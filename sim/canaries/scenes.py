@@ -21,6 +21,7 @@ from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.sim.canaries.overlaps import with_choices
 from odradek.sim.canaries.scene_builder import CLIENT_OPTIONS, CRASH, TOPIC, Scene
 from odradek.sim.clients.compacted_topics import TABLE
+from odradek.sim.operating.machine_faults import CLOCK_JUMP_WAIT_MS
 from odradek.sim.plans.draw import with_changing_voters
 from odradek.sim.plans.plan import QUORUM_PORT, FaultPlan, Options, Plan, TopicPlan
 from odradek.sim.workloads import backlog, bad_machine, lasting_fault, namesakes, operator, tiering, transactions
@@ -28,6 +29,7 @@ from odradek.sim.workloads.controllers import dedicated
 from odradek.sim.workloads.rot import JOURNALS
 from odradek.sim.workloads.table import extended
 from odradek.sim.world.held_files import HOLD_FILES
+from odradek.sim.world.host import WRONG_CLOCK_MS
 from odradek.sim.world.randomness import between, chosen, stream
 
 DATA: Final = "*[2-9a-f]*-0/*.log"
@@ -995,6 +997,21 @@ def _voter_lags_behind_a_controller_with_a_wrong_mtu(plan: Plan) -> Plan:
     return with_choices(scene.plan, lasting_fault.NAME, **choices, meets_restart=False)
 
 
+def _wrong_clock_of_two_nodes(plan: Plan) -> Plan:
+    """Return a plan of three machines with two nodes each. While the first is down, the clock of the third goes back so
+    far that a node which follows it rejects the timestamps of a producer."""
+    scene = Scene(plan.seed, 6, 9000, partitions=6)
+    scene.change(short_ending=True)
+    scene.configure({"clock.jump.wait.ms": str(CLOCK_JUMP_WAIT_MS)})
+    retries = {"in_flight": 1, "timeout_ms_max": 1000, "backoff_ms_max": 100, "refreshes_eagerly": True}
+    scene.client("producer", 100, ops=30, start_ms=4000, idempotent=True, **retries, **CLIENT_OPTIONS["plain"])
+    for name in ("n1", "n4"):
+        scene.fault(2000, "kill", name, down_ms=6000)
+    scene.fault(4000, "skew", "n3", by_ms=-2 * WRONG_CLOCK_MS)
+    scene.fault(8000, "skew", "n3", by_ms=2 * WRONG_CLOCK_MS)
+    return scene.plan
+
+
 def _retried_at_three_leaders(plan: Plan) -> Plan:
     """Return a plan in which the brokers cannot reach each other, while a producer repeats one batch. The first leader
     loses it in a power cut, the second is killed, and the third commits it. Then the second returns."""
@@ -1015,6 +1032,7 @@ def _retried_at_three_leaders(plan: Plan) -> Plan:
 
 SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "refused-fetches-shield-the-controller": _voter_lags_behind_a_controller_with_a_wrong_mtu,
+    "one-machine-outvotes-a-clock": _wrong_clock_of_two_nodes,
     "lost-and-committed-again": _retried_at_three_leaders,
     "new-disk-is-no-witness": _new_disk_beside_a_closed_controller,
     "chunks-evicted-before-they-are-read": _more_partitions_than_cached_chunks,

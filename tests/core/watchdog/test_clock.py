@@ -57,6 +57,21 @@ def test_a_clock_that_jumps_costs_no_record_and_no_offset(bad, error_ms):
     assert offsets.groups[0].topics[0].partitions[0].committed_offset == 1
 
 
+@pytest.mark.parametrize(("machines", "follows"), [((1, 2, 3, 1, 2, 3), False), ((1, 2, 3, 4, 5, 6), True)])
+def test_two_peers_outvote_a_clock_only_if_they_run_on_different_machines(machines, follows):
+    settings = {node: {"broker.machine": str(machine)} for node, machine in enumerate(machines, 1)}
+    cluster = BadMachines(len(machines), roles=dict.fromkeys((4, 5, 6), "broker"), own=settings)
+    for node in (1, 4):  # The other peers of node 2 are the nodes 3 and 6.
+        cluster.kill(node)
+    cluster.run(5000)
+
+    for node in (3, 6):
+        cluster.labs[node].wall -= YEAR_MS
+    cluster.run(5000)
+
+    assert ((2, "wrong-clock") in cluster.faults(2)) == follows
+
+
 def test_a_clock_that_is_wrong_from_the_start_deletes_only_by_size(monkeypatch):
     cluster = BadMachines(**OFTEN)
     cluster.create("aged", [1])
