@@ -70,19 +70,25 @@ class Librdkafka:
         self.consumer = Consumer(self.consumer_config)
         self.is_subscribed = False
         """True from `subscribe` until the consumer begins to close.  Rebalances are recorded only meanwhile."""
+        self.looking_up: set[Key] = set()
+        """The assigned partitions whose start the consumer may still be looking up: they were assigned without an
+        offset, and no record of them has arrived.  If such a partition is assigned anew, librdkafka repeats the earlier
+        lookup, and then moves the consumer back to its result (docs/using/clients.md).  So the consumer is replaced."""
         self.seen: list[Rebalance] = []
 
     def assign(self, starts: dict[Key, int]) -> None:
         """Assign partitions by hand.  A consumer that has subscribed is first replaced by a new one: librdkafka
         finishes `unsubscribe` only in a later poll, and would then revoke these partitions too."""
-        if self.is_subscribed:
-            self._close_consumer()
-            self.consumer = Consumer(self.consumer_config)
+        if self.is_subscribed or self.looking_up:
+            self._replace_consumer()
+        self.looking_up = {partition for partition, start in starts.items() if start in STARTS}
         wanted = [TopicPartition(*place, STARTS.get(start, start)) for place, start in starts.items()]
         self._asked(lambda: self.consumer.assign(wanted))
 
     def subscribe(self, topics: Sequence[str]) -> None:
-        if not self.is_subscribed:
+        if self.looking_up:
+            self._replace_consumer()
+        elif not self.is_subscribed:
             self._asked(self.consumer.unassign)
         self.is_subscribed = True
         watch = {f"on_{event}": self._watch(name) for event, name in EVENTS.items()}
@@ -122,7 +128,9 @@ class Librdkafka:
 
     def poll(self, wait_s: float, records_max: int) -> list[Record]:
         found = self._asked(lambda: self.consumer.consume(records_max, wait_s))
-        return [record_of(message) for message in found if message.error() is None]
+        records = [record_of(message) for message in found if message.error() is None]
+        self.looking_up -= {record.place for record in records}
+        return records
 
     def rebalances(self) -> list[Rebalance]:
         seen, self.seen = self.seen, []
@@ -197,6 +205,11 @@ class Librdkafka:
         self.producer.purge(blocking=False)  # Otherwise it waits while it holds the interpreter's lock.
         self.producer.flush(0)
         self._close_consumer()
+
+    def _replace_consumer(self) -> None:
+        self._close_consumer()
+        self.consumer = Consumer(self.consumer_config)
+        self.looking_up = set()
 
     def _close_consumer(self) -> None:
         self.is_subscribed = False
