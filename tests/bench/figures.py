@@ -68,7 +68,7 @@ SIDES = {
 COMPILED_COLUMN = "`sync`, compiled"
 """The column with the compiled request path. A table has it only if that changes one of its figures."""
 RELEASE_COLUMN = f"`sync` / release {RELEASE}"
-"""The last column of each of `TABLES`. It has a ratio, because the speed of a machine changes more between two trials
+"""The last column of each of `TABLES`. It has a ratio, because the speed of a machine changes more between two runs
 than a release changes it."""
 
 START = {"start, ms": Row("start", "took_ms"), "idle memory, MB": Row("start", "memory_mb")}
@@ -178,10 +178,9 @@ def headline_table(ratios_table: str) -> str:
     """Return the README's table, which has some medians of the table of ratios."""
     head, _, *rows = (line[2:-2].split(" | ") for line in ratios_table.splitlines())
     cells = {row[0]: dict(zip(head, row, strict=True)) for row in rows}
-    columns = {title: column for title, column in HEADLINE_COLUMNS.items() if column in head}
-    chosen = [["load", *columns]]
+    chosen = [["load", *HEADLINE_COLUMNS]]
     for title, row in HEADLINE_ROWS.items():
-        chosen.append([title, *(cells[row][column].split()[0] for column in columns.values())])
+        chosen.append([title, *(cells[row][column].split()[0] for column in HEADLINE_COLUMNS.values())])
     return markdown(chosen)
 
 

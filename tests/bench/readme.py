@@ -3,7 +3,7 @@ them there with the commit and the machine. Only the OpenMessaging Benchmark is 
 
 It needs a plain `pip install .`, as in the README, whose Python modules are interpreted. It runs `odradek compile`
 into a directory of its own, and measures the broker with and without that build. It makes three separate runs, each of
-about 35 minutes. It needs Java, Maven, Go, a C compiler, and a machine on which nothing else runs. At its end, it names
+20 to 35 minutes. It needs Java, Maven, Go, a C compiler, and a machine on which nothing else runs. At its end, it names
 the figures that have become worse than those of that release.
 
 Invariant: the page names the commit that was measured. So the checkout must have no changes, and the installed sources
@@ -22,7 +22,7 @@ import tempfile
 from pathlib import Path
 from statistics import median
 
-from odradek.core.records.fields import COMPILED
+from odradek.core.records.fields import COMPILED as KERNEL_IS_COMPILED
 from odradek.io.broker.compiled import MANIFEST, ROOT, chosen_build
 from tests.bench import figures, terms
 from tests.bench.command_line import listed, progress
@@ -36,7 +36,7 @@ from tests.support.releases import GIT_TIMEOUT_S
 README = "README.md"
 BENCHMARKS = "docs/reference/benchmarks.md"
 RUNS = 3
-KNOWN_STARTS_S = (0.3, 1.0)
+KNOWN_STARTS_S = (0.2, 1.0)
 """The start of a node on the fastest and on the slowest machine on which it was measured. Machines differ far more than
 the runs on one, so the README states this range. If a measurement lies outside of it, the README gets the wider range,
 which then belongs here too."""
@@ -53,9 +53,9 @@ MEASUREMENT = """\
 `python -m tests.bench.readme` measured all figures except those of the OpenMessaging Benchmark at commit {commit}, \
 beside Apache Kafka {kafka}. A cell has the median of {runs} separate runs, and in brackets their range. **All nodes \
 and clients shared {cores} cores** of the type {processor}, with {file_system} and CPython {python}. The \
-[record kernel](../operating/compiled.md) was {kernel}. The request path was interpreted, except in the columns \
-*compiled*, which show what `odradek compile` or a release wheel gives. After the warm-up, Kafka's JIT compilers \
-still took up to {jit_percent:.0f} % of its processor time, and the tables subtract that from its processor times.
+[record kernel](../operating/compiled.md) was {kernel}. The request path was interpreted, as after `pip install .`, \
+except in the columns *compiled*, which show what `odradek compile` or a release wheel gives. After the warm-up, \
+Kafka's JIT compilers still took up to {jit_percent:.0f} % of its processor time, which the tables leave out.
 """
 
 
@@ -111,7 +111,7 @@ def measurement(runs: list[figures.Run], commit: str, kafka_version: str) -> str
         processor=terms.processor(),
         file_system=terms.file_system(tempfile.gettempdir()),
         python=platform.python_version(),
-        kernel="compiled" if COMPILED else "interpreted",
+        kernel="compiled" if KERNEL_IS_COMPILED else "interpreted",
         jit_percent=max(jit_shares),
     )
     return wrapped(text)
