@@ -228,7 +228,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "sim.checkers.account.leader_logs", " or record in self.destroyed:", ":", "duplicate"
     ),
     "leader-that-loses-large-messages": _without(
-        "core.watchdog.blame", "len(evidence.witnesses_against(suspects)) >= WITNESSES_MIN", "False", "WorkingLeader"
+        "core.watchdog.blame", "len(considered.witnesses_against(suspects)) >= WITNESSES_MIN", "False", "WorkingLeader"
     ),
     "waiting-producer-disconnected": _without(
         "core.watchdog.watchdog",
