@@ -1,4 +1,4 @@
-"""These are the verdicts on services that take requests which the second tier leaves out."""
+"""These are the verdicts on services that take requests which tests/sim/testing leaves out."""
 
 from itertools import product
 
