@@ -40,7 +40,7 @@ FILES = {
 class Run:
     """One run of pytest in the small tree."""
 
-    def __init__(self, home: Path, *arguments: str) -> None:
+    def __init__(self, home: Path, *arguments: str, exit_code: int = 0) -> None:
         for name, text in FILES.items():
             (home / "tests" / name).parent.mkdir(parents=True, exist_ok=True)
             (home / "tests" / name).write_text(text)
@@ -50,7 +50,8 @@ class Run:
         (home / "pytest.ini").write_text(f"[pytest]\ntestpaths = tests\naddopts = {options}\n")
         command = [sys.executable, "-m", "pytest", *arguments]
         done = subprocess.run(command, cwd=home, capture_output=True, text=True, timeout=300, check=False)
-        assert done.returncode == 0, done.stdout + done.stderr
+        self.output = done.stdout + done.stderr
+        assert done.returncode == exit_code, self.output
         records = [json.loads(line) for line in (home / "ran.jsonl").read_text().splitlines()]
 
         self.tests = sorted(name for name, _, _ in records)
@@ -58,7 +59,7 @@ class Run:
         self.in_background = {name for name, _, background in records if background}
 
 
-def folders_of(array: str) -> list[str]:
+def elements_of(array: str) -> list[str]:
     """The elements of an array of `.ci/tiers`."""
     command = ["bash", "-c", f'source .ci/tiers && echo "${{{array}[@]}}"']
     return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=60, check=True).stdout.split()
@@ -68,11 +69,11 @@ def release(*arguments: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run([ROOT / ".ci/release", *arguments], capture_output=True, text=True, timeout=60, check=False)
 
 
-def test_the_second_tier_leaves_out_exactly_the_folders_of_the_other_tiers():
+def test_the_second_tier_leaves_out_exactly_the_elements_of_the_other_tiers():
     settings = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))
-    others = settings["tool"]["pytest"]["ini_options"]["testpaths"] + folders_of("release_folders")
+    others = settings["tool"]["pytest"]["ini_options"]["testpaths"] + elements_of("release_folders")
 
-    assert folders_of("second_tier") == ["tests", *(f"--ignore={folder}" for folder in others)]
+    assert elements_of("second_tier") == ["tests", *(f"--ignore={folder}" for folder in others)]
     assert [folder for folder in others if not any((ROOT / folder).rglob("test_*.py"))] == []
 
 
@@ -80,7 +81,7 @@ def test_each_folder_of_the_third_tier_is_a_part_with_a_row_in_the_readme():
     parts = release("--list").stdout.split()
     readme = (ROOT / "tests/README.md").read_text("utf-8")
 
-    assert parts == [*(Path(folder).name for folder in folders_of("release_folders")), "macos", "branches"]
+    assert parts == [*(Path(folder).name for folder in elements_of("release_folders")), "macos", "branches"]
     assert len(set(parts)) == len(parts)
     assert [part for part in parts if f"\n| `{part}` |" not in readme] == []
 
@@ -119,6 +120,23 @@ def test_a_folder_with_a_single_file_runs_in_a_foreground_worker(tmp_path):
     run = Run(tmp_path, "tests/io")
 
     assert (run.tests, run.in_background) == (["test_real"], set())
+
+
+def test_a_test_that_no_timeout_interrupts_ends_the_run_of_a_tier_with_its_name_and_stack(tmp_path, monkeypatch):
+    """The sleep stands for a wait in C code: the small tree sets no timeout that would interrupt it."""
+    monkeypatch.setitem(FILES, "io/test_process.py", "import time\ndef test_hanging(): time.sleep(200)")
+
+    run = Run(tmp_path, *elements_of("abort_on_hang_options"), "-o", "faulthandler_timeout=10", "tests/io", exit_code=1)
+
+    assert run.tests == ["test_hanging"]
+    assert "crashed while running 'tests/io/test_process.py::test_hanging'" in run.output
+    assert 'test_process.py", line 2 in test_hanging' in run.output
+
+
+def test_the_limit_for_a_hang_is_longer_than_the_timeout_of_a_background_worker():
+    options = dict(option.split("=") for option in elements_of("abort_on_hang_options") if "=" in option)
+
+    assert int(options["faulthandler_timeout"]) > scheduling.BACKGROUND_TIMEOUT_S
 
 
 def test_the_full_nodes_of_the_nightly_workflow_fit_the_disk_that_a_hosted_runner_is_promised():
