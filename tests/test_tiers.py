@@ -69,7 +69,7 @@ def release(*arguments: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run([ROOT / ".ci/release", *arguments], capture_output=True, text=True, timeout=60, check=False)
 
 
-def test_the_second_tier_leaves_out_exactly_the_elements_of_the_other_tiers():
+def test_the_second_tier_leaves_out_exactly_the_folders_of_the_other_tiers():
     settings = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))
     others = settings["tool"]["pytest"]["ini_options"]["testpaths"] + elements_of("release_folders")
 

@@ -1,4 +1,4 @@
-"""These are the verdicts on services that take requests which tests/sim/testing leaves out."""
+"""These are further verdicts on services that take requests.  The main ones are in tests/sim/testing/verdict."""
 
 from itertools import product
 
