@@ -356,7 +356,7 @@ def mock():
 
 def mocked(root, mock, scheme="s3", **more):
     secret = service_account() if scheme == "gs" else b64encode(b"hush").decode()
-    return s3(root, 0, endpoint=mock.endpoint, url=f"{scheme}://bucket", **{"key_secret": secret} | more)
+    return s3(root, 0, endpoint=mock.url, url=f"{scheme}://bucket", **{"key_secret": secret} | more)
 
 
 @pytest.mark.parametrize("scheme", ["s3", "gs", "az"])
@@ -557,7 +557,7 @@ def with_role(root, mock, monkeypatch, **variables):
     """A store without keys, for which every source of credentials is the mock."""
     for name in [name for name in os.environ if name.startswith("AWS_")]:
         monkeypatch.delenv(name)
-    for name, value in {"AWS_METADATA_ENDPOINT": mock.endpoint, "AWS_STS_ENDPOINT": mock.endpoint, **variables}.items():
+    for name, value in {"AWS_METADATA_ENDPOINT": mock.url, "AWS_STS_ENDPOINT": mock.url, **variables}.items():
         monkeypatch.setenv(name, value)
     return mocked(root, mock, credentials="instance", key_id="", key_secret="")
 
@@ -571,7 +571,7 @@ def test_a_role_takes_its_region_from_the_environment(tmp_path, mock, monkeypatc
 
 @pytest.mark.parametrize("file", ["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"])
 def test_a_missing_token_file_is_named_as_the_cause(tmp_path, mock, monkeypatch, file):
-    variables = {"AWS_ROLE_ARN": "arn", "AWS_CONTAINER_CREDENTIALS_FULL_URI": mock.endpoint, file: f"{tmp_path}/none"}
+    variables = {"AWS_ROLE_ARN": "arn", "AWS_CONTAINER_CREDENTIALS_FULL_URI": mock.url, file: f"{tmp_path}/none"}
 
     event = ask(with_role(tmp_path, mock, monkeypatch, **variables), ef.GetObject, "a/b", 0, 1)
 

@@ -2,10 +2,9 @@
 
 import html
 import re
-import threading
 from collections import Counter
 from functools import partial
-from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from http.server import SimpleHTTPRequestHandler
 
 import pytest
 from playwright.sync_api import expect
@@ -17,6 +16,7 @@ from tests.docs.site.building import build
 from tests.docs.site.navigation import navigation
 from tests.docs.site.pages import BuildFailed, page_url
 from tests.support.chromium import chromium
+from tests.support.loopback_server import LoopbackServer, QuietHandler
 
 WAIT_S = 60
 
@@ -49,9 +49,8 @@ Element.prototype.attachShadow = function (options) { return attach.call(this, {
 """The theme puts diagrams into closed shadow trees, in which a test could not see them."""
 
 
-class QuietHandler(SimpleHTTPRequestHandler):
-    def log_message(self, *arguments):
-        pass
+class FileHandler(QuietHandler, SimpleHTTPRequestHandler):
+    """It serves the files of a folder."""
 
 
 @pytest.fixture(scope="module")
@@ -68,12 +67,8 @@ def site(served):
 
 @pytest.fixture(scope="module")
 def server_url(served):
-    with ThreadingHTTPServer(("127.0.0.1", 0), partial(QuietHandler, directory=served)) as server:
-        thread = threading.Thread(target=server.serve_forever)
-        thread.start()
-        yield f"http://127.0.0.1:{server.server_port}/"
-        server.shutdown()
-        thread.join()
+    with LoopbackServer(partial(FileHandler, directory=served)) as server:
+        yield f"{server.url}/"
 
 
 @pytest.fixture(scope="module")

@@ -3,10 +3,10 @@
 import select
 import socket
 import ssl
-import threading
 from contextlib import suppress
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import NamedTuple
+
+from tests.support.loopback_server import LoopbackServer, QuietHandler
 
 DROP = "the server closes the connection without a response"
 HANG = "the server does not respond until it is closed"
@@ -20,34 +20,20 @@ class Seen(NamedTuple):
     """The common name in the client's certificate, or ""."""
 
 
-class Scripted(ThreadingHTTPServer):
+class Scripted(LoopbackServer):
     """It gives each response of `script` once, and then `usual`. A response is (status, body, headers), DROP or HANG.
 
     With `tunnel_to`, it is a proxy that connects each CONNECT request to that address, whichever one is requested.
     """
 
     def __init__(self, host="127.0.0.1", tls=None):
-        super().__init__((host, 0), _Handler)
-        self.address = f"{host}:{self.server_port}"
-        self.url = f"{'https' if tls else 'http'}://{self.address}"
+        super().__init__(_Handler, host, tls)
         self.script, self.seen = [], []
         self.usual = (200, b"[]", {})
         self.tunnel_to = None
-        self.closed = threading.Event()
-        if tls:
-            self.socket = tls.wrap_socket(self.socket, server_side=True, do_handshake_on_connect=False)
-        threading.Thread(target=self.serve_forever, args=(0.005,), daemon=True).start()
-
-    def __exit__(self, *details):
-        self.closed.set()
-        self.shutdown()
-        self.server_close()
-
-    def handle_error(self, request, address):
-        """Tests make handshakes fail on purpose."""
 
 
-class _Handler(BaseHTTPRequestHandler):
+class _Handler(QuietHandler):
     timeout = 60
 
     def do_GET(self):

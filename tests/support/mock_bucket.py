@@ -5,14 +5,12 @@ It checks no signature and no checksum header, as some real servers do not.
 """
 
 import re
-import socket
 import ssl
-import sys
 import time
 from collections.abc import Callable
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from threading import Thread
 from urllib.parse import parse_qsl, unquote, urlsplit
+
+from tests.support.loopback_server import LoopbackServer, QuietHandler
 
 PIECE_BYTES = 16 * 1024
 S3_LISTING = (
@@ -27,14 +25,11 @@ AZURE_LISTING = (
 )
 
 
-class MockBucket(ThreadingHTTPServer):
+class MockBucket(LoopbackServer):
     """This server stores `objects` by their paths, and records the method, path and headers of all `requests`."""
 
     def __init__(self, tls: ssl.SSLContext | None = None) -> None:
-        super().__init__(("127.0.0.1", 0), _Handler)
-        if tls is not None:
-            self.socket = tls.wrap_socket(self.socket, server_side=True)
-        self.endpoint = f"{'https' if tls else 'http'}://127.0.0.1:{self.server_address[1]}"
+        super().__init__(_Handler, tls=tls)
         self.objects: dict[str, bytes | None] = {}
         self.requests: list[tuple[str, str, dict[str, str]]] = []
         self.transform_put: Callable[[bytes], bytes | None] = bytes
@@ -51,24 +46,9 @@ class MockBucket(ThreadingHTTPServer):
         """The parts of the unfinished multipart upload of each path, by their numbers."""
         self.pause_s = 0.0
         """The time that each 16 KiB of a body take, in both directions."""
-        Thread(target=self.serve_forever, args=(0.01,), daemon=True).start()
-
-    def server_bind(self) -> None:
-        """Bind without the look-up of a name that the base class makes."""
-        self.socket.bind(self.server_address)
-        self.server_address = self.socket.getsockname()
-
-    def handle_error(self, request: socket.socket, client_address: tuple[str, int]) -> None:
-        """Report an error, unless the client has left: it abandons the other parts of an upload when one fails."""
-        if not isinstance(sys.exception(), ConnectionError):
-            super().handle_error(request, client_address)
-
-    def __exit__(self, *details: object) -> None:
-        self.shutdown()
-        self.server_close()
 
 
-class _Handler(BaseHTTPRequestHandler):
+class _Handler(QuietHandler):
     server: MockBucket
 
     def do_PUT(self) -> None:
@@ -149,6 +129,3 @@ class _Handler(BaseHTTPRequestHandler):
         for position in range(0, len(body), PIECE_BYTES):
             self.wfile.write(body[position : position + PIECE_BYTES])
             time.sleep(self.server.pause_s)
-
-    def log_message(self, format: str, *args: object) -> None:
-        """Log nothing."""

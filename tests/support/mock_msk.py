@@ -11,13 +11,13 @@ from base64 import urlsafe_b64decode
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime, timedelta
 from hashlib import sha256
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from socketserver import StreamRequestHandler, ThreadingTCPServer
+from socketserver import StreamRequestHandler
 from urllib.parse import parse_qsl, quote, urlencode, urlsplit
 
 from odradek.core.security.sasl.bearer import BearerProver, unsigned_token
 from odradek.core.wire.frames import decode_request, encode_request, peek
 from odradek.core.wire.sasl import SaslAuthenticateRequest
+from tests.support.loopback_server import LoopbackServer, QuietHandler
 from tests.support.proxied import broker_behind
 
 SASL_AUTHENTICATE = 36
@@ -72,7 +72,7 @@ class _LoginProxy(StreamRequestHandler):
 def hosted_broker(verify):
     """Run a broker at `.address` that accepts a token if `verify` returns an identity for it.  `.logins` has that
     identity and the extensions of each login."""
-    with _serving(ThreadingTCPServer(("127.0.0.1", 0), _LoginProxy)) as proxy:
+    with LoopbackServer(_LoginProxy) as proxy:
         config = {
             "sasl.enabled.mechanisms": "OAUTHBEARER",
             "sasl.oauthbearer.unsigned.tokens.for.tests": "true",
@@ -84,7 +84,7 @@ def hosted_broker(verify):
             yield proxy
 
 
-class _AssumeRole(BaseHTTPRequestHandler):
+class _AssumeRole(QuietHandler):
     def do_POST(self):
         form = dict(parse_qsl(self.rfile.read(int(self.headers["Content-Length"])).decode()))
         self.server.calls.append(form | {"Authorization": self.headers["Authorization"]})
@@ -106,27 +106,12 @@ class _AssumeRole(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(body.encode())
 
-    def log_message(self, *arguments):
-        """Keep standard error free for the command under test."""
-
 
 @contextmanager
 def token_service():
     """Run a mock of STS at `.address`, which grants every role but `denied`.  `.calls` has its requests."""
-    with _serving(ThreadingHTTPServer(("127.0.0.1", 0), _AssumeRole)) as server:
+    with LoopbackServer(_AssumeRole) as server:
         server.calls = []
         server.failures = 0  # So many of the next requests get the status 503.
         server.lifetime = timedelta(hours=1)
         yield server
-
-
-@contextmanager
-def _serving(server):
-    server.daemon_threads = True
-    server.address = f"127.0.0.1:{server.server_address[1]}"
-    threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
-    with server:
-        try:
-            yield server
-        finally:
-            server.shutdown()

@@ -8,12 +8,13 @@ import time
 from collections import Counter, deque
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
-from socketserver import BaseRequestHandler, ThreadingTCPServer
+from socketserver import BaseRequestHandler
 from threading import Thread
 
 from odradek.core.wire.frames import UnsupportedApi, decode_request
 from odradek.core.wire.registry import APIS
 from odradek.io.testing import Broker
+from tests.support.loopback_server import LoopbackServer
 from tests.support.proxied import broker_behind
 from tests.support.request_shapes import Shape, shapes_of
 
@@ -22,24 +23,19 @@ RECONNECT_PAUSE_S = 0.05
 SIZE_BYTES = 4
 
 
-class RecordingRelay(ThreadingTCPServer):
+class RecordingRelay(LoopbackServer):
     """Forwards connections to `broker_port`, and adds the shapes of their requests to `shapes`."""
 
-    daemon_threads = True
-    request_queue_size = 128
-
     def __init__(self) -> None:
-        super().__init__(("127.0.0.1", 0), _Connection)
-        self.address = f"127.0.0.1:{self.server_address[1]}"
+        super().__init__(_Connection)
         self.broker_port = 0
         self.shapes: set[Shape] = set()
         self.requests: Counter[str] = Counter()
         """The number of requests of each API."""
-        self.is_closed = False
 
     def connect(self) -> socket.socket:
         """Connect to the broker, and wait if it is restarting. franz-go gives up if a connection ends at once."""
-        while not self.is_closed:
+        while not self.closed.is_set():
             with suppress(ConnectionRefusedError):
                 return socket.create_connection(("127.0.0.1", self.broker_port))
             time.sleep(RECONNECT_PAUSE_S)
@@ -97,9 +93,4 @@ def recorded_broker(config: Mapping[str, str]) -> Iterator[tuple[Broker, Recordi
     """Run a broker that advertises a recording relay. Clients must begin at the relay's `address`."""
     with RecordingRelay() as relay, broker_behind(relay.address, dict(config)) as broker:
         relay.broker_port = broker.port
-        Thread(target=relay.serve_forever, daemon=True).start()
-        try:
-            yield broker, relay
-        finally:
-            relay.is_closed = True
-            relay.shutdown()
+        yield broker, relay

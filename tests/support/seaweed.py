@@ -14,14 +14,13 @@ import time
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from random import Random
-from threading import Thread
 
 from odradek.io.broker.objects.opening import open_store
 from odradek.io.broker.objects.store import StoreFailure
 from odradek.io.testing import held_port
+from tests.support.loopback_server import LoopbackServer, QuietHandler
 from tests.support.peers import cached, run, unavailable
 
 PACKAGE = Path(__file__).with_name("seaweed.txt")
@@ -126,7 +125,7 @@ def _put_until_accepted(port: int, puts: int) -> bool:
     return False
 
 
-class Proxy(ThreadingHTTPServer):
+class Proxy(LoopbackServer):
     """This proxy forwards requests to the server at `upstream_port`, and injects faults.
 
     `shares` gives the probability of each fault: `delay` forwards the request after up to `delay_s`, `busy` responds
@@ -135,30 +134,14 @@ class Proxy(ThreadingHTTPServer):
     records get 503.
     """
 
-    request_queue_size = 128
-
     def __init__(self, upstream_port: int, seed: int = 0) -> None:
-        super().__init__(("127.0.0.1", 0), _ProxyHandler)
+        super().__init__(_ProxyHandler)
         self.upstream_port = upstream_port
-        self.port = self.server_address[1]
         self.shares: dict[str, float] = {}
         self.delay_s = 0.5
         self.counts: Counter[str] = Counter()
         self.withholds = False
         self.rng = Random(seed)
-        Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
-
-    def server_bind(self) -> None:
-        """Bind without the look-up of a name that the base class makes."""
-        self.socket.bind(self.server_address)
-        self.server_address = self.socket.getsockname()
-
-    def __exit__(self, *details: object) -> None:
-        self.shutdown()
-        self.server_close()
-
-    def handle_error(self, request: object, client_address: object) -> None:
-        """Ignore errors, because killed nodes break their connections."""
 
     def draw_behaviour(self) -> str:
         drawn = self.rng.random()
@@ -168,7 +151,7 @@ class Proxy(ThreadingHTTPServer):
         return "pass"
 
 
-class _ProxyHandler(BaseHTTPRequestHandler):
+class _ProxyHandler(QuietHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
     server: Proxy
@@ -209,9 +192,6 @@ class _ProxyHandler(BaseHTTPRequestHandler):
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
-
-    def log_message(self, format: str, *args: object) -> None:
-        """Log nothing."""
 
 
 if __name__ == "__main__":

@@ -1,9 +1,7 @@
 """A call to an outside service fails for good only when it is refused, and a slow response arrives."""
 
 import json
-import threading
 import time
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import SimpleNamespace
 
 import pytest
@@ -16,12 +14,13 @@ from odradek.io.web.console.connect_client import ConnectClient
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.registry.client import RegistryClient
 from odradek.io.web.registry.errors import RegistryError
+from tests.support.loopback_server import LoopbackServer, QuietHandler
 
 DROP, CUT = "closes the connection at once", "closes it inside the response"
 HANG = "closes it when more than any timeout has passed on the clock of the retries"
 
 
-class Service(BaseHTTPRequestHandler):
+class Service(QuietHandler):
     """It responds with each of the server's `failures` once, and then with its `document`."""
 
     def do_GET(self):
@@ -44,14 +43,11 @@ class Service(BaseHTTPRequestHandler):
 
 @pytest.fixture
 def service(clock):
-    with ThreadingHTTPServer(("127.0.0.1", 0), Service) as server:
-        server.url = f"http://127.0.0.1:{server.server_port}"
+    with LoopbackServer(Service) as server:
         server.requests, server.failures = [], []
         server.document = {}
         server.clock = clock
-        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         yield server
-        server.shutdown()
 
 
 @pytest.fixture(autouse=True)

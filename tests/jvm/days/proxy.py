@@ -9,28 +9,24 @@ import socket
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager, suppress
 from select import select
-from socketserver import BaseRequestHandler, ThreadingTCPServer
-from threading import Thread
+from socketserver import BaseRequestHandler
+
+from tests.support.loopback_server import LoopbackServer
 
 CLIENT_ID_POSITION = 14
 """Where the client id begins in a request. The two bytes before it are its length."""
 POLL_S = 0.1
 
 
-class Proxy(ThreadingTCPServer):
+class Proxy(LoopbackServer):
     """This context manager forwards connections from `port` to `target_port`."""
 
-    daemon_threads = True
-    request_queue_size = 128
-
     def __init__(self, target_port: int) -> None:
-        super().__init__(("127.0.0.1", 0), _Connection)
-        self.port = self.server_address[1]
+        super().__init__(_Connection)
         self.target_port = target_port
         self.refused_nodes: Collection[int] = ()
         self.disconnected_nodes: set[int] = set()
         """The nodes of which the proxy has ever closed a connection because it was down."""
-        Thread(target=self.serve_forever, daemon=True).start()
 
     @contextmanager
     def down_for(self, nodes: Collection[int]) -> Iterator[None]:
@@ -40,10 +36,6 @@ class Proxy(ThreadingTCPServer):
             yield
         finally:
             self.refused_nodes = ()
-
-    def __exit__(self, *error: object) -> None:
-        self.shutdown()
-        self.server_close()
 
 
 class _Connection(BaseRequestHandler):

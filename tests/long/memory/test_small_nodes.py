@@ -169,7 +169,7 @@ def has_compacted(node: Broker, offset: int) -> bool:
 
 def test_tiering_fits_into_192_mib(monkeypatch):
     monkeypatch.setattr(mock_bucket, "PIECE_BYTES", 4 * MIB)
-    with mock_bucket.MockBucket() as bucket, small_cluster(192, tiering_settings(bucket.endpoint)) as small:
+    with mock_bucket.MockBucket() as bucket, small_cluster(192, tiering_settings(bucket.url)) as small:
         with small.within_target("uploads"):
             small.burst()
             assert all(stored_bytes(node) > RECORDS * RECORD_BYTES for node in small.cluster.nodes)

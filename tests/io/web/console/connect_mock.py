@@ -1,9 +1,9 @@
 """A small stand-in for the REST API of Kafka Connect. `tests/jvm/connect` has the real one."""
 
 import json
-import threading
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import unquote
+
+from tests.support.loopback_server import LoopbackServer, QuietHandler
 
 WORKER = "worker-1:8083"
 JDBC_SINK = "io.debezium.connector.jdbc.JdbcSinkConnector"
@@ -21,13 +21,14 @@ TRACE = (
 )
 
 
-class ConnectMock:
+class ConnectMock(LoopbackServer):
     """It has the sink `warehouse`, whose task 1 has failed, and the source `shop`.
 
     `failure` is the status and the document of every response, or a function that takes the handler and responds.
     """
 
     def __init__(self):
+        super().__init__(_Handler)
         self.connectors = {}
         self.requests = []
         """The method, the path and the authorization of each request."""
@@ -35,17 +36,6 @@ class ConnectMock:
         self.describes_plugins = True
         self.add("shop", "source", {"connector.class": "io.debezium.connector.postgresql.PostgresConnector"}, [""])
         self.add("warehouse", "sink", {"connector.class": JDBC_SINK, "topics": "orders", **SECRETS}, ["", TRACE])
-        self._server = ThreadingHTTPServer(("127.0.0.1", 0), _Handler)
-        self._server.mock = self
-        self.url = f"http://127.0.0.1:{self._server.server_port}"
-
-    def __enter__(self):
-        threading.Thread(target=self._server.serve_forever, args=(0.05,), daemon=True).start()
-        return self
-
-    def __exit__(self, *error):
-        self._server.shutdown()
-        self._server.server_close()
 
     def add(self, name, kind, settings, traces):
         """Add a connector with a task for each trace. A task with an empty trace runs."""
@@ -88,9 +78,9 @@ class ConnectMock:
             instance.pop("trace", None)
 
 
-class _Handler(BaseHTTPRequestHandler):
+class _Handler(QuietHandler):
     def do_GET(self):
-        mock = self.server.mock
+        mock = self.server
         mock.requests.append((self.command, self.path, self.headers["Authorization"]))
         if callable(mock.failure):
             mock.failure(self)
@@ -103,6 +93,3 @@ class _Handler(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
     do_PUT = do_POST = do_GET
-
-    def log_message(self, *arguments):
-        pass
