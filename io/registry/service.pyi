@@ -1,1 +1,0 @@
-from odradek.io.web.registry.service import SchemaRegistry as SchemaRegistry

@@ -1,1 +1,0 @@
-from odradek.io.cli.shims.tools import main as main
