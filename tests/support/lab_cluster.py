@@ -99,7 +99,7 @@ class LabCluster:
         lab = Lab(self.files[node], config, limits, self.mono + node, identity, self.objects)
         self.labs[node] = lab
         lab._set(self.mono)
-        lab.feed(ev.Started(self.boot_id, cleans=True, links=True))
+        lab.feed(ev.Started(self.boot_id, cleans=True))
         return lab
 
     def kill(self, node: int) -> None:

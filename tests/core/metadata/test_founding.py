@@ -106,7 +106,7 @@ def test_a_marked_directory_whose_bootstrap_servers_are_down_says_why_it_waits()
 
 def test_a_marked_directory_without_any_way_to_a_quorum_does_not_start():
     lab = Lab(identity=IDENTITY.without_initial_controllers())
-    lab.feed(Started("", cleans=False, links=True))
+    lab.feed(Started("", cleans=False))
     assert "set controller.listener.names and controller.quorum.bootstrap.servers" in lab.halted
 
 
@@ -176,7 +176,7 @@ def test_the_followers_of_a_lost_leader_do_not_follow_its_successor_on_an_empty_
     founder = cluster.labs[1] = Lab({}, cluster.config(1), identity=identity)
     founder._set(cluster.mono)
     founder.hold = lambda effect: founder.noted("broker registers")
-    founder.feed(Started("", cleans=False, links=True))
+    founder.feed(Started("", cleans=False))
     metadata = founder.node.broker.metadata
     assert (metadata.raft.leader, metadata.raft.epoch, metadata.image.era.has_id) == (1, 1, False)
     assert cluster.run(20_000, lambda: cluster.raft(2).leader in (2, 3))
