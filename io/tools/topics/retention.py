@@ -1,4 +1,4 @@
-"""An estimate of the records that a change of a topic's settings will delete.  It works with any Kafka.
+"""What a topic keeps, and an estimate of what a change of its settings will delete.  It works with any Kafka.
 
 A broker deletes whole segments, and no API shows their borders.  So the estimate counts the offsets that are beyond the
 new limits, and assumes that the records of a partition have equal sizes.  A counted record that shares a segment with
@@ -86,6 +86,11 @@ class Retention(NamedTuple):
         """Whether records are deleted by their age."""
         return self.age_ms < inf
 
+    def would_empty(self, newest_ms: int, now_ms: float) -> bool:
+        """Whether a check at `now_ms` deletes all records of a log whose largest timestamp is `newest_ms`.  Records
+        without a timestamp (-1) age from the time when they were written."""
+        return 0 <= newest_ms < now_ms - self.age_ms
+
     @property
     def only_compacts(self) -> bool:
         return self.compacts and not self.expires and self.partition_bytes == inf
@@ -95,6 +100,12 @@ class Retention(NamedTuple):
         """How long records are kept, as in "for 7 days and up to 1.0 GB in each partition"."""
         limits = _limits_text(self) or "for ever"
         return f"the last record of each key, {limits}" if self.compacts else limits
+
+
+def retention_of_new(client: Client, own: Mapping[str, str]) -> Retention:
+    """Return what a topic will keep if it is created with the settings `own`.  It inherits the others from the brokers.
+    Raises `ClientError`, and ValueError as `Retention.of` does."""
+    return Retention.of({name: own[name] if name in own else _inherited(client, name) for name in RETENTION_SETTINGS})
 
 
 def shortening(client: Client, topic: str, changes: Mapping[str, str | None]) -> Shortening | None:
