@@ -5,6 +5,13 @@ from collections.abc import Iterator
 from tests.docs.markdown import table
 from tests.jvm.twin.differences import TABLE
 
+INTRODUCTIONS = {
+    "Safer defaults": (
+        "With default settings, Odradek prevents these ways to skip, lose or leak records, and Kafka does not. If you "
+        "test with Odradek and deploy on Kafka, your tests will not show them."
+    ),
+}
+
 
 def parts() -> Iterator[str]:
     yield "# Differences from Kafka"
@@ -20,6 +27,8 @@ def parts() -> Iterator[str]:
     )
     for subject, entries in TABLE.items():
         yield f"## {subject}"
+        if subject in INTRODUCTIONS:
+            yield INTRODUCTIONS[subject]
         rows = [
             (entry.what, entry.kafka, entry.here, entry.why, "yes" * bool(entry.lines or entry.sometimes))
             for entry in entries
