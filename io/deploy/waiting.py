@@ -17,8 +17,8 @@ from odradek.io.base.http.endpoint import HttpEndpoint, Policy
 from odradek.io.base.http.exchange import NoResponse
 from odradek.io.base.outages import Outage
 from odradek.io.cli.shared.terminal import run
-from odradek.io.cli.shims import options
 from odradek.io.client.errors import ClientError
+from odradek.io.shims import options
 
 ATTEMPT_S = 5
 READY_PATHS = {"sr-ready": "/config", "kr-ready": "/topics", "connect-ready": "/", "ksql-server-ready": "/info"}

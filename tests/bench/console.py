@@ -17,7 +17,7 @@ from signal import SIGCONT, SIGSTOP
 from statistics import median
 from urllib.parse import urlencode
 
-from odradek.io.client import Client, Place
+from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import commit
 from odradek.io.client.admin.topics import create_topics
 from tests.bench.gauge import cpu_s
@@ -76,7 +76,7 @@ def fill(brokers: str, chosen: argparse.Namespace) -> None:
             assert not any(create_topics(client, names[at : at + 200], configs={}).values())
         topic(client, "orders", map(order, range(chosen.messages)), 6)
         for number in range(chosen.groups):
-            commit(client, f"group-{number}", {Place(names[number % len(names)], 0): 0})
+            commit(client, f"group-{number}", {TopicPartition(names[number % len(names)], 0): 0})
 
 
 def timed(pid: int, url: str, page: str, count: int) -> None:

@@ -18,11 +18,11 @@ from statistics import median
 from confluent_kafka import Producer
 
 from odradek.io.client import Client
+from odradek.io.registry.service import SchemaRegistry
 from odradek.io.testing import Broker
 from odradek.io.web.registry.client import RegistryClient
 from odradek.io.web.registry.decoding import Decoder
 from odradek.io.web.registry.encoding import Encoder
-from odradek.io.web.registry.service import SchemaRegistry
 from odradek.io.web.registry.source import Source
 from tests.bench.commands import PROMPT
 

@@ -24,8 +24,8 @@ from odradek.io.broker.schema_lookups import RegistryInstance
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.fetcher import Fetcher
 from odradek.io.main import main
+from odradek.io.registry.service import SchemaRegistry
 from odradek.io.testing import Broker, held_port
-from odradek.io.web.registry.service import SchemaRegistry
 from odradek.io.web.site import Site, bound
 from odradek.io.web.users import Users
 from tests.support.pki import Authority

@@ -22,8 +22,8 @@ from odradek.io.cli.commands import COMMANDS, main
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, connection_options
 from odradek.io.client import Client
 from odradek.io.client.admin.throttles import FOLLOWER_THROTTLED_REPLICAS, LEADER_THROTTLED_REPLICAS
+from odradek.io.registry.service import SchemaRegistry
 from odradek.io.testing import Broker
-from odradek.io.web.registry.service import SchemaRegistry
 from tests.docs.markdown import ROOT
 
 NAMES = "|".join(COMMANDS)

@@ -20,11 +20,11 @@ from odradek.io.client.admin.groups import commit
 from odradek.io.client.fetcher import Fetcher
 from odradek.io.client.producer import Producer
 from odradek.io.main import main
+from odradek.io.registry.service import SchemaRegistry
 from odradek.io.testing import Broker
 from odradek.io.web.console.app import PAGES, console
 from odradek.io.web.console.options import Options
 from odradek.io.web.registry.client import RegistryClient
-from odradek.io.web.registry.service import SchemaRegistry
 from odradek.io.web.site import Site, bound
 from tests.io.web.console import console_scene as scene
 from tests.jvm.live_groups import MEMBERSHIP, TYPES, live_groups

@@ -5,11 +5,11 @@ from functools import partial
 
 import pytest
 
-from odradek.io.cli.shims import tools
 from odradek.io.client import Client
 from odradek.io.client.admin.group_history import explain_group
 from odradek.io.client.admin.groups import list_groups
 from odradek.io.main import main
+from odradek.io.shims import tools
 from odradek.io.testing import Broker
 from odradek.io.tools.lag.monitor import Monitor
 from odradek.io.web.console.app import console

@@ -15,7 +15,7 @@ from odradek.core.config.setting import ConfigError, read
 from odradek.core.config.topic import ACCEPTED, is_odradek_only
 from odradek.core.controller.topics.describe import broker_setting_named
 from odradek.io.cli.commands import main
-from odradek.io.cli.shims import tools
+from odradek.io.shims import tools
 from odradek.io.testing import Broker
 from tests.support.apache_kafka import NODE_SPECIFIC, run_tool
 from tests.support.jvm import compiled, java

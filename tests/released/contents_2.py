@@ -19,7 +19,7 @@ from confluent_kafka import OFFSET_BEGINNING, Producer, TopicPartition
 from confluent_kafka import admin as kafka
 
 from odradek.io.client import Client
-from odradek.io.web.registry.service import SchemaRegistry
+from odradek.io.registry.service import SchemaRegistry
 from tests.released import contents
 from tests.released.contents import ANSWER_S, Found, messages, reader
 from tests.support.waiting import wait_until

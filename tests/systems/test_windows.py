@@ -120,7 +120,7 @@ def test_the_manual_is_printed_in_utf_8_whatever_the_code_page(monkeypatch):
 
 
 def test_a_shim_that_is_not_ported_says_what_to_do():
-    done = python("-m", "odradek.io.cli.shims.tools", "kafka-server-stop")
+    done = python("-m", "odradek.io.shims.tools", "kafka-server-stop")
 
     assert (done.returncode, done.stderr.decode().splitlines()) == (1, [f"odradek: {not_ported('kafka-server-stop')}"])
 

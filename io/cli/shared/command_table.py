@@ -58,7 +58,7 @@ COMMANDS_BY_TASK = {
             "odradek.io.cli.installation.completion",
             "print the script with which bash, zsh or fish completes commands",
         ),
-        "shims": ("odradek.io.cli.shims.install", "write kafka-topics.sh and Kafka's other tools, without Java"),
+        "shims": ("odradek.io.shims.install", "write kafka-topics.sh and Kafka's other tools, without Java"),
         "compile": ("odradek.io.cli.installation.compile", "compile the request path, for a faster broker"),
         "manual": ("odradek.io.cli.installation.manual", "print a page of the manual, or list its pages"),
         "version": (

@@ -1,1 +1,1 @@
-"""This package has the replacements for Kafka's shell tools."""
+"""The address of the shims in the scripts that `odradek shims` of release 0.10 has written."""

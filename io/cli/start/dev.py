@@ -64,10 +64,10 @@ def _serve(args: argparse.Namespace, stack: ExitStack) -> None:
         with showing_warnings():
             brokers.launch()
 
+    from odradek.io.registry.service import SchemaRegistry  # noqa: PLC0415
     from odradek.io.web.console.app import console  # noqa: PLC0415 - they load while the broker starts
     from odradek.io.web.console.options import Options  # noqa: PLC0415
     from odradek.io.web.registry.client import RegistryClient  # noqa: PLC0415
-    from odradek.io.web.registry.service import SchemaRegistry  # noqa: PLC0415
 
     if isinstance(brokers, Broker):
         brokers.wait_until_ready()

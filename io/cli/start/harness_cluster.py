@@ -73,7 +73,7 @@ class HarnessCluster:
             if topics:
                 self._create(topics)
             if site is not None:
-                from odradek.io.web.registry.service import SchemaRegistry  # noqa: PLC0415 - it needs an extra
+                from odradek.io.registry.service import SchemaRegistry  # noqa: PLC0415 - it needs an extra
 
                 connect = partial(Client, self.bootstrap_servers, client_id="odradek-registry")
                 self.registry_url = parts.enter_context(SchemaRegistry(connect, site)).url

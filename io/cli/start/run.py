@@ -113,7 +113,7 @@ def _stop(brokers: Broker | Cluster) -> None:
 
 
 def _registry(brokers: str, stack: ExitStack) -> str:
-    from odradek.io.web.registry.service import SchemaRegistry  # noqa: PLC0415 - it needs an extra
+    from odradek.io.registry.service import SchemaRegistry  # noqa: PLC0415 - it needs an extra
 
     return stack.enter_context(SchemaRegistry(partial(Client, brokers, client_id="odradek-run"))).url
 

@@ -20,7 +20,8 @@ from random import Random
 
 from confluent_kafka import OFFSET_END, Consumer, Producer, TopicPartition
 
-from odradek.io.client import Client, Place
+from odradek.io.client import Client
+from odradek.io.client import TopicPartition as OwnTopicPartition
 from odradek.io.client.admin.offsets import LATEST, offsets_at
 from odradek.io.testing import Broker
 from tests.bench import gauge
@@ -55,7 +56,7 @@ def fill(servers: str, topic: str, values: list[bytes], codec: str, size: int, p
     """Returns the number of records and the bytes of their values."""
     with Client(servers, patience_s=PATIENCE_S) as client:
         client.create_topics([topic], partitions=partitions, replicas=1, configs={}).checked()
-        offsets_at(client, {Place(topic, number): LATEST for number in range(partitions)})
+        offsets_at(client, {OwnTopicPartition(topic, number): LATEST for number in range(partitions)})
     producer = Producer(
         {"bootstrap.servers": servers, "compression.type": codec, "batch.size": 64 << 10, "linger.ms": 50}
     )
@@ -82,7 +83,7 @@ def running(command: list[str]) -> Iterator[int]:
 
 def arrival(servers: str, topic: str, partitions: int, count: int) -> float:
     """Wait until the topic has so many records.  Returns records per second, from the first that were seen."""
-    places = {Place(topic, number): LATEST for number in range(partitions)}
+    places = {OwnTopicPartition(topic, number): LATEST for number in range(partitions)}
     first, by = None, time.monotonic() + PATIENCE_S
     with Client(servers, patience_s=PATIENCE_S) as client:
         while topic not in client.metadata().topics:

@@ -1,7 +1,7 @@
 """A broker that may open fewer files than it has partitions."""
 
 from odradek.core.records.read import Record
-from odradek.io.client import Client, Place
+from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.offsets import offsets_at
 from odradek.io.client.admin.topics import create_topics
 from odradek.io.client.producer import Producer
@@ -22,7 +22,7 @@ def produced(client):
 
 
 def ends(client):
-    return set(offsets_at(client, {Place("t", n): LATEST for n in range(PARTITIONS)}).values())
+    return set(offsets_at(client, {TopicPartition("t", n): LATEST for n in range(PARTITIONS)}).values())
 
 
 def test_more_partitions_than_descriptors_are_written_and_survive_a_kill():

@@ -8,7 +8,7 @@ from odradek.io.broker import serve
 from odradek.io.broker.startup.environment import ignored_variables
 from odradek.io.broker.startup.first_users import first_users
 from odradek.io.cli.shared import terminal
-from odradek.io.cli.shims.options import _use_jaas_file
+from odradek.io.shims.options import _use_jaas_file
 
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"
 SERVER, CLIENT = f'{PLAIN} user_shop="two";', f'{PLAIN} username="shop" password="two";'

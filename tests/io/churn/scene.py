@@ -11,12 +11,12 @@ from itertools import count
 from pathlib import Path
 
 from odradek.core.wire.mirrors import MirrorChange
-from odradek.io.cli.shims import tools as shims
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.mirrors import alter_mirrors
 from odradek.io.client.link import Link
 from odradek.io.client.producer import Producer
 from odradek.io.main import main
+from odradek.io.shims import tools as shims
 from odradek.io.tools.lag.monitor import Monitor
 from odradek.io.web.console.app import console
 from odradek.io.web.console.options import Options

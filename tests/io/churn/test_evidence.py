@@ -3,12 +3,12 @@
 import pytest
 
 from odradek.core.security.acl import Acl, Operation, PatternType, Permission, ResourceType
-from odradek.io.cli.shims import tools as shims
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.configs import GROUP
 from odradek.io.client.coverage import Coverage
 from odradek.io.client.link import Link
 from odradek.io.client.retries import Backoff
+from odradek.io.shims import tools as shims
 from odradek.io.tools.backup.archive import MANIFEST, read_manifest
 from tests.sim.commands.row import commit, create_topic, produce
 from tests.support.lab_cluster import BROKERS, LabCluster

@@ -6,8 +6,8 @@ import pytest
 
 from odradek.core.security.acl import Acl, Operation, PatternType, Permission, ResourceType
 from odradek.io.client import Client
+from odradek.io.registry.service import SchemaRegistry
 from odradek.io.testing import SERVE, Broker, Cluster, held_port
-from odradek.io.web.registry.service import SchemaRegistry
 from tests.support.applying import AUTHORIZER, PRODUCTION, check_applying, check_export_drift_and_pruning, write_lines
 
 

@@ -7,9 +7,9 @@ import pytest
 import yaml
 
 from odradek.io.client import Client
+from odradek.io.registry.service import SchemaRegistry
 from odradek.io.testing import Broker, held_port
 from odradek.io.web.registry.client import RegistryClient
-from odradek.io.web.registry.service import SchemaRegistry
 from odradek.io.web.registry.source import AVRO, PROTOBUF, Reference, Source
 
 MATCHES = ["The cluster matches the file."]

@@ -10,9 +10,9 @@ import pytest
 
 from odradek.io.client import Client
 from odradek.io.client.admin.configs import BROKER, GROUP, TOPIC, describe_configs
+from odradek.io.registry.service import SchemaRegistry
 from odradek.io.testing import Broker
 from odradek.io.web.registry.client import RegistryClient
-from odradek.io.web.registry.service import SchemaRegistry
 from tests.support.applying import AUTHORIZER
 
 ROUNDS = 8

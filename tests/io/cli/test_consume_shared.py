@@ -10,7 +10,6 @@ import pytest
 from confluent_kafka import Producer
 
 from odradek.io.cli.records import consuming
-from odradek.io.cli.shims import tools
 from odradek.io.client import Client, TopicPartition, share_member
 from odradek.io.client.admin.configs import GROUP, change_configs
 from odradek.io.client.errors import ClientError
@@ -18,6 +17,7 @@ from odradek.io.client.fetcher import Fetcher
 from odradek.io.client.share_consumer import ACCEPT, REJECT, RELEASE, ShareConsumer
 from odradek.io.client.share_session import runs
 from odradek.io.main import main
+from odradek.io.shims import tools
 from odradek.io.testing import Broker
 from odradek.io.web.console.app import console
 from odradek.io.web.console.options import Options

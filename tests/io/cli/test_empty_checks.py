@@ -2,11 +2,11 @@
 
 import pytest
 
-from odradek.io.cli.shims import tools as shims
 from odradek.io.client import Client, TopicPartition
+from odradek.io.registry.service import SchemaRegistry
+from odradek.io.shims import tools as shims
 from odradek.io.testing import Broker
 from odradek.io.tools.check.report import CHECKS
-from odradek.io.web.registry.service import SchemaRegistry
 from tests.support.applying import AUTHORIZER
 from tests.support.mirroring import MirrorProcess
 from tests.support.waiting import wait_until

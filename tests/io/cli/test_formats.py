@@ -6,9 +6,9 @@ from hypothesis import strategies as st
 
 from odradek.core.records.read import Record
 from odradek.io.cli.records.formats import BadFormat, Field, literal, parse, printer
-from odradek.io.client import Place
+from odradek.io.client import TopicPartition
 
-PLACE = Place("t", 3)
+PLACE = TopicPartition("t", 3)
 RECORD = Record(7, 1700000000000, b"k", b"\xffv", ((b"a", b"1"), (b"b", None)))
 EMPTY = Record(8, -1, None, None, ())
 

@@ -122,7 +122,7 @@ def contents(scene, home):
 @pytest.fixture
 def words_of(scene, tmp_path, monkeypatch):
     """Returns the words of a command line, with a new pipe for each <NAME>."""
-    monkeypatch.setitem(COMMANDS, "tool", ("odradek.io.cli.shims.tools", ""))
+    monkeypatch.setitem(COMMANDS, "tool", ("odradek.io.shims.tools", ""))
     monkeypatch.setenv("ODRADEK_BROKERS", scene.broker.bootstrap_servers)
     known = contents(scene, tmp_path)
     with pipes() as pipe:

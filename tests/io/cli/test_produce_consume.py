@@ -9,7 +9,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from odradek.core.records.read import Record
-from odradek.io.client import Place
+from odradek.io.client import TopicPartition
 from odradek.io.tools.formats.jsonlines import record_line
 from tests.support.waiting import BOUND_S
 
@@ -144,7 +144,7 @@ some_records = st.builds(
 @given(rows=st.lists(st.tuples(st.integers(0, 2), some_records), min_size=1, max_size=20))
 def test_what_consume_prints_as_json_produce_writes_again_exactly(odradek, rows):
     one, two = created(odradek, "-p", 3), created(odradek, "-p", 3)
-    odradek.ok("produce", "--json", stdin=b"".join(record_line(Place(one, p), record) for p, record in rows))
+    odradek.ok("produce", "--json", stdin=b"".join(record_line(TopicPartition(one, p), record) for p, record in rows))
 
     first = odradek.ok("consume", one, "-e", "-o", "json")
     odradek.ok("produce", two, "--json", stdin=first.bytes)

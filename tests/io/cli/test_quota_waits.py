@@ -16,7 +16,7 @@ def broker():
 @pytest.fixture
 def limited(odradek, broker, monkeypatch, tmp_path, name):
     """`limited(quota)` sets a quota for the commands, and for the shims with the options that it returns."""
-    monkeypatch.setitem(COMMANDS, "tool", ("odradek.io.cli.shims.tools", ""))
+    monkeypatch.setitem(COMMANDS, "tool", ("odradek.io.shims.tools", ""))
     monkeypatch.setenv("ODRADEK_BROKERS", broker.bootstrap_servers)
     (tmp_path / "client").write_text(f"client.id={name}\n")
 

@@ -11,7 +11,7 @@ from odradek.core.records.read import Record
 from odradek.io.base.encodings import Utf8
 from odradek.io.cli.records.formats import BadFormat, printer
 from odradek.io.cli.records.reading import BadInput, LineFormat, Source, json_records, lines
-from odradek.io.client import Place
+from odradek.io.client import TopicPartition
 from odradek.io.tools.formats.jsonlines import Wanted
 
 
@@ -48,7 +48,7 @@ blobs = st.none() | st.binary(max_size=20)
 def test_sizes_in_a_format_carry_any_bytes_and_nulls(rows, size):
     form = "%T,%p,%K,%V,%k%v\\n"
     show = printer(form)
-    data = b"".join([show(Place("t", p), Record(0, at, key, value)) for key, value, at, p in rows])
+    data = b"".join([show(TopicPartition("t", p), Record(0, at, key, value)) for key, value, at, p in rows])
 
     found = list(LineFormat(form).records(source(data, size)))
 

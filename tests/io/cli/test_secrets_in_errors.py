@@ -74,7 +74,7 @@ def test_an_error_of_a_node_hides_a_secret(options):
     ],
 )
 def test_an_error_of_a_shim_hides_a_secret(line):
-    error = error_of("odradek.io.cli.shims.tools", line)
+    error = error_of("odradek.io.shims.tools", line)
 
     assert "name one of" not in error
     assert SECRET not in error

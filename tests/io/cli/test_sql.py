@@ -11,11 +11,11 @@ from prompt_toolkit.output import DummyOutput
 
 from odradek.io.cli.records.sql_prompt import converse
 from odradek.io.client import Client
+from odradek.io.registry.service import SchemaRegistry
 from odradek.io.tools.sql.engine import Session
 from odradek.io.tools.sql.export import Export
 from odradek.io.web import extras
 from odradek.io.web.registry.client import RegistryClient
-from odradek.io.web.registry.service import SchemaRegistry
 from odradek.io.web.registry.source import Source
 
 AVRO_FIELDS = [

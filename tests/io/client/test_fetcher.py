@@ -8,13 +8,13 @@ from odradek.core.records.build import build
 from odradek.core.records.read import Record
 from odradek.core.wire.fetch import AbortedTransaction, FetchableTopicResponse, FetchResponse, PartitionData
 from odradek.core.wire.offsets import ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse
-from odradek.io.client import Place
+from odradek.io.client import TopicPartition
 from odradek.io.client.admin.offsets import EARLIEST, LATEST
 from odradek.io.client.errors import ClientError, Unreachable
 from odradek.io.client.fetcher import Fetcher
 from odradek.io.client.retries import Backoff, Results
 
-HERE = Place("t", 0)
+HERE = TopicPartition("t", 0)
 TOPIC_ID = b"i" * 16
 
 
@@ -168,7 +168,7 @@ def test_a_leader_that_was_asked_is_not_asked_anything_else_when_another_cannot_
         closed = False
 
         def by_leader(self, places):
-            return {1: [HERE], 2: [Place("t", 1)]}
+            return {1: [HERE], 2: [TopicPartition("t", 1)]}
 
         def send(self, request, highest, timeout_s):
             if self.asked:
@@ -180,6 +180,6 @@ def test_a_leader_that_was_asked_is_not_asked_anything_else_when_another_cannot_
 
     client = TwoLeaders()
     with pytest.raises(Unreachable):
-        Fetcher(client, {HERE: 0, Place("t", 1): 0}).poll()
+        Fetcher(client, {HERE: 0, TopicPartition("t", 1): 0}).poll()
     assert len(client.asked) == 1
     assert client.closed, "its answer is still on the way"

@@ -9,7 +9,7 @@ from odradek.core.records.batch import parse
 from odradek.core.records.read import Record, records
 from odradek.core.wire.produce import PartitionProduceResponse, ProduceResponse, TopicProduceResponse
 from odradek.core.wire.producers import InitProducerIdResponse
-from odradek.io.client import Partition, Place, Topic, retries
+from odradek.io.client import Partition, Topic, TopicPartition, retries
 from odradek.io.client.errors import ClientError, ServerError, Unreachable
 from odradek.io.client.producer import BATCH_BYTES, Producer, murmur2
 from odradek.io.client.retries import Backoff, Deadline
@@ -123,7 +123,7 @@ def test_records_arrive_in_order_and_their_offsets_are_told():
     told = produced(broker, [b"a", b"b", b"c"])
 
     assert broker.kept == [b"a", b"b", b"c"]
-    assert [(d.place, d.base_offset, len(d.records)) for d in told] == [(Place("t", 0), 0, 3)]
+    assert [(d.place, d.base_offset, len(d.records)) for d in told] == [(TopicPartition("t", 0), 0, 3)]
 
 
 @pytest.mark.parametrize("acks", [1, -1])

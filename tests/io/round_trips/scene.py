@@ -10,13 +10,13 @@ from odradek.core.features.mirroring.client.comparison import DifferenceKind, Ve
 from odradek.core.features.mirroring.client.state import NameFilter
 from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.core.wire.transactions import AddPartitionsToTxnRequest, AddPartitionsToTxnTopic
-from odradek.io.cli.shims import tools as shims
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.offsets import LATEST
 from odradek.io.client.errors import check
 from odradek.io.client.producer import Producer
 from odradek.io.client.tasks import together
 from odradek.io.main import main
+from odradek.io.shims import tools as shims
 from odradek.io.testing import Broker
 from odradek.io.tools.lag.monitor import Monitor
 from odradek.io.tools.mirror.driver import drive

@@ -2,9 +2,9 @@
 
 import pytest
 
-from odradek.io.cli.shims.tools import TOOLS
 from odradek.io.client import Client
 from odradek.io.client.tasks import together
+from odradek.io.shims.tools import TOOLS
 from odradek.io.web.console.app import PAGES, STATIC
 from tests.io.cli.test_timeout import WITH_TIMEOUT
 from tests.io.round_trips.counting import RoundTrips

@@ -12,7 +12,7 @@ import pytest
 from odradek.core.security.acl import Acl
 from odradek.io.base.errors import Failed
 from odradek.io.cli.shared.progress import Progress
-from odradek.io.client import Client, Place
+from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import commit, commits_at, committed_offsets
 from odradek.io.client.admin.quotas import alter_quotas
 from odradek.io.client.fetcher import Fetcher
@@ -35,7 +35,9 @@ def saved(odradek, client, name, tmp_path):
     lines = b"".join(b"k%d:\xff%d\n" % (n, n) for n in range(9)) + b"gone:\n"
     odradek.ok("produce", name, "-p", 1, "-K:", "-Z", "-H", "a:b", "-z", "zstd", stdin=lines)
     odradek.ok("topic", "delete-records", f"{name}:1", "--before", 3, "--execute")
-    commit(client, name, {Place(name, 0): 0, Place(name, 1): 5}, metadata={Place(name, 1): "ü"})
+    commit(
+        client, name, {TopicPartition(name, 0): 0, TopicPartition(name, 1): 5}, metadata={TopicPartition(name, 1): "ü"}
+    )
     odradek.ok("backup", tmp_path / "saved", "--topic", name)
     return tmp_path / "saved"
 
@@ -53,7 +55,10 @@ def test_another_cluster_gets_the_records_settings_and_positions(odradek, name, 
         assert odradek.ok("consume", name, *WHOLE, *at).bytes == odradek.ok("consume", name, *WHOLE).bytes
         old, new = (odradek.ok("topic", "describe", name, "-o", "json", *where).objects[0] for where in ((), at))
         assert new["configs"] == old["configs"]
-        assert commits_at(client.any(), [name])[name] == {Place(name, 0): (0, ""), Place(name, 1): (first + 2, "ü")}
+        assert commits_at(client.any(), [name])[name] == {
+            TopicPartition(name, 0): (0, ""),
+            TopicPartition(name, 1): (first + 2, "ü"),
+        }
         assert stored_topic_ids(other, client) == {name: client.topics([name])[name].id}
         assert odradek.ok("consume", name, "-g", name, "-n", 1, "-f", "%k", *at).out == "k5"
 
@@ -112,12 +117,12 @@ def test_a_topic_that_was_written_since_its_restore_is_not_resumed(odradek, at_b
     at = ("-b", at_broker.bootstrap_servers)
     odradek.ok("restore", saved, "--prefix", "r", *at)
     odradek.ok("produce", f"r{name}", "-p", 1, *at, stdin=b"next\n")
-    commit(client, f"r{name}", {Place(f"r{name}", 1): 11})
+    commit(client, f"r{name}", {TopicPartition(f"r{name}", 1): 11})
 
     again = odradek("restore", saved, "--prefix", "r", "--resume", *at)
 
     assert (again.code, "has records that are not from this backup" in again.err) == (1, True)
-    assert commits_at(client.any(), [f"r{name}"])[f"r{name}"][Place(f"r{name}", 1)].offset == 11
+    assert commits_at(client.any(), [f"r{name}"])[f"r{name}"][TopicPartition(f"r{name}", 1)].offset == 11
 
 
 def with_offsets(odradek, topic):
@@ -256,7 +261,7 @@ def test_only_committed_records_are_saved_and_groups_skip_the_gaps(
     transact(b"c")
     transact(b"open", end=None)
     for offset in (1, 3, 8):
-        commit(client, f"{name}{offset}", {Place(name, 0): offset})
+        commit(client, f"{name}{offset}", {TopicPartition(name, 0): offset})
     odradek.ok("backup", tmp_path / "b", "--topic", name)
     odradek.ok("restore", tmp_path / "b", "--prefix", "r", *way)
 
@@ -284,12 +289,12 @@ def test_a_key_that_is_replaced_and_compacted_during_the_backup_is_not_lost(odra
             "topic", "create", "t", "-ccleanup.policy=compact", "-csegment.ms=50", "-cmin.cleanable.dirty.ratio=0"
         )
         odradek.ok("produce", "t", "-K:", "-z", "lz4", stdin=b"a:old\nb:kept\nc:old\nd:kept\n")
-        commit(client, "g", {Place("t", 0): 2})
+        commit(client, "g", {TopicPartition("t", 0): 2})
         odradek.ok("backup", tmp_path / "b")
         odradek.ok("restore", tmp_path / "b", "--prefix", "r")
 
         assert read("rt")[:4] == ["b=kept", "d=kept", "a=new", "c=null"]
-        assert committed_offsets(client, "rg") == {Place("rt", 0): 2}
+        assert committed_offsets(client, "rg") == {TopicPartition("rt", 0): 2}
         assert "cleanup.policy=compact" in odradek.ok("topic", "describe", "rt").out
 
 
@@ -325,7 +330,12 @@ def test_a_backup_saves_what_is_served_and_names_the_rest(odradek, tmp_path):
             odradek.ok("produce", "t", "-p", partition, *at, stdin=value)
         with Client(broker.bootstrap_servers) as client:
             for group in ("a", "b"):  # One in each partition of the offsets.
-                commit(client, group, {Place("t", 0): 1, Place("t", 1): 1}, metadata={Place("t", 1): f"of {group}"})
+                commit(
+                    client,
+                    group,
+                    {TopicPartition("t", 0): 1, TopicPartition("t", 1): 1},
+                    metadata={TopicPartition("t", 1): f"of {group}"},
+                )
         broker.stop()
         for path in Path(broker.data_dir).glob("*/*.log"):
             path.write_bytes(path.read_bytes().replace(b"damaged", b"DAMAGED").replace(b"of a", b"OF A"))

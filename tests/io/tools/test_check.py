@@ -13,10 +13,10 @@ from confluent_kafka import Consumer
 from odradek.core.config.access import STANDARD_AUTHORIZER
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.link import Link
+from odradek.io.registry.service import SchemaRegistry
 from odradek.io.testing import Broker, Cluster, held_port
 from odradek.io.tools.check.findings import Command
 from odradek.io.tools.check.report import CHECKS, Waiver, parse_waivers
-from odradek.io.web.registry.service import SchemaRegistry
 from tests.io.web.console.console_scene import record, topic
 from tests.support.pki import Authority
 from tests.support.secured import acl

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from odradek.core.records.read import Record
-from odradek.io.client import Place
+from odradek.io.client import TopicPartition
 from odradek.io.tools.formats.jsonlines import BadLine, Wanted, record_from, record_line, row_line
 
 blobs = st.one_of(st.binary(max_size=30), st.text(max_size=30).map(str.encode))
@@ -24,21 +24,21 @@ any_record = st.builds(
 
 @given(record=any_record, partition=st.integers(0, 2**31 - 1))
 def test_a_record_is_read_back_as_it_was(record, partition):
-    line = record_line(Place("t", partition), record)
+    line = record_line(TopicPartition("t", partition), record)
 
     assert record_from(line) == Wanted("t", partition, record.timestamp, record.key, record.value, record.headers)
 
 
 @given(record=any_record)
 def test_a_record_is_one_line_of_utf8_json(record):
-    line = record_line(Place("t", 0), record)
+    line = record_line(TopicPartition("t", 0), record)
 
     assert len(line.decode().splitlines()) == 1
     assert json.loads(line.decode())["offset"] == record.offset
 
 
 def test_text_stands_as_text_and_other_bytes_as_base64():
-    fields = json.loads(record_line(Place("t", 0), Record(7, 1, "käse".encode(), b"\xff", ((b"\xfe", None),))))
+    fields = json.loads(record_line(TopicPartition("t", 0), Record(7, 1, "käse".encode(), b"\xff", ((b"\xfe", None),))))
 
     assert fields["key"] == "käse"
     assert fields["value_base64"] == "/w=="

@@ -10,7 +10,7 @@ from confluent_kafka import Producer
 
 from odradek.io.base.advice import recommended_commands
 from odradek.io.cli.manage import lag_status as glance
-from odradek.io.client import Client, Place
+from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import Member, commit
 from odradek.io.client.member import GroupMember
 from odradek.io.testing import Broker
@@ -54,8 +54,8 @@ def behind(odradek, client, name):
     """Partition 1 of the topic has records with the times 1000, 2000, … ms; the group has read two of five."""
     odradek.ok("topic", "create", name, "-p", 2, "-c", "retention.ms=-1")
     odradek.ok("produce", name, "-p", 1, "-f", "%T %v\\n", stdin=b"1000 a\n2000 b\n3000 c\n4000 d\n5000 e\n")
-    commit(client, name, {Place(name, 1): 2})
-    return Place(name, 1)
+    commit(client, name, {TopicPartition(name, 1): 2})
+    return TopicPartition(name, 1)
 
 
 def test_the_age_is_that_of_the_first_unread_record_that_still_exists(odradek, client, name, behind):
@@ -176,7 +176,7 @@ def test_the_monitor_serves_burrows_api_and_reports_an_outage(odradek, spawned):
 def test_markers_and_aborted_records_at_the_end_are_no_reason_for_an_alarm(client, name, transact):
     transact(b"read")
     transact(b"aborted", end="abort")
-    commit(client, name, {Place(name, 0): 1})
+    commit(client, name, {TopicPartition(name, 0): 1})
     monitor = Monitor(only=[name])
     wait_until(lambda: monitor.poll(client).groups[name].lag == 3, "the markers")
 
@@ -189,7 +189,7 @@ def test_markers_and_aborted_records_at_the_end_are_no_reason_for_an_alarm(clien
 def test_an_assigned_partition_without_a_commit_counts_from_the_start_of_its_log(odradek, client, name, behind):
     commit(client, name, {behind: 5})
     odradek.ok("produce", name, "-p", 0, stdin=b"a\nb\nc\n")
-    reading, place = read(client, [name]), Place(name, 0)
+    reading, place = read(client, [name]), TopicPartition(name, 0)
     member = Member(**{**dict.fromkeys(Member._fields, ""), "assigned": (place, behind)})
     reading = reading._replace(groups={name: reading.groups[name]._replace(members=(member,))})
 

@@ -15,7 +15,7 @@ from typing import Any
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
 from odradek.io.client import Client
-from odradek.io.client import TopicPartition as Place
+from odradek.io.client import TopicPartition as OwnTopicPartition
 from odradek.io.client.admin.offsets import LATEST, offsets_at
 from odradek.io.testing import Cluster
 from tests.compat.transactors import FEW_SHARDS
@@ -131,7 +131,7 @@ class Move:
     def copies_on(self) -> None:
         """Wait until the target has records that the source does not have yet."""
         places = dict.fromkeys(
-            [Place(name, number) for name in ("numbers", "ledger") for number in range(PARTITIONS)], LATEST
+            [OwnTopicPartition(name, number) for name in ("numbers", "ledger") for number in range(PARTITIONS)], LATEST
         )
         with Client(self.old, patience_s=STALL_S) as old, Client(self.new, patience_s=STALL_S) as new:
             ends = offsets_at(old, places)

@@ -6,7 +6,7 @@ from base64 import b64decode, b64encode
 from pathlib import Path
 from typing import NamedTuple
 
-from odradek.io.cli.shims.tools import CLASSES
+from odradek.io.shims.tools import CLASSES
 from tests.support.apache_kafka import TOOL_TIMEOUT_S
 from tests.support.jvm import compiled, java
 

@@ -11,11 +11,11 @@ from contextlib import closing
 
 import pytest
 
-from odradek.io.cli.shims import tools
-from odradek.io.cli.shims.options import Options
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import list_groups
 from odradek.io.client.admin.offsets import LATEST, offsets_at
+from odradek.io.shims import tools
+from odradek.io.shims.options import Options
 from tests.jvm.live_groups import MEMBERSHIP, live_groups
 from tests.jvm.shims.java_tools import CLASS_OF, JavaTools, Ran
 from tests.jvm.twin.side import Side

@@ -56,7 +56,7 @@ def test_a_real_client_pushes_the_metrics_of_a_subscription():
     with Broker(command=(*SERVE, "--http", "0")) as broker:
         subscription = ["--entity-type", "client-metrics", "--entity-name", "producers", "--alter", "--add-config"]
         subscription += ["metrics=org.apache.kafka.producer.,interval.ms=100,match=[client_id=til+]"]
-        tool = [sys.executable, "-P", "-m", "odradek.io.cli.shims.tools", "kafka-configs"]
+        tool = [sys.executable, "-P", "-m", "odradek.io.shims.tools", "kafka-configs"]
         subprocess.run([*tool, "--bootstrap-server", broker.bootstrap_servers, *subscription], check=True, timeout=60)
         producers = [
             confluent_kafka.Producer({"bootstrap.servers": broker.bootstrap_servers, "client.id": group_name})

@@ -17,15 +17,15 @@ from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.io.base.errors import Usage
 from odradek.io.cli.records import consuming
 from odradek.io.cli.records.reading import BadInput
-from odradek.io.cli.shims.configs import added
-from odradek.io.cli.shims.options import Options
-from odradek.io.cli.shims.producer import LineReader
-from odradek.io.cli.shims.tools import TOOLS
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import commit, committed_offsets, list_groups
 from odradek.io.client.admin.topics import delete_topics
 from odradek.io.client.member import GroupMember, Role
 from odradek.io.main import COMMANDS
+from odradek.io.shims.configs import added
+from odradek.io.shims.options import Options
+from odradek.io.shims.producer import LineReader
+from odradek.io.shims.tools import TOOLS
 from odradek.io.testing import Broker, Cluster, held_port
 from tests.io.cli.test_members import pair  # noqa: F401 - a fixture
 from tests.io.web.console import console_scene as scene
@@ -36,7 +36,7 @@ from tests.support.waiting import wait_until
 @pytest.fixture
 def kafka(odradek, at_broker, monkeypatch, tmp_path):
     """`kafka("topics --list")` runs a tool in this process, in a temporary directory, and checks its exit code."""
-    monkeypatch.setitem(COMMANDS, "tool", ("odradek.io.cli.shims.tools", ""))
+    monkeypatch.setitem(COMMANDS, "tool", ("odradek.io.shims.tools", ""))
     monkeypatch.chdir(tmp_path)
 
     def run(line, stdin=b"", code=0):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.io.cli.shims.tools import main
+from odradek.io.shims.tools import main
 
 ID = "-aBcDeFgHiJkLmNoPqRsTw"
 NODE = """\

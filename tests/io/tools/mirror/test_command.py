@@ -8,11 +8,11 @@ from types import SimpleNamespace
 import pytest
 
 from odradek.io.client import Client
+from odradek.io.registry.service import SchemaRegistry
 from odradek.io.testing import Broker
 from odradek.io.web.console.app import console
 from odradek.io.web.console.options import Options
 from odradek.io.web.registry.client import RegistryClient
-from odradek.io.web.registry.service import SchemaRegistry
 from odradek.io.web.registry.source import Source
 from odradek.io.web.site import Site, bound
 from tests.io.web.console.console_scene import ask

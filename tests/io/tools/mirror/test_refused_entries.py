@@ -9,10 +9,10 @@ from odradek.core.security.acl import Acl, Operation, PatternType, Permission, R
 from odradek.io.cli.recover import mirror_options
 from odradek.io.client import Client
 from odradek.io.client.errors import ClientError
+from odradek.io.registry.service import SchemaRegistry
 from odradek.io.testing import Broker
 from odradek.io.tools.mirror.access import AccessCopier
 from odradek.io.web.registry.client import RegistryClient
-from odradek.io.web.registry.service import SchemaRegistry
 from odradek.io.web.registry.source import Source
 from tests.support.applying import AUTHORIZER
 from tests.support.mirroring import MirrorProcess

@@ -6,7 +6,7 @@ from decimal import Decimal
 import pytest
 
 from odradek.io.client import Client
-from odradek.io.web.registry.service import SchemaRegistry
+from odradek.io.registry.service import SchemaRegistry
 from tests.io.web.console.console_scene import record, register, topic, write
 
 

@@ -11,7 +11,7 @@ from urllib.parse import urlencode
 import pytest
 from confluent_kafka import Producer
 
-from odradek.io.client import Client, Place
+from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import commit, committed_offsets, delete_groups
 from odradek.io.client.admin.topics import delete_topics
 from odradek.io.client.link import Link
@@ -33,7 +33,7 @@ PATHS = [page.partition("{")[0] for page in PAGES]
 def broker():
     with Broker() as one, Client(one.bootstrap_servers) as client:
         topic(client, "orders", map(order, range(10)))
-        commit(client, "orders", {Place("orders", 0): 4})
+        commit(client, "orders", {TopicPartition("orders", 0): 4})
         yield one
 
 
@@ -56,7 +56,7 @@ def assert_unchanged(broker, url):
     with Client(broker.bootstrap_servers) as client:
         topics = client.cluster(None).topics
         assert ("new" in topics, len(topics["orders"].partitions)) == (False, 1)
-        assert committed_offsets(client, "orders") == {Place("orders", 0): 4}
+        assert committed_offsets(client, "orders") == {TopicPartition("orders", 0): 4}
     assert "10 messages" in ask(f"{url}/messages?topic=orders").text
     assert "this topic" not in ask(f"{url}/settings?topic=orders").text
 
@@ -136,7 +136,7 @@ def test_a_topic_and_a_group_that_were_deleted_since_the_snapshot_still_have_the
     monkeypatch.setattr("odradek.io.web.console.watch.CHEAP_S", 0)  # Visitors cause no readings.
     with Client(broker.bootstrap_servers) as client:
         topic(client, "fleeting", [order(0)])
-        commit(client, "fleeting", {Place("fleeting", 0): 0})
+        commit(client, "fleeting", {TopicPartition("fleeting", 0): 0})
         url = serve()
         wait_until(lambda: "fleeting" in ask(f"{url}/groups").text, "the group in the snapshot")
         delete_groups(client, ["fleeting"]).checked()

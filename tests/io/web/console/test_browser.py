@@ -19,13 +19,14 @@ from confluent_kafka import Consumer, Producer
 from playwright.sync_api import expect
 
 from odradek.core.security.acl import Acl, Operation, PatternType, Permission, ResourceType
-from odradek.io.client import Client, Place
+from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.acls import create_acls
 from odradek.io.client.admin.groups import commit, committed_offsets
 from odradek.io.client.admin.partitions import reassign
 from odradek.io.client.admin.quotas import alter_quotas
 from odradek.io.client.admin.throttles import throttle
 from odradek.io.client.admin.users import set_password
+from odradek.io.registry.service import SchemaRegistry
 from odradek.io.testing import Cluster
 from odradek.io.web.console import search, watch
 from odradek.io.web.console.app import OtherCluster, console
@@ -33,7 +34,6 @@ from odradek.io.web.console.connect_client import ConnectClient
 from odradek.io.web.console.options import Options
 from odradek.io.web.console.windows import windows
 from odradek.io.web.registry.client import RegistryClient
-from odradek.io.web.registry.service import SchemaRegistry
 from odradek.io.web.site import Site, bound
 from tests.io.cli.test_replay_compacted import latest, table
 from tests.io.tools.values.connect_data import change, envelope, struct
@@ -80,9 +80,9 @@ def world():
         topic(client, "odd", ODD, max_message_bytes=11_000_000)
         for name in ("clicks", "copies", "ledger", "payments", "warehouse.inventory.stock_movements.dead_letters.v2"):
             topic(client, name)
-        commit(client, "billing", {Place("orders", n): 90 - 12 * n for n in range(6)})
-        commit(client, "returns", {Place("orders", n): 100 - (n == 4) for n in range(6)})
-        commit(client, MARKUP, {Place("odd", 0): len(ODD)})
+        commit(client, "billing", {TopicPartition("orders", n): 90 - 12 * n for n in range(6)})
+        commit(client, "returns", {TopicPartition("orders", n): 100 - (n == 4) for n in range(6)})
+        commit(client, MARKUP, {TopicPartition("odd", 0): len(ODD)})
         options = Options(name="staging", writable=True, interval_s=1)
         site, schemas = Site(bound("127.0.0.1:0")), RegistryClient(registry.url)
         with (
@@ -338,7 +338,7 @@ def test_a_topic_is_created_changed_and_deleted(page, world):
 def test_offsets_are_reset_after_a_preview(page, world):
     name = "../reports?a=1&b #ü"
     offsets = partial(committed_offsets, world.client, name)
-    before = {Place("orders", n): 20 * n for n in range(6)}
+    before = {TopicPartition("orders", n): 20 * n for n in range(6)}
     commit(world.client, name, before)
     page.goto("groups")
     follow(page, name)
@@ -353,7 +353,7 @@ def test_offsets_are_reset_after_a_preview(page, world):
     follow(page, "Reset offsets")
     submit(page, "Preview", to="shift", at=1, partition=3)
     submit(page, "Reset offsets")
-    assert offsets() == dict.fromkeys(before, 40) | {Place("orders", 3): 41}
+    assert offsets() == dict.fromkeys(before, 40) | {TopicPartition("orders", 3): 41}
     follow(page, "Delete group")
     refused(page, "Nothing was changed", "Delete group", confirm="")
     look(page, "delete-group")
@@ -362,7 +362,7 @@ def test_offsets_are_reset_after_a_preview(page, world):
 
 
 def test_groups_show_members_lag_and_verdict(page, world):
-    commit(world.client, "shipping", {Place("orders", n): 100 for n in range(6)})
+    commit(world.client, "shipping", {TopicPartition("orders", n): 100 for n in range(6)})
     with Consumer({"bootstrap.servers": world.cluster.bootstrap_servers, "group.id": "shipping"}) as consumer:
         consumer.subscribe(["orders"])
         wait_until(lambda: consumer.poll(0.1) or consumer.assignment(), "an assignment")
@@ -610,7 +610,7 @@ def test_a_deleted_topic_is_restored_from_the_trash(page, world):
 
 
 def test_a_failed_task_is_examined_and_restarted_and_the_page_outlasts_connect(page, world):
-    commit(world.client, "connect-warehouse", {Place("orders", n): 70 + n for n in range(6)})
+    commit(world.client, "connect-warehouse", {TopicPartition("orders", n): 70 + n for n in range(6)})
     page.goto("connectors")
     look(page, "connectors", "task failed", "password authentication failed", "165")
     follow(page, "warehouse")
@@ -630,7 +630,7 @@ def test_a_failed_task_is_examined_and_restarted_and_the_page_outlasts_connect(p
 def test_an_open_page_shows_a_reassignment_and_then_a_dead_broker(page, world):
     client = world.client
     topic(client, "archive", [record(LARGE[:500_000])] * 30, 3, [[1], [2], [3]], min_insync_replicas=1)
-    moved = {Place("archive", 0): [2]}
+    moved = {TopicPartition("archive", 0): [2]}
     page.goto("cluster")
     throttle(client, moved, 1000)
     reassign(client, moved)

@@ -11,12 +11,12 @@ from confluent_kafka import Producer
 
 from odradek.io.client import Client
 from odradek.io.client.admin.acls import list_acls
+from odradek.io.registry.service import SchemaRegistry
 from odradek.io.testing import Broker
 from odradek.io.web.console.app import console
 from odradek.io.web.console.options import Options
 from odradek.io.web.console.windows import windows
 from odradek.io.web.registry.client import RegistryClient
-from odradek.io.web.registry.service import SchemaRegistry
 from odradek.io.web.site import Site, bound
 from tests.io.web.console.console_scene import MARKUP, WAIT_S, ask, order, record, register, topic, write
 from tests.support.waiting import wait_until

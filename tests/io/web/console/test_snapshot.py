@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.io.client import Cluster, Partition, Place, Topic
+from odradek.io.client import Cluster, Partition, Topic, TopicPartition
 from odradek.io.client.admin.groups import Group
 from odradek.io.client.admin.logs import LogDir, StoredLog, replica_sizes
 from odradek.io.client.admin.partitions import Move
@@ -16,7 +16,7 @@ from odradek.io.web.console.series import DAY_S, POINTS_MAX
 from odradek.io.web.console.snapshot import snapshot_of
 from odradek.io.web.console.survey import Survey
 
-PLACE = Place("t", 0)
+PLACE = TopicPartition("t", 0)
 
 
 def taken(history, at, ends, *, free=10**9, isr=(1, 2), moves=None):
@@ -60,10 +60,10 @@ def test_a_replica_that_is_being_added_is_no_part_of_the_replication_factor():
 
 def test_a_partition_that_joins_the_lag_of_a_group_is_no_trend():
     history, group = History(), Group(**{**dict.fromkeys(Group._fields, ""), "name": "g", "members": ()})
-    ends, report, trends = {PLACE: 100, Place("t", 1): 10**6}, None, []
+    ends, report, trends = {PLACE: 100, TopicPartition("t", 1): 10**6}, None, []
     cluster = Cluster("id", 1, {}, {"t": Topic("t", b"", False, (), 0)})
     for at in range(4):
-        commits = {PLACE: 10 * at} | ({Place("t", 1): 0} if at >= 2 else {})
+        commits = {PLACE: 10 * at} | ({TopicPartition("t", 1): 0} if at >= 2 else {})
         report = judged(report, Reading(1000 * at, cluster, {"g": group}, {"g": commits}, {}, ends), {})
         history.add(report, {}, {})
         trends.append(history.trend("g"))

@@ -9,9 +9,9 @@ from jsonschema import Draft7Validator
 
 from odradek.io.base.http.exchange import send_request
 from odradek.io.client import Client
+from odradek.io.registry.service import SchemaRegistry
 from odradek.io.testing import Broker
 from odradek.io.web.registry.memory import InMemoryRegistry
-from odradek.io.web.registry.service import SchemaRegistry
 from tests.io.web.registry.schema_kit import field, numbered, record
 
 V3 = "/apis/registry/v3"

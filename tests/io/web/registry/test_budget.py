@@ -8,6 +8,7 @@ import pytest
 
 from odradek.io.base.outages import Outage
 from odradek.io.client import Client
+from odradek.io.registry.service import SchemaRegistry
 from odradek.io.testing import Broker
 from odradek.io.web.console.pages import schemas
 from odradek.io.web.registry import budget, decoding, dispatch
@@ -16,7 +17,6 @@ from odradek.io.web.registry.client import RegistryClient
 from odradek.io.web.registry.decoding import Decoder, PageBudget, Undecodable
 from odradek.io.web.registry.errors import RegistryError
 from odradek.io.web.registry.formats.json_schema import JsonSchema
-from odradek.io.web.registry.service import SchemaRegistry
 from odradek.io.web.registry.source import Source, pretty
 from tests.io.web.registry.schema_kit import Machine, client_of, field, numbered, record
 from tests.support.waiting import BOUND_S

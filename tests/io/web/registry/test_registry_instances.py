@@ -10,15 +10,15 @@ from uuid import uuid4
 import pytest
 
 from odradek.io.base.errors import Failed
-from odradek.io.client import Client, Place
+from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.topics import alter_configs, create_topics, delete_topics
 from odradek.io.client.fetcher import Fetcher
+from odradek.io.registry.service import SchemaRegistry
 from odradek.io.testing import Broker
 from odradek.io.web.registry import dispatch
 from odradek.io.web.registry.client import RegistryClient
 from odradek.io.web.registry.election import elect, identity
 from odradek.io.web.registry.errors import RegistryError
-from odradek.io.web.registry.service import SchemaRegistry
 from odradek.io.web.registry.writer import Writer
 from tests.io.web.registry.schema_kit import numbered, process
 from tests.support.waiting import wait_until
@@ -54,7 +54,7 @@ def instance(broker, topic):
 
 def stored(client, topic):
     """(key, value) of the SCHEMA records that the topic has now."""
-    fetcher, found = Fetcher(client, {Place(topic, 0): 0}, wait_ms=1), []
+    fetcher, found = Fetcher(client, {TopicPartition(topic, 0): 0}, wait_ms=1), []
     while not fetcher.at_end():
         found += [record for chunk in fetcher.poll() for record in chunk.records if b'"SCHEMA"' in record.key]
     return [(json.loads(record.key), json.loads(record.value or "null")) for record in found]

@@ -14,12 +14,12 @@ from odradek.io.cli.shared.configured import NodeFile
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import put
-from odradek.io.cli.shims.options import INT, Options, connect, file_properties, required
 from odradek.io.client import Client
 from odradek.io.client.admin.cluster import Node, brokers, describe_cluster, unregister_controller
 from odradek.io.client.errors import Unreachable
 from odradek.io.client.link import Link
 from odradek.io.client.tasks import await_earlier_tasks, together
+from odradek.io.shims.options import INT, Options, connect, file_properties, required
 from odradek.io.tools.destructive import steps
 
 SERVER_SIDE = (

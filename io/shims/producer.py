@@ -12,7 +12,9 @@ from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.records.produce import ACKS, CODECS, source_of
 from odradek.io.cli.records.reading import BadInput, Source, lines
 from odradek.io.cli.shared.terminal import pair, properties_in
-from odradek.io.cli.shims.options import (
+from odradek.io.client.errors import ClientError
+from odradek.io.client.producer import Producer
+from odradek.io.shims.options import (
     LONG,
     Options,
     cause,
@@ -22,8 +24,6 @@ from odradek.io.cli.shims.options import (
     is_switched_on,
     required,
 )
-from odradek.io.client.errors import ClientError
-from odradek.io.client.producer import Producer
 
 TUNING = (
     "batch-size max-block-ms max-memory-bytes max-partition-memory-bytes message-send-max-retries metadata-expiry-ms "

@@ -11,16 +11,6 @@ from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import show_vanished
 from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import put
-from odradek.io.cli.shims.group_tools import (
-    coordinator,
-    delete_group,
-    delete_group_offsets,
-    for_each_group,
-    list_by_state,
-    parsed,
-    reset,
-)
-from odradek.io.cli.shims.options import Options, cause, connect, joined
 from odradek.io.client import Client
 from odradek.io.client.admin.group_kinds import STREAMS
 from odradek.io.client.admin.groups import committed_epochs, committed_offsets, describe_group, list_groups
@@ -29,6 +19,16 @@ from odradek.io.client.admin.streams_groups import describe_streams_group, input
 from odradek.io.client.admin.topics import delete_topics
 from odradek.io.client.coverage import Coverage
 from odradek.io.client.tasks import await_earlier_tasks
+from odradek.io.shims.group_tools import (
+    coordinator,
+    delete_group,
+    delete_group_offsets,
+    for_each_group,
+    list_by_state,
+    parsed,
+    reset,
+)
+from odradek.io.shims.options import Options, cause, connect, joined
 from odradek.io.tools.destructive import steps
 
 STATES = ("Stable", "Dead", "Empty", "Assigning", "Reconciling", "NotReady")

@@ -6,10 +6,10 @@ from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.operate.kafka_releases import METADATA, VERSIONS, default_levels, metadata_level
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.terminal import int_range
-from odradek.io.cli.shims.options import INT, Options, connect, required
 from odradek.io.client import Client
 from odradek.io.client.admin.cluster import SAFE_DOWNGRADE, UNSAFE_DOWNGRADE, UPGRADE, features_at, update_features
 from odradek.io.client.errors import ServerError
+from odradek.io.shims.options import INT, Options, connect, required
 from odradek.io.tools.destructive import steps
 
 LEVEL = int_range(0, 2**15 - 1)
@@ -37,7 +37,7 @@ def main(argv: list[str]) -> int:
 def _look_up(args: argparse.Namespace) -> int:
     """Run `version-mapping` or `feature-dependencies` through the shim for `kafka-storage.sh`, which has the same two
     verbs."""
-    from odradek.io.cli.shims import storage  # noqa: PLC0415 - it imports the broker
+    from odradek.io.shims import storage  # noqa: PLC0415 - it imports the broker
 
     if args.verb == "version-mapping":
         return storage.main([args.verb, f"--release-version={args.release_version or VERSIONS[max(VERSIONS)]}"])

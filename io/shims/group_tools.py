@@ -18,7 +18,6 @@ from odradek.io.cli.shared.places import partitions_named
 from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import put, warn
 from odradek.io.cli.shared.value_types import argument_type
-from odradek.io.cli.shims.options import LONG, Options, cause, joined, required
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import (
     Listed,
@@ -29,6 +28,7 @@ from odradek.io.client.admin.groups import (
 from odradek.io.client.coverage import Vanished
 from odradek.io.client.errors import ServerError
 from odradek.io.client.tasks import await_earlier_tasks, together
+from odradek.io.shims.options import LONG, Options, cause, joined, required
 from odradek.io.tools.causes.pending import reset_warnings
 from odradek.io.tools.destructive import steps
 from odradek.io.tools.formats.moments import AT, END, START, TIME, Moment

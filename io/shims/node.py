@@ -26,7 +26,7 @@ from odradek.io.base.named_files import inherited_descriptor
 from odradek.io.base.program import module_command
 from odradek.io.cli.commands import main
 from odradek.io.cli.shared.terminal import properties_in
-from odradek.io.cli.shims.options import Options
+from odradek.io.shims.options import Options
 
 OUTPUT = "kafkaServer.out"
 DAEMON_WAIT_S = 60
@@ -124,7 +124,7 @@ def _detach(arguments: list[str]) -> int:
         properties_in(arguments[0])  # A missing file is reported here, not in the output of the node.
     words = re.split(r"[=\s]", " ".join((*arguments, os.environ.get("KAFKA_OPTS", ""))))
     pipes = [descriptor for descriptor in map(inherited_descriptor, words) if descriptor is not None]
-    command = [*module_command("odradek.io.cli.shims.tools"), "kafka-server-start", *arguments]
+    command = [*module_command("odradek.io.shims.tools"), "kafka-server-start", *arguments]
     with _output() as out:
         stdin = None if 0 in pipes else subprocess.DEVNULL
         child = launch(command, stdin=stdin, stdout=out, stderr=out, pass_fds=pipes, start_new_session=True)

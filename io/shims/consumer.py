@@ -11,8 +11,11 @@ from odradek.io.cli.records.consume import EVERYTHING, ISOLATION
 from odradek.io.cli.records.consume_in_group import read_as_member
 from odradek.io.cli.records.consuming import Order, Output, Subscription, read_alone
 from odradek.io.cli.shared.terminal import int_range, pair, properties_in
-from odradek.io.cli.shims.formatter import Formatter
-from odradek.io.cli.shims.options import (
+from odradek.io.client import Client, TopicPartition
+from odradek.io.client.errors import ClientError
+from odradek.io.client.fetcher import Chunk
+from odradek.io.shims.formatter import Formatter
+from odradek.io.shims.options import (
     INT,
     LONG,
     Options,
@@ -22,9 +25,6 @@ from odradek.io.cli.shims.options import (
     is_enabled,
     matching,
 )
-from odradek.io.client import Client, TopicPartition
-from odradek.io.client.errors import ClientError
-from odradek.io.client.fetcher import Chunk
 from odradek.io.tools.formats.moments import AT, END, START, Moment
 
 FORMATTERS = ("DefaultMessageFormatter", "LoggingMessageFormatter", "NoOpMessageFormatter", "OffsetsMessageFormatter")

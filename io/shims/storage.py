@@ -14,7 +14,7 @@ from odradek.io.cli.operate import format as formatting
 from odradek.io.cli.operate import kafka_releases
 from odradek.io.cli.operate.kafka_releases import METADATA, NEEDS, VERSIONS
 from odradek.io.cli.shared.configured import NodeFile
-from odradek.io.cli.shims.options import Options
+from odradek.io.shims.options import Options
 
 VERBS = ("info", "format", "version-mapping", "feature-dependencies", "random-uuid")
 

@@ -11,7 +11,7 @@ from odradek.core.records.batch import CODEC_NAMES, CREATE_TIME, SEQUENCES, Head
 from odradek.core.records.read import Record, records
 from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown
-from odradek.io.cli.shims.options import INT, Options, required
+from odradek.io.shims.options import INT, Options, required
 from odradek.io.tools.offline.batches import Remainder, StoredBatch, batches
 from odradek.io.tools.offline.decoding import DECODED_TOPICS, record_rows
 from odradek.io.tools.offline.directory import segment_file

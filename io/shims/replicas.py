@@ -7,11 +7,11 @@ from collections.abc import Mapping, Sequence
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.operate.partition import reassignment_file, report_election, with_fewer_replicas
 from odradek.io.cli.shared.destructive import announce
-from odradek.io.cli.shims.options import INT, LONG, Options, connect, ids, joined, required
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.cluster import brokers
 from odradek.io.client.admin.partitions import PREFERRED, UNCLEAN, elect, reassign, reassignments
 from odradek.io.client.admin.throttles import throttle, unthrottle
+from odradek.io.shims.options import INT, LONG, Options, connect, ids, joined, required
 from odradek.io.tools.balance.model import Impossible, Load, Site, Wishes
 from odradek.io.tools.balance.planner import plan
 from odradek.io.tools.destructive import steps

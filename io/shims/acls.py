@@ -23,10 +23,10 @@ from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import shown
 from odradek.io.cli.access.acl import NAMED, enum_type
 from odradek.io.cli.shared.destructive import announce
-from odradek.io.cli.shims.options import Options, connect
 from odradek.io.client import Client
 from odradek.io.client.admin.acls import ROLES, create_acls, delete_acls, matching_acls
 from odradek.io.client.tasks import await_earlier_tasks, together
+from odradek.io.shims.options import Options, connect
 from odradek.io.tools.destructive.acls import removing_acls
 
 Pattern = tuple[int, str, int]

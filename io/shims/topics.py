@@ -8,7 +8,6 @@ from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.manage.topic import description, id_of
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.terminal import int_range, pair
-from odradek.io.cli.shims.options import INT, Options, cause, connect, covered_topics, matching, required, unnamed
 from odradek.io.client import Client, Partition, Topic, TopicPartition
 from odradek.io.client.admin.partitions import reassignments
 from odradek.io.client.admin.topics import (
@@ -21,6 +20,7 @@ from odradek.io.client.admin.topics import (
 )
 from odradek.io.client.coverage import vanished_among
 from odradek.io.client.tasks import together
+from odradek.io.shims.options import INT, Options, cause, connect, covered_topics, matching, required, unnamed
 from odradek.io.tools.destructive import steps
 
 FILTERS = "under-replicated-partitions unavailable-partitions under-min-isr-partitions at-min-isr-partitions"

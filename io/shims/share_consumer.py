@@ -4,9 +4,9 @@ import argparse
 
 from odradek.io.base.errors import Usage
 from odradek.io.cli.records.consume_shared import read_shared
-from odradek.io.cli.shims.consumer import TimedOutput, formatter_of, order_of, printing_options, session
-from odradek.io.cli.shims.options import Options, connect, file_properties
 from odradek.io.client.share_consumer import ACCEPT, REJECT, RELEASE
+from odradek.io.shims.consumer import TimedOutput, formatter_of, order_of, printing_options, session
+from odradek.io.shims.options import Options, connect, file_properties
 
 NAME = "console-share-consumer"
 

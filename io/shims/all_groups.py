@@ -3,10 +3,10 @@
 from odradek.io.base.errors import Usage
 from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import put
-from odradek.io.cli.shims.groups import is_consumer_group
-from odradek.io.cli.shims.options import Options, connect
 from odradek.io.client.admin.group_kinds import CLASSIC, CONSUMER, SHARE, STREAMS
 from odradek.io.client.admin.groups import list_groups
+from odradek.io.shims.groups import is_consumer_group
+from odradek.io.shims.options import Options, connect
 
 
 def main(argv: list[str]) -> None:

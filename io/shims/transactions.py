@@ -11,7 +11,6 @@ from odradek.io.base.text import shown
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.partition_filters import filtered_partitions
 from odradek.io.cli.shared.places import partitions_named
-from odradek.io.cli.shims.options import INT, LONG, VERSION_TEXT, Options, connect, joined, required
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.txns import (
     abort_hanging,
@@ -22,6 +21,7 @@ from odradek.io.client.admin.txns import (
     list_transactions,
 )
 from odradek.io.client.errors import ServerError
+from odradek.io.shims.options import INT, LONG, VERSION_TEXT, Options, connect, joined, required
 from odradek.io.tools.destructive import steps
 
 

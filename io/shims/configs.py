@@ -11,8 +11,6 @@ from itertools import zip_longest
 from odradek.io.base.errors import Usage
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.terminal import properties_in
-from odradek.io.cli.shims import entities
-from odradek.io.cli.shims.options import Options, all_topics, connect, covered_topics
 from odradek.io.client import Client
 from odradek.io.client.admin.configs import (
     BROKER,
@@ -27,6 +25,8 @@ from odradek.io.client.admin.configs import (
 )
 from odradek.io.client.admin.groups import list_groups
 from odradek.io.client.errors import ClientError
+from odradek.io.shims import entities
+from odradek.io.shims.options import Options, all_topics, connect, covered_topics
 from odradek.io.tools.destructive.settings import changing_settings
 from odradek.io.tools.topics.retention import shortening
 

@@ -15,18 +15,6 @@ from odradek.io.base.text import shown
 from odradek.io.cli.manage.group import COLUMNS, member_rows, offsets_of
 from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import put
-from odradek.io.cli.shims.group_tools import (
-    assignment,
-    coordinator,
-    delete_group,
-    delete_group_offsets,
-    filtered,
-    for_each_group,
-    parsed,
-    reset,
-    show_table,
-)
-from odradek.io.cli.shims.options import Options, cause, connect
 from odradek.io.client import Client
 from odradek.io.client.admin.group_kinds import CLASSIC, CONSUMER, Group
 from odradek.io.client.admin.groups import (
@@ -38,6 +26,18 @@ from odradek.io.client.admin.groups import (
 )
 from odradek.io.client.errors import ServerError
 from odradek.io.client.tasks import await_earlier_tasks
+from odradek.io.shims.group_tools import (
+    assignment,
+    coordinator,
+    delete_group,
+    delete_group_offsets,
+    filtered,
+    for_each_group,
+    parsed,
+    reset,
+    show_table,
+)
+from odradek.io.shims.options import Options, cause, connect
 
 FILTERS = {
     "type": ("Classic", "Consumer"),

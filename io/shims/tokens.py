@@ -12,8 +12,8 @@ from odradek.io.cli.access.tokens import YEAR_3000_S
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import put
-from odradek.io.cli.shims.options import LONG, Options, connect, required
 from odradek.io.client.admin.tokens import Token, create_token, expire_token, renew_token, tokens
+from odradek.io.shims.options import LONG, Options, connect, required
 from odradek.io.tools.destructive import steps
 
 HEAD = ("TOKENID", "HMAC", "OWNER", "REQUESTER", "RENEWERS", "ISSUEDATE", "EXPIRYDATE", "MAXDATE")

@@ -15,11 +15,11 @@ from odradek.core.records.batch import parse
 from odradek.core.records.read import Record
 from odradek.core.types import TopicId
 from odradek.io.base.errors import Failed, Usage
-from odradek.io.cli.shims.options import is_switched_on
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.topics import topic_configs
 from odradek.io.client.errors import ServerError
 from odradek.io.client.fetcher import Fetcher
+from odradek.io.shims.options import is_switched_on
 
 LAYOUTS = {"String": "", "ByteArray": "", "UUID": "", "Short": ">h", "Integer": ">i", "Long": ">q", "Double": ">d"}
 """The supported deserializers, each with its `struct` format if it is for numbers."""

@@ -9,7 +9,11 @@ from collections.abc import Container
 from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.shared.destructive import announce
-from odradek.io.cli.shims.options import (
+from odradek.io.client import TopicPartition
+from odradek.io.client.admin.logs import LogDir, delete_records, log_dirs
+from odradek.io.client.admin.offsets import offsets_at
+from odradek.io.client.errors import ServerError, code_of
+from odradek.io.shims.options import (
     LONG,
     Options,
     all_topics,
@@ -22,10 +26,6 @@ from odradek.io.cli.shims.options import (
     required,
     unnamed,
 )
-from odradek.io.client import TopicPartition
-from odradek.io.client.admin.logs import LogDir, delete_records, log_dirs
-from odradek.io.client.admin.offsets import offsets_at
-from odradek.io.client.errors import ServerError, code_of
 from odradek.io.tools.destructive import steps
 from odradek.io.tools.formats.json_files import json_rows, whole_number
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from odradek.io.base.errors import Failed
 from odradek.io.cli.shared.terminal import Parser, run, warn
-from odradek.io.cli.shims.tools import TOOLS
+from odradek.io.shims.tools import TOOLS
 
 HEAD = b"#!/bin/sh\n# Written by odradek.\n"
 
@@ -37,7 +37,7 @@ def shims(argv: list[str]) -> int:
             raise Failed(f"{path} is another program: name another directory, or replace it with --force")
     for path, tool in paths.items():
         if args.force or not os.path.lexists(path) or _is_unedited(path):
-            write_script(path, "odradek.io.cli.shims.tools", tool)
+            write_script(path, "odradek.io.shims.tools", tool)
         else:
             warn([f"{path} is not as this command writes it, so it stays: --force replaces it"])
     print(f"Wrote {len(TOOLS)} tools to {args.home}.")

@@ -7,9 +7,9 @@ from odradek.core.controller.state.identity import new_cluster_id
 from odradek.io.base.errors import Usage
 from odradek.io.base.text import shown
 from odradek.io.cli.shared.destructive import announce
-from odradek.io.cli.shims.options import INT, Options, connect, required
 from odradek.io.client import Client
 from odradek.io.client.admin.configs import CLIENT_METRICS, change_configs, config_resources, describe_configs
+from odradek.io.shims.options import INT, Options, connect, required
 from odradek.io.tools.destructive.steps import DestructiveStep
 
 

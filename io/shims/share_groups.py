@@ -6,7 +6,11 @@ import sys
 from odradek.io.base.errors import Usage
 from odradek.io.base.text import shown
 from odradek.io.cli.shared.destructive import announce
-from odradek.io.cli.shims.group_tools import (
+from odradek.io.client import Client
+from odradek.io.client.admin.group_kinds import SHARE, Group, describe_at
+from odradek.io.client.admin.groups import list_groups
+from odradek.io.client.tasks import await_earlier_tasks
+from odradek.io.shims.group_tools import (
     assignment,
     coordinator,
     delete_group,
@@ -16,11 +20,7 @@ from odradek.io.cli.shims.group_tools import (
     reset,
     show_table,
 )
-from odradek.io.cli.shims.options import Options, cause, connect, required
-from odradek.io.client import Client
-from odradek.io.client.admin.group_kinds import SHARE, Group, describe_at
-from odradek.io.client.admin.groups import list_groups
-from odradek.io.client.tasks import await_earlier_tasks
+from odradek.io.shims.options import Options, cause, connect, required
 from odradek.io.tools.destructive import steps
 
 STATES = ("Stable", "Dead", "Empty")
