@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.registry import body_of
-from odradek.core.wire.schema import array, boolean, int8, int16, int32, int64, string, struct, uuid
+from odradek.core.wire.schema import array, boolean, int8, int16, int32, int64, nested, string, struct, uuid
 
 
 @struct
@@ -246,6 +246,28 @@ class ListTransactionsRequest:
     producer_id_filters: tuple[int, ...] = array(int64)
     duration_filter: int = int64(since=1, default=-1)
     transactional_id_pattern: str | None = string(since=2, default=None, nullable=True)
+    report_hidden: bool = boolean(tag=1010)
+    """Whether the response shall have the field `hidden`. Kafka has no such field."""
+
+
+@struct
+class HiddenTransaction:
+    """An unfinished transaction whose transactional id the client may not describe."""
+
+    producer_id: int = int64()
+    topics: tuple[TopicData, ...] | None = array(TopicData, nullable=True)
+    """Its partitions without a marker that the client may read; None if the response has no space for them."""
+
+
+@struct
+class HiddenTransactions:
+    """What a ListTransactions response leaves out for lack of permission. It contains no transactional id."""
+
+    id_count: int = int32(default=-1)
+    """How many hidden ids pass the filters. The pattern is not applied to them, or patterns could spell them out.
+    The default is not 0, because a tagged structure with only default values is not sent."""
+    transactions: tuple[HiddenTransaction, ...] = array(HiddenTransaction)
+    """The hidden transactions of the producer ids that the request names."""
 
 
 @struct
@@ -265,3 +287,5 @@ class ListTransactionsResponse:
     transaction_states: tuple[ListTransactionsResponseTransactionState, ...] = array(
         ListTransactionsResponseTransactionState
     )
+    hidden: HiddenTransactions | None = nested(HiddenTransactions, tag=1010)
+    """None unless the request has `report_hidden`, and always from Kafka and from nodes before 0.11."""

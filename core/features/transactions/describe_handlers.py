@@ -25,7 +25,7 @@ from odradek.core.requests.gathering import GatheredCall
 from odradek.core.types import Now
 from odradek.core.wire import transactions as wire
 from odradek.core.wire.frames import encode_response
-from odradek.core.wire.rows import with_rows
+from odradek.core.wire.rows import encode_tags, with_rows
 
 Described = wire.DescribeTransactionsResponseTransactionState
 
@@ -108,4 +108,6 @@ def _listed(broker: Broker, listing: TxnListing, now: Now, out: Out) -> None:
     for amend in call.response_hooks:
         amend(call, response, out)
     frame = encode_response(call.api_key, call.version, call.correlation_id, response)
-    call.session.finish(call, with_rows(frame, listing.chunks, listing.count), out)
+    hidden = wire.HiddenTransactions(id_count=listing.hidden_id_count, transactions=tuple(listing.hidden_transactions))
+    tags = encode_tags(wire.ListTransactionsResponse(hidden=hidden if call.body.report_hidden else None), call.version)
+    call.session.finish(call, with_rows(frame, listing.chunks, listing.count, tags), out)

@@ -2,7 +2,8 @@
 
 The entries of the response are encoded slice by slice, and `features/transactions/describe_handlers.py` builds the rest
 of it. Ids that the client may not describe are left out here, because the later check of the response cannot look into
-encoded entries.
+encoded entries. The response can report that, without their names: a tool that looks for hanging transactions would
+otherwise take a hidden id for one that does not exist.
 
 Invariant: one listing runs at a time. An id that exists during the whole listing is read exactly once, as committed.
 """
@@ -18,16 +19,18 @@ from odradek.core.config.pattern import Matcher, OutOfSteps, Pattern
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.transactions.key import TRANSACTIONS
-from odradek.core.features.transactions.schema import STATE_NAMES
+from odradek.core.features.transactions.schema import STATE_NAMES, TxnEntry, by_topic
 from odradek.core.features.transactions.shard import SLICE_IDS, TxnShard, next_slice
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import Now
 from odradek.core.wire.rows import encode_rows
 from odradek.core.wire.schema import maker
 from odradek.core.wire.transactions import (
+    HiddenTransaction,
     ListTransactionsRequest,
     ListTransactionsResponse,
     ListTransactionsResponseTransactionState,
+    TopicData,
 )
 
 if TYPE_CHECKING:
@@ -43,6 +46,10 @@ MATCH_STEPS_MAX: Final = 400_000
 """The most steps that the regular expression of a ListTransactions request may take to match one portion of
 transactional ids. Only a large pattern together with very long ids needs more, and its request is rejected."""
 
+HIDDEN_PARTITIONS_MAX: Final = 10_000
+"""The most partitions of hidden transactions that one listing examines. Further transactions are reported without
+their partitions."""
+
 
 def _compiled(text: str) -> Pattern:
     try:
@@ -54,8 +61,9 @@ def _compiled(text: str) -> Pattern:
 class TxnListing:
     """One ListTransactions request in progress."""
 
-    __slots__ = ("_left", "_matcher", "_next", "_pattern", "_producers", "_states", "broker", "call", "chunks", "code",
-                 "count", "shards", "then")  # fmt: skip
+    __slots__ = ("_left", "_matcher", "_next", "_partitions_left", "_pattern", "_producers", "_states", "broker",
+                 "call", "chunks", "code", "count", "hidden_id_count", "hidden_transactions", "shards",
+                 "then")  # fmt: skip
 
     def __init__(
         self,
@@ -83,6 +91,9 @@ class TxnListing:
         self.count = 0
         """The number of entries in `chunks`."""
         self.code = ErrorCode.NONE
+        self.hidden_id_count = 0
+        self.hidden_transactions: list[HiddenTransaction] = []
+        self._partitions_left = HIDDEN_PARTITIONS_MAX
 
     def read_next(self, now: Now) -> None:
         """Read the next portion of transactional ids, which is small so that other requests are not delayed. It
@@ -129,14 +140,35 @@ class TxnListing:
             (not self._states or state in self._states)
             and (not self._producers or entry.producer_id in self._producers)
             and (duration_ms < 0 or now.wall - entry.started > duration_ms)
-            and (self._pattern is None or self._matcher.matches(self._pattern, txn_id))
-            and self.broker.authorizer.allows(call.session, Operation.DESCRIBE, ResourceType.TRANSACTIONAL_ID, txn_id)
         )
-        return (
-            _listed_transaction(transactional_id=txn_id, producer_id=entry.producer_id, transaction_state=state)
-            if wanted
-            else None
-        )
+        if not wanted:
+            return None
+        if not self._allows(Operation.DESCRIBE, ResourceType.TRANSACTIONAL_ID, txn_id):
+            self._hide(entry)
+            return None
+        if self._pattern is not None and not self._matcher.matches(self._pattern, txn_id):
+            return None
+        return _listed_transaction(transactional_id=txn_id, producer_id=entry.producer_id, transaction_state=state)
+
+    def _hide(self, entry: TxnEntry) -> None:
+        self.hidden_id_count += 1
+        if not (self.call.body.report_hidden and self._producers and entry.partitions):
+            return
+        if len(entry.partitions) > self._partitions_left:
+            self.hidden_transactions.append(HiddenTransaction(producer_id=entry.producer_id, topics=None))
+            return
+        self._partitions_left -= len(entry.partitions)
+        # DescribeProducers shows the open transactions of a partition with the same permission.
+        topics = [
+            TopicData(topic=name, partitions=indexes)
+            for name, indexes in by_topic(entry.partitions)
+            if self._allows(Operation.READ, ResourceType.TOPIC, name)
+        ]
+        if topics:
+            self.hidden_transactions.append(HiddenTransaction(producer_id=entry.producer_id, topics=tuple(topics)))
+
+    def _allows(self, operation: Operation, resource_type: ResourceType, name: str) -> bool:
+        return self.broker.authorizer.allows(self.call.session, operation, resource_type, name)
 
 
 class TxnListings:
