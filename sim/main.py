@@ -14,6 +14,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final, NoReturn
 
+import attrs
 from attrs import evolve
 
 from odradek.sim.build import NEEDS_SOURCE, is_compiled, use_named_build
@@ -39,7 +40,7 @@ from odradek.sim.service_options import add_service_options, count
 from odradek.sim.terminal import printing
 from odradek.sim.workloads import walkthroughs
 from odradek.sim.workloads.table import DRAWN, NONE, WORKLOADS, extended, known
-from odradek.sim.world.durations import check_durations
+from odradek.sim.world.durations import all_durations, check_durations
 from odradek.sim.world.slices import check_slices
 from odradek.specs.checker.trace import TraceError
 
@@ -338,10 +339,18 @@ def selected_workloads(options: argparse.Namespace) -> tuple[str, ...]:
     return names
 
 
+def _without_unknown_durations(plan: Plan) -> Plan:
+    """Drop, with a warning, the durations that the core no longer has: a plan outlives the code that it was made on."""
+    unknown = [name for name in plan.durations if name not in all_durations()]
+    for name in unknown:
+        print(f"warning: the core has no duration {name!r}; if it was renamed, rename it in the plan", file=sys.stderr)
+    return attrs.evolve(plan, durations={name: ms for name, ms in plan.durations.items() if name not in unknown})
+
+
 def read_plan(file: str) -> Plan:
     """Read a plan from a file. Exit with a usage error if the file is unreadable or is not a plan."""
     try:
-        plan = from_json(Path(file).read_text())
+        plan = _without_unknown_durations(from_json(Path(file).read_text()))
         known(plan.workloads)
         check_durations(plan.durations)
         check_slices(plan.slices)

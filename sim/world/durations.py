@@ -97,7 +97,7 @@ def check_durations(durations: Mapping[str, int]) -> None:
     """Raise ValueError unless each entry gives a duration of the core a positive number of milliseconds."""
     for name, ms in durations.items():
         if name not in all_durations():
-            raise ValueError(f"the core has no duration {name!r}; if it was renamed, rename it in the plan too")
+            raise ValueError(f"the core has no duration {name!r}")
         if type(ms) is not int or ms < 1:
             raise ValueError(f"the duration {name} is {ms!r}: give milliseconds, 1 at least")
 

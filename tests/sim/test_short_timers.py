@@ -7,9 +7,9 @@ import pytest
 
 from odradek.core.watchdog import watchdog
 from odradek.sim.canaries.edits import Edit, edited
-from odradek.sim.main import BAD_COMMAND, main
+from odradek.sim.main import BAD_COMMAND, main, read_plan
 from odradek.sim.plans.draw import draw_deaths, draw_plan
-from odradek.sim.plans.plan import FORMER_DURATIONS, FaultPlan, configured, from_json, to_json
+from odradek.sim.plans.plan import FaultPlan, configured, from_json, to_json
 from odradek.sim.run import OK, Run, perform
 from odradek.sim.workloads.duration_rules import FIXED, IN_PROPORTION, SETTINGS, SHORTEST_MS, broken_relations
 from odradek.sim.workloads.short_timers import FAULT_LENGTHS, LIMIT, NAME, durations_of
@@ -100,23 +100,23 @@ def test_a_plan_cannot_run_without_its_durations():
         Run(calm_plan({WRITE_DELAY: 300}))
 
 
-def test_a_file_with_an_unknown_duration_is_refused(tmp_path, capsys):
+def test_a_stored_plan_loses_an_unknown_duration_with_a_warning(tmp_path, capsys):
     file = tmp_path / "plan.json"
-    file.write_text(to_json(calm_plan({"log.GONE_MS": 300})))
+    file.write_text(to_json(calm_plan({"log.GONE_MS": 300, WRITE_DELAY: 300})))
+
+    assert read_plan(str(file)).durations == {WRITE_DELAY: 300}
+    assert "the core has no duration 'log.GONE_MS'" in capsys.readouterr().err
+
+
+def test_a_file_with_a_duration_of_zero_is_refused(tmp_path, capsys):
+    file = tmp_path / "plan.json"
+    file.write_text(to_json(calm_plan({WRITE_DELAY: 0})))
 
     with pytest.raises(SystemExit) as ended:
         main(["replay", str(file)])
 
     assert ended.value.code == BAD_COMMAND
-    assert "the core has no duration 'log.GONE_MS'" in capsys.readouterr().err
-
-
-def test_a_stored_plan_may_name_the_durations_of_an_earlier_release():
-    plan = from_json(to_json(calm_plan(dict.fromkeys([*FORMER_DURATIONS, WRITE_DELAY], 300))))
-
-    renamed = ("features.tiering.cluster_backup.FIRST_MS_MAX", "features.tiering.evidence.WARN_MS")
-    assert plan.durations == dict.fromkeys([*renamed, WRITE_DELAY], 300)
-    assert plan.durations.keys() <= all_durations().keys()
+    assert "give milliseconds, 1 at least" in capsys.readouterr().err
 
 
 def test_a_hang_of_seconds_makes_a_node_give_way_only_with_short_timers():

@@ -46,8 +46,8 @@ class LabCluster:
     """This is a simulated cluster of the nodes 1 to `count`, each a `Lab`. All are started at once.
 
     `roles` gives the role of each node that is not both broker and controller. With `dynamic`, node 1 is the only voter
-    until others are added. `boot_id` is that of all machines (see `events.Started`). The nodes in `older` run the first
-    release (see `controller.level`).
+    until others are added. `boot_id` is that of all machines (see `events.Started`). The nodes in `older` run the
+    previous release (see `controller.state.level`).
     """
 
     def __init__(
@@ -95,7 +95,7 @@ class LabCluster:
         """Start a process of the node, on the files that its last process left."""
         identity = self.identity(node)
         config = self.config(node)
-        limits = Limits(level_max=level.FIRST) if node in self.older else self.limits
+        limits = Limits(level_max=level.OLDEST) if node in self.older else self.limits
         lab = Lab(self.files[node], config, limits, self.mono + node, identity, self.objects)
         self.labs[node] = lab
         lab._set(self.mono)

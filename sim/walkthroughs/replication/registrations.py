@@ -52,11 +52,10 @@ FIRST_BROKER, SECOND_BROKER, THIRD_BROKER = 0, 2, 3
 """The ids of the scripted brokers, in the order in which they register."""
 OLD_CONTROLLER: Final = 7
 EXCESS_CONTROLLER: Final = 8
-UNREGISTERS_CONTROLLERS_LEVEL: Final = 3
-"""The level of `odradek.version` from which on the metadata log has a record that unregisters a controller."""
 OWN_FEATURE: Final = "odradek.version"
-NEEDED_LEVELS: Final = {"transaction.version": 2, "group.version": 3, "share.version": 3, "streams.version": 3}
-"""The level of `odradek.version` that each feature of Kafka needs."""
+PREVIOUS_LEVEL, NEWEST_LEVEL = FEATURES[OWN_FEATURE]
+PREVIOUS_RELEASE: Final = {**FEATURES, OWN_FEATURE: (1, PREVIOUS_LEVEL), "share.version": (0, 1)}
+"""The features of an older node. It also lacks a level of one of Kafka's features, which waits in the same way."""
 UPGRADE: Final = 1
 SAFE_DOWNGRADE: Final = 2
 
@@ -308,12 +307,6 @@ def _check_balancing(node: RealNode, preferred: ScriptedBroker, successor: Scrip
     sandbox.expect("the logged elections", batches, [ELECTIONS_PER_BATCH, 1, 1])
 
 
-def _release(level: int) -> dict[str, tuple[int, int]]:
-    """Return the features of the release whose highest level of `odradek.version` is `level`."""
-    known = {name: levels for name, levels in FEATURES.items() if NEEDED_LEVELS.get(name, 1) <= level}
-    return known | {OWN_FEATURE: (1, level)}
-
-
 class ModelledFeatures:
     """A real controller, and the feature levels that its cluster must have."""
 
@@ -321,17 +314,17 @@ class ModelledFeatures:
         self.sandbox = sandbox
         self.node = RealNode(sandbox, ONLY_CONTROLLER, {"brokers_max": BROKERS_MAX})
         self.admin = Caller(self.node)
-        self.levels = {name: highest for name, (_, highest) in _release(level=1).items()} | {"kraft.version": 1}
+        self.levels = {name: highest for name, (_, highest) in PREVIOUS_RELEASE.items()} | {"kraft.version": 1}
         self.releases: dict[int, FeatureRanges] = {NODE: FEATURES}
         """The features of each registered node."""
         self.raised = 0
         """How often a level was raised."""
 
-    def _is_invalid(self, update: FeatureUpdateKey, own_level: int) -> bool:
+    def _is_invalid(self, update: FeatureUpdateKey) -> bool:
         wanted = update.max_version_level
         current = self.levels.get(update.feature, 0)
         highest = min(release.get(update.feature, (0, 0))[1] for release in self.releases.values())
-        may_rise = update.upgrade_type == UPGRADE and own_level >= NEEDED_LEVELS.get(update.feature, 1)
+        may_rise = update.upgrade_type == UPGRADE
         return wanted != current and not (current < wanted <= highest and may_rise)
 
     def update(self, wanted: dict[str, int], validate_only: bool, upgrade_type: int = UPGRADE) -> None:
@@ -339,8 +332,7 @@ class ModelledFeatures:
             FeatureUpdateKey(feature=name, max_version_level=level, upgrade_type=upgrade_type)
             for name, level in wanted.items()
         )
-        own_level = (self.levels | wanted)[OWN_FEATURE]
-        is_invalid = any(self._is_invalid(update, own_level) for update in updates)
+        is_invalid = any(map(self._is_invalid, updates))
         request = UpdateFeaturesRequest(feature_updates=updates, validate_only=validate_only)
         error = first_error((is_invalid, ErrorCode.INVALID_UPDATE_VERSION))
         version = self.sandbox.rng.randint(1, 2)
@@ -368,38 +360,32 @@ class ModelledFeatures:
 
 def features_wait_for_every_node(sandbox: Sandbox) -> None:
     """A cluster begins with the levels that its first broker supports. A level rises only if every registered node
-    supports it, and not before the level of `odradek.version` that it needs. It never falls, and then keeps older
-    nodes out. An unregistered controller holds back no upgrade."""
+    supports it. It never falls, and then keeps older nodes out. An unregistered controller holds back no upgrade."""
     model = ModelledFeatures(sandbox)
     admin = model.admin
     broker = ScriptedBroker(model.node, SECOND_BROKER)
-    broker.features = model.releases[broker.node] = _release(level=1)
+    broker.features = model.releases[broker.node] = dict(PREVIOUS_RELEASE)
     broker.register()
     model.try_updates()
     # A request may not name a feature twice, and the active controller may not be unregistered.
-    twice = (FeatureUpdateKey(feature=OWN_FEATURE, max_version_level=1),) * 2
+    twice = (FeatureUpdateKey(feature=OWN_FEATURE, max_version_level=PREVIOUS_LEVEL),) * 2
     admin.expect(UpdateFeaturesRequest(feature_updates=twice), ErrorCode.INVALID_REQUEST)
     admin.expect(UnregisterControllerRequest(controller_id=NODE), ErrorCode.INVALID_REQUEST)
-    for level in (2, 3, 4):
-        upgrade = {name: 1 for name, needed in NEEDED_LEVELS.items() if needed == level} | {OWN_FEATURE: level}
-        broker.features = model.releases[broker.node] = _release(level)
-        broker.register()
-        # The broker supports the next level, but a controller of the release before holds it back.
-        model.releases[OLD_CONTROLLER] = _release(level - 1)
-        admin.expect(controller_registration(OLD_CONTROLLER, model.releases[OLD_CONTROLLER]))
-        admin.expect(controller_registration(EXCESS_CONTROLLER), ErrorCode.INVALID_REGISTRATION)
-        model.update(upgrade, validate_only=False)
-        # Without that controller the level rises, and then keeps it out.
-        admin.expect(UnregisterControllerRequest(controller_id=OLD_CONTROLLER))
-        del model.releases[OLD_CONTROLLER]
-        sandbox.expect(
-            "whether a record that needs level 3 is written",
-            OLD_CONTROLLER not in model.node.image.controllers,
-            level - 1 >= UNREGISTERS_CONTROLLERS_LEVEL,  # The cluster still has the level before.
-        )
-        model.try_updates()
-        model.update(upgrade, validate_only=False)
-        admin.expect(controller_registration(OLD_CONTROLLER, _release(level - 1)), ErrorCode.UNSUPPORTED_VERSION)
+    upgrade = {name: highest for name, (_, highest) in FEATURES.items()}
+    broker.features = model.releases[broker.node] = dict(FEATURES)
+    broker.register()
+    # The broker supports the new levels, but a controller of the previous release holds them back.
+    model.releases[OLD_CONTROLLER] = PREVIOUS_RELEASE
+    admin.expect(controller_registration(OLD_CONTROLLER, PREVIOUS_RELEASE))
+    admin.expect(controller_registration(EXCESS_CONTROLLER), ErrorCode.INVALID_REGISTRATION)
+    model.update(upgrade, validate_only=False)
+    # Without that controller the levels rise, and then keep it out.
+    admin.expect(UnregisterControllerRequest(controller_id=OLD_CONTROLLER))
+    del model.releases[OLD_CONTROLLER]
+    model.try_updates()
+    model.update(upgrade, validate_only=False)
+    sandbox.expect("the level after the upgrade", model.levels[OWN_FEATURE], NEWEST_LEVEL)
+    admin.expect(controller_registration(OLD_CONTROLLER, PREVIOUS_RELEASE), ErrorCode.UNSUPPORTED_VERSION)
     # The levels outlast a crash, and so does the removal of the controller.
     model.node.crash()
     admin.expect(UnregisterControllerRequest(controller_id=OLD_CONTROLLER), ErrorCode.CONTROLLER_ID_NOT_REGISTERED)

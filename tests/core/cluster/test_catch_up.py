@@ -42,9 +42,8 @@ def restart_cut_off_from_node_1(cluster, node):
     cluster.run(5_000)
 
 
-@pytest.mark.parametrize("older", [(), (1, 2, 4)])
-def test_a_restarted_broker_is_ready_only_when_it_is_in_every_isr(older):
-    cluster = with_topic(LabCluster(4, ROLES, older=older), (1, 2, 3), (2, 3, 1), (1, 3, 2))
+def test_a_restarted_broker_is_ready_only_when_it_is_in_every_isr():
+    cluster = with_topic(LabCluster(4, ROLES), (1, 2, 3), (2, 3, 1), (1, 3, 2))
     restart_cut_off_from_node_1(cluster, 3)
     assert reason(cluster, 3) == "replicas are not in sync yet: t-0 and 1 more"
     cluster.cut.clear()

@@ -5,7 +5,6 @@ import pytest
 from odradek.core.cluster.advice import NOT_READ, WEAKENED
 from odradek.core.config.broker import BROKER
 from odradek.core.config.groups import GROUP
-from odradek.core.config.released import level_needed
 from odradek.core.config.setting import ConfigError, ReadBy, Scope
 from odradek.core.config.topic import ACCEPTED
 from odradek.core.config.values import parse_broker
@@ -59,15 +58,14 @@ def valid_text(cluster, resource, setting):
 def test_a_setting_is_accepted_from_its_feature_level_on(resource, setting):
     cluster = one_broker()
     text = valid_text(cluster, resource, setting)
-    needed = max(level_needed(setting, text), level.CONSUMER_GROUPS if resource[0] == GROUP_RESOURCE else level.FIRST)
-    assert setting.level <= needed <= level.NEWEST
+    assert setting.level <= level.NEWEST
 
-    for current in range(level.FIRST, needed + 1):
+    for current in (level.OLDEST, level.NEWEST):
         cluster.controller.image.features[level.FEATURE] = current
         (result,) = cluster.controller.incremental_alter_configs(
             [change(*resource, op(setting.name, text))], True
         ).reply
-        assert result.error_code == (ErrorCode.NONE if current == needed else ErrorCode.UNSUPPORTED_VERSION)
+        assert result.error_code == (ErrorCode.NONE if current >= setting.level else ErrorCode.UNSUPPORTED_VERSION)
 
 
 @pytest.mark.parametrize(("resource", "setting"), CHANGEABLE)

@@ -1,10 +1,8 @@
 """The topic settings for schema validation."""
 
-import attrs
 import pytest
 
 from odradek.core.errors import ErrorCode
-from odradek.core.limits import Limits
 from tests.support.exchanges import (
     booted,
     creation,
@@ -31,8 +29,7 @@ def test_a_validation_that_cannot_work_is_refused_with_the_reason(config, topic,
     assert words in result.error_message
 
 
-@pytest.mark.parametrize(("level", "code"), [(3, ErrorCode.UNSUPPORTED_VERSION), (4, 0)])
-def test_the_value_false_needs_level_4_but_no_registry(level, code):
-    _, client = booted(limits=attrs.evolve(Limits(), level_max=level))
+def test_the_value_false_needs_no_registry():
+    _, client = booted()
 
-    assert client.request(creation("t", confluent_key_schema_validation="false")).topics[0].error_code == code
+    assert client.request(creation("t", confluent_key_schema_validation="false")).topics[0].error_code == 0

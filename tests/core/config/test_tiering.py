@@ -28,8 +28,8 @@ def test_settings_that_do_not_fit_are_refused(settings, words):
     assert (result.error_code, words in result.error_message) == (ErrorCode.INVALID_CONFIG, True)
 
 
-def test_tiering_needs_a_store_and_the_feature_level():
-    for lab, words in ((Lab().boot(), "remote.storage.url"), (tiered_lab(limits={"level_max": 2}), "cluster upgrade")):
-        assert words in lab.connect().request(creation("t", **TIERED)).topics[0].error_message
-        lab.sleep(2 * CHECK_MS)
-        assert not lab.node.broker.metadata.image.incarnation
+def test_tiering_needs_a_store():
+    lab = Lab().boot()
+    assert "remote.storage.url" in lab.connect().request(creation("t", **TIERED)).topics[0].error_message
+    lab.sleep(2 * CHECK_MS)
+    assert not lab.node.broker.metadata.image.incarnation

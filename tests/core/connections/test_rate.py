@@ -5,7 +5,6 @@ import pytest
 from odradek.core.config.setting import ConfigError
 from odradek.core.config.values import parse_broker
 from odradek.core.errors import ErrorCode
-from odradek.core.limits import Limits
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource
 from tests.support.exchanges import alter, booted, greeting, request_metadata
 from tests.support.lab_cluster import LabCluster
@@ -73,9 +72,8 @@ def test_the_quorum_does_not_wait_for_the_rate_of_the_node():
 
 
 @pytest.mark.parametrize("name", [RATE, OWN])
-def test_a_rate_must_be_valid_and_waits_for_nodes_that_know_it(name):
+def test_a_rate_must_be_valid(name):
     with pytest.raises(ConfigError, match="at least 0"):
         parse_broker({name: "-1"})
-    _, admin = booted(limits=Limits(level_max=2))
+    _, admin = booted()
     assert alter(admin, 4, "", **{name: "x"}).error_code == ErrorCode.INVALID_REQUEST
-    assert alter(admin, 4, "", **{name: "5"}).error_code == ErrorCode.UNSUPPORTED_VERSION

@@ -222,7 +222,6 @@ def test_large_requests_that_wait_for_a_rate_are_bounded_and_served_later():
     assert clients[1].take().api_keys
 
 
-def test_the_dynamic_limit_of_a_listener_must_be_valid_and_waits_for_nodes_that_know_it():
-    _, admin = booted(limits=Limits(level_max=7))
+def test_the_dynamic_limit_of_a_listener_must_be_valid():
+    _, admin = booted()
     assert alter(admin, 4, "", **{LISTENER_MAX: "0"}).error_code == ErrorCode.INVALID_REQUEST
-    assert alter(admin, 4, "", **{LISTENER_MAX: "5"}).error_code == ErrorCode.UNSUPPORTED_VERSION

@@ -40,15 +40,15 @@ def restart(cluster: LabCluster, node: int) -> None:
 
 def test_something_new_waits_for_the_level_that_has_it() -> None:
     image = Image("a-cluster")
-    assert level.reached(image, level.FIRST)
-    assert not level.reached(image, level.FIRST + 1)
-    with pytest.raises(Refused, match="a new thing needs level 2 of odradek"):
-        level.require(image, 2, "a new thing")
+    image.apply(FeatureLevelRecord(name=level.FEATURE, feature_level=level.OLDEST))
+    assert not level.reached(image, level.NEWEST)
+    with pytest.raises(Refused, match=f"a new thing needs level {level.NEWEST} of odradek"):
+        level.require(image, level.NEWEST, "a new thing")
 
-    image.apply(FeatureLevelRecord(name=level.FEATURE, feature_level=2))
+    image.apply(FeatureLevelRecord(name=level.FEATURE, feature_level=level.NEWEST))
 
-    assert level.reached(image, 2)
-    level.require(image, 2, "a new thing")
+    assert level.reached(image, level.NEWEST)
+    level.require(image, level.NEWEST, "a new thing")
 
 
 def test_a_new_cluster_has_the_newest_level() -> None:
@@ -64,7 +64,7 @@ def test_a_cluster_gets_a_level_when_its_last_node_supports_it_and_not_before() 
         assert raised(cluster, by=node) is ErrorCode.INVALID_UPDATE_VERSION
         cluster.older.remove(node)
         restart(cluster, node)
-    assert all(level.FEATURE not in lab.node.broker.metadata.image.features for lab in cluster.labs.values())
+    assert levels(cluster) == {level.OLDEST}
 
     assert raised(cluster, by=1) is ErrorCode.NONE
 
@@ -80,7 +80,7 @@ def test_a_cluster_can_go_back_to_the_older_release_until_its_level_is_raised() 
     cluster.older.update((1, 2, 3))
     for node in (1, 2, 3):
         restart(cluster, node)
-    assert levels(cluster) == {level.FIRST}
+    assert levels(cluster) == {level.OLDEST}
 
 
 @pytest.mark.parametrize("role", ["broker", "controller"])
@@ -91,10 +91,8 @@ def test_a_node_of_an_older_release_cannot_join_a_cluster_that_has_a_newer_level
     cluster.older.add(4)
     lab = cluster.up(4)
     assert cluster.run(10_000, lambda: lab.halted is not None)
-    assert lab.halted == (
-        f"the controller refuses this {role} (UNSUPPORTED_VERSION): "
-        "the cluster uses what this release does not support; start a newer one"
-    )
+    assert lab.halted.startswith(f"the controller refuses this {role} (UNSUPPORTED_VERSION): ")
+    assert "install their release" in lab.halted
 
 
 def test_a_node_does_not_start_on_metadata_of_a_newer_level(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -103,7 +101,7 @@ def test_a_node_does_not_start_on_metadata_of_a_newer_level(monkeypatch: pytest.
     cluster.kill(1)
     monkeypatch.setattr(level, "NEWEST", level.NEWEST - 1)
     lab = cluster.up(1)
-    assert f"level {level.NEWEST + 1} of odradek.version, and this release supports 1 to {level.NEWEST}: start" in str(
+    assert f"level {level.NEWEST + 1} of odradek.version, and this release supports up to {level.NEWEST}: start" in str(
         lab.halted
     )
 
@@ -130,7 +128,12 @@ def test_a_level_waits_for_a_voter_that_never_registered_and_is_logged_once(role
     cluster.run(2_000)
     assert raised(cluster, by=1) is ErrorCode.NONE
     (note,) = [note for lab in cluster.labs.values() for note in lab.notes if note.text == LEVEL_RAISED]
-    assert dict(note.fields) == {"level": "warning", "feature": level.FEATURE, "before": 1, "after": level.NEWEST}
+    assert dict(note.fields) == {
+        "level": "warning",
+        "feature": level.FEATURE,
+        "before": level.OLDEST,
+        "after": level.NEWEST,
+    }
 
 
 def start_on_formatted_disk(cluster: LabCluster, node: int) -> None:
@@ -157,9 +160,8 @@ def test_formatted_controllers_have_the_newest_level_before_a_broker_registers()
     assert not any(lab.noted(LEVEL_RAISED) for lab in cluster.labs.values())
 
 
-@pytest.mark.parametrize("old_level", [level.FIRST, level.NEWEST - 1])
-def test_a_voter_that_is_formatted_again_leads_with_the_levels_of_its_cluster(old_level: int) -> None:
-    cluster = LabCluster(3, dynamic=True, limits=Limits(level_max=old_level))
+def test_a_voter_that_is_formatted_again_leads_with_the_levels_of_its_cluster() -> None:
+    cluster = LabCluster(3, dynamic=True, limits=Limits(level_max=level.OLDEST))
     for node in (1, 2, 3):
         start_on_formatted_disk(cluster, node)
     assert cluster.run(30_000, lambda: cluster.ready)
@@ -170,5 +172,5 @@ def test_a_voter_that_is_formatted_again_leads_with_the_levels_of_its_cluster(ol
         start_on_formatted_disk(cluster, node)
         assert cluster.run(60_000, lambda: cluster.ready and cluster.controller)
 
-    assert levels(cluster) == {old_level}
+    assert levels(cluster) == {level.OLDEST}
     assert all(lab.node.broker.metadata.image.features == before for lab in cluster.labs.values())

@@ -388,13 +388,7 @@ def test_durability_is_dynamic_only_if_a_client_changed_it(cluster: Any) -> None
     assert (entry.value, entry.config_source) == ("interval", 3)
 
 
-def test_values_that_the_last_release_cannot_read_wait_for_the_upgrade(cluster: Any) -> None:
-    cluster.image.features[level.FEATURE] = 2
-    new = change(TOPIC_TYPE, "t", op("preallocate", "true")), change(BROKER_TYPE, "", op("log.retention.ms", "-2"))
-    assert codes(cluster, *new) == [ErrorCode.UNSUPPORTED_VERSION] * 2
-
-
-@pytest.mark.parametrize("reached", [2, level.NEWEST])
+@pytest.mark.parametrize("reached", [level.OLDEST, level.NEWEST])
 @pytest.mark.parametrize(("kind", "name"), [(TOPIC_TYPE, "t"), (BROKER_TYPE, "0")])
 def test_a_tool_can_write_back_all_that_it_read(cluster: Any, reached: int, kind: int, name: str) -> None:
     cluster.image.features[level.FEATURE] = reached

@@ -6,7 +6,6 @@ from odradek.core.config.topic_policy import MIN_FACTOR_RULE, MIN_ISR_RULE, NAME
 from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE
 from odradek.core.controller.state.records import ConfigRecord
 from odradek.core.errors import ErrorCode
-from odradek.core.limits import Limits
 from odradek.core.wire import configs, mirrors, placement, topics
 from tests.support.exchanges import (
     alter,
@@ -199,14 +198,3 @@ def test_an_invalid_pattern_that_an_earlier_release_stored_does_not_stop_the_nod
     stored = ConfigRecord(resource_type=BROKER_RESOURCE, resource_name="", name=NAME_RULE, value="(")
     lab.node.broker.metadata.controller.image.apply(stored)
     assert_breaks(client.request(creation("t")).topics[0], NAME_RULE)
-
-
-def test_stored_rules_wait_for_level_4():
-    _, client = booted(limits=Limits(level_max=3))
-    create(client, "t")
-    results = (
-        client.request(creation("u", deletion_protection="false")).topics[0],
-        alter(client, TOPIC_RESOURCE, "t", deletion_protection="true"),
-        alter(client, BROKER_RESOURCE, "", **RULES),
-    )
-    assert [result.error_code for result in results] == [ErrorCode.UNSUPPORTED_VERSION] * 3

@@ -49,11 +49,9 @@ def test_the_log_keeps_its_start_and_compaction_bounds_it() -> None:
     assert survives_a_restart(lab)
 
 
-@pytest.mark.parametrize(("cleans", "level", "kept"), [(False, 3, 8_000), (True, 2, 3_000)])
-def test_without_compaction_or_beside_an_earlier_release_the_start_follows_far_behind(
-    cleans: bool, level: int, kept: int
-) -> None:
-    lab, client, log = bench(cleans, level_max=level)
+def test_without_compaction_the_start_follows_far_behind() -> None:
+    lab, client, log = bench(cleans=False)
+    kept = int(CONFIG["offsets.topic.segment.bytes"])
     for number in range(300):
         commit(client, "g", "t", number)
         lab.sleep(1)

@@ -38,7 +38,7 @@ def append(world, count, epoch=0, size=10, name="t"):
 def rested(world):
     """Allow snapshots, and let the work in the background finish."""
     committer = world.store.committer
-    committer.resume_points.follow_level(True, world.now)
+    committer.resume_points.begin(world.now)
     for _ in range(1000):
         world.rest()
         if committer.resume_points.deadline is None and committer.reindexing.is_idle:
@@ -46,9 +46,10 @@ def rested(world):
     raise AssertionError("the work in the background does not end")
 
 
-def long_log(segment_bytes=1 << 20, has_level=True):
+def long_log(segment_bytes=1 << 20, has_begun=True):
     world = World(7, LIMITS).boot()
-    world.store.committer.resume_points.follow_level(has_level, world.now)
+    if has_begun:
+        world.store.committer.resume_points.begin(world.now)
     world.create("t", segment_bytes=segment_bytes)
     append(world, BATCHES)
     return world
@@ -95,7 +96,7 @@ def assert_producers_are_those_of_the_batches(world):
 
 @pytest.mark.parametrize("ending", ENDINGS)
 def test_the_index_of_the_active_segment_survives_restarts_and_appends(ending):
-    world = long_log(has_level=False)
+    world = long_log(has_begun=False)
     reads = count_reads(world)
     for epoch in (1, 2):
         world = ending(world)
@@ -159,7 +160,7 @@ def test_points_that_a_truncation_has_left_on_the_disk_are_not_used(size):
     world = long_log()
     outdated = points_of(world)
     world.cut("t", 200)
-    world.store.committer.resume_points.follow_level(False, world.now)
+    world.store.committer.resume_points.has_begun = False  # No new snapshot replaces the outdated ones.
     world.rest()
     append(world, 110, epoch=1, size=size)
     world.close()
@@ -191,7 +192,7 @@ def without_entries(data):
 
 @pytest.mark.parametrize("spoil", [lambda data: None, without_entries])
 def test_the_log_of_an_earlier_release_gets_its_points_in_the_background(spoil):
-    world = long_log(segment_bytes=100 * BATCH_BYTES, has_level=False)
+    world = long_log(segment_bytes=100 * BATCH_BYTES, has_begun=False)
     world.close()
     assert not points_of(world, ".producers")
     put_files(world, {name: spoil(data) for name, data in points_of(world).items()})
@@ -275,7 +276,7 @@ def test_any_order_of_appends_truncations_and_crashes_gives_the_right_results(se
     world = World(seed, attrs.evolve(LIMITS, resume_point_bytes=100, checkpoint_bytes_max=500)).boot()
     world.create("t", segment_bytes=rng.choice((1000, 3000, 1 << 20)))
     for epoch in range(10):
-        world.store.committer.resume_points.follow_level(True, world.now)
+        world.store.committer.resume_points.begin(world.now)
         append(world, rng.randrange(1, 40), epoch, size=rng.randrange(40))
         world.cut("t", max(1, world.log("t").end - rng.randrange(25)))
         for _ in range(rng.randrange(15)):
@@ -301,7 +302,7 @@ def test_a_start_removes_the_snapshots_above_the_end_of_the_log_and_keeps_the_ot
 
 
 def test_a_snapshot_that_a_full_disk_has_refused_is_written_later(monkeypatch):
-    world = long_log(has_level=False)
+    world = long_log(has_begun=False)
     fail_effects(world, Replace, ".producers", "ENOSPC", monkeypatch)
     assert rested(world).log("t").snapshots == ()
 
@@ -311,9 +312,9 @@ def test_a_snapshot_that_a_full_disk_has_refused_is_written_later(monkeypatch):
 
 @pytest.mark.parametrize("is_being_written", [False, True])
 def test_a_log_that_is_deleted_while_its_snapshot_is_due_leaves_no_file(is_being_written):
-    world = long_log(has_level=False)
+    world = long_log(has_begun=False)
     points = world.store.committer.resume_points
-    points.follow_level(True, world.now)
+    points.begin(world.now)
     if is_being_written:
         world.pass_time(0)
         assert points.writing

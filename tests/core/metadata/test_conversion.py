@@ -2,7 +2,6 @@
 
 import pytest
 
-from odradek.core.controller.state import level
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.raft.voters import NO_DIRECTORY, ReplicaKey
@@ -113,15 +112,6 @@ def test_the_conversion_names_a_voter_that_is_down(validate_only):
 
     assert (response.error_code, versions(cluster)) == (ErrorCode.INVALID_UPDATE_VERSION, {0})
     assert f"voter {down}" in response.error_message
-
-
-def test_the_conversion_waits_for_its_feature_level():
-    cluster = started(limits=Limits(level_max=level.VOTER_CONVERSION - 1))
-
-    response = cluster.request(1, upgrade())
-
-    assert (response.error_code, versions(cluster)) == (ErrorCode.INVALID_UPDATE_VERSION, {0})
-    assert "odradek cluster upgrade" in response.error_message
 
 
 def test_only_an_upgrade_from_0_to_1_is_possible():

@@ -359,7 +359,6 @@ def test_the_batches_of_a_leader_that_has_compacted_less_are_taken_only_when_tha
 def test_committed_records_stay_however_often_the_leader_lacks_them_and_it_is_reported_once() -> None:
     bench = FollowerBench(epochs=(1, 1))
     bench.log.commit(4)
-    bench.follower.guards_committed = True
     facts = []
     for _ in range(3):
         facts += bench.answer(diverging_epoch=EpochEndOffset(epoch=1, end_offset=2)).facts

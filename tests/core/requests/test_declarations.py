@@ -1,5 +1,5 @@
-"""Every API keeps the rules that it declares: it is denied without its rights, delayed over its quota, and rejected
-below its feature level.  The requests are made from the declarations, so a new API is tested without a change here."""
+"""Every API keeps the rules that it declares: it is denied without its rights, and delayed over its quota.
+The requests are made from the declarations, so a new API is tested without a change here."""
 
 import pytest
 
@@ -7,8 +7,7 @@ from odradek.core.connections.throttling import Exempt, Meter
 from odradek.core.errors import ErrorCode
 from odradek.core.events import Spent
 from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
-from odradek.core.limits import Limits
-from odradek.core.requests.declaration import Level, Listeners, PartitionQuota
+from odradek.core.requests.declaration import Listeners, PartitionQuota
 from odradek.core.requests.node_traffic import ANY_FORM, node_form
 from odradek.core.requests.versions import served_range
 from odradek.core.security.acl import Permission, ResourceType
@@ -206,24 +205,3 @@ def test_changed_partitions_are_charged_and_then_rejected_until_the_quota_allows
     assert codes(cluster.request(1, second)) == {ErrorCode.THROTTLING_QUOTA_EXCEEDED}
     cluster.run(10_000)
     assert codes(cluster.request(1, second)) == set()
-
-
-@pytest.mark.parametrize(
-    ("key", "at_controller"),
-    [
-        (key, at_controller)
-        for key, at_controller in EVERY
-        if isinstance((CONTROLLER_APIS if at_controller else CLIENT_APIS)[key].level, Level)
-    ],
-)
-def test_a_request_is_rejected_below_its_feature_level_and_stores_nothing(key, at_controller):
-    needed = (CONTROLLER_APIS if at_controller else CLIENT_APIS)[key].level
-    cluster = LabCluster(1, limits=Limits(level_max=needed.level - 1))
-    assert cluster.run(20_000, lambda: cluster.ready)
-    metadata_log = cluster.labs[1].node.broker.metadata.log
-    end = metadata_log.end
-
-    for version in versions(key):
-        response = cluster.request(1, filled(APIS[key].request, version), version, among_nodes=at_controller)
-        assert codes(response) == {needed.code}, version
-    assert metadata_log.end == end

@@ -4,8 +4,8 @@ import pytest
 
 from odradek.core.base.notes import ACCESS_DENIED
 from odradek.core.security.authorizer import NOT_LOADED
-from odradek.core.types import HISTORY_QUERY
 from odradek.core.wire.cluster import DescribeClusterRequest
+from odradek.core.wire.group_history import DescribeGroupHistoryRequest
 from odradek.core.wire.groups import DescribeGroupsRequest, ListGroupsRequest
 from odradek.core.wire.metadata import DescribeTopicPartitionsRequest, MetadataRequest, MetadataRequestTopic
 from odradek.core.wire.producers import InitProducerIdRequest
@@ -86,14 +86,13 @@ def test_groups_and_offsets_of_others_are_left_out():
 def test_the_history_of_a_group_needs_the_right_to_describe_it():
     _, root, app = secured("mine")
     assert commit(root, "g", "mine", 5) == 0
+    request = DescribeGroupHistoryRequest(group_id="g")
 
-    def asked():
-        app.send(DescribeGroupsRequest(groups=("g",)), client_id=HISTORY_QUERY)
-        return [(group.error_code, group.protocol_type, len(group.members)) for group in app.take().groups]
-
-    assert asked() == [(30, "", 0)]
+    denied = app.request(request)
+    assert (denied.error_code, bool(denied.history)) == (30, False)
     grant(root, "DESCRIBE GROUP g")
-    assert asked() == [(0, HISTORY_QUERY, 1)]
+    allowed = app.request(request)
+    assert (allowed.error_code, bool(allowed.history)) == (0, True)
 
 
 def test_transactions_and_their_topics_are_shown_only_with_the_rights():

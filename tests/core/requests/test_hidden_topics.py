@@ -6,10 +6,8 @@ from odradek.core.features.groups.handlers.share_state_change import STATE_LOST
 from odradek.core.features.groups.history import events
 from odradek.core.features.groups.history.events import GroupEvent
 from odradek.core.log.files.losses import Loss
-from odradek.core.types import HIDDEN_NAME, HISTORY_QUERY, NODE_STATE
-from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource
+from odradek.core.types import HIDDEN_NAME
 from odradek.core.wire.group_history import DescribeGroupHistoryRequest
-from odradek.core.wire.groups import DescribeGroupsRequest
 from odradek.core.wire.mirrors import DescribeMirrorsRequest
 from odradek.core.wire.node_state import DescribeNodeStateRequest
 from odradek.core.wire.tiers import DescribeTiersRequest
@@ -24,10 +22,7 @@ from tests.support.secured import SETTINGS, as_user, grant, secured
 
 
 def node_state(client):
-    resource = DescribeConfigsResource(resource_type=4, resource_name="", configuration_keys=(NODE_STATE,))
-    state = client.request(DescribeConfigsRequest(resources=(resource,))).results[0].configs[0].value
-    assert client.request(DescribeNodeStateRequest()).state == state.encode()
-    return state
+    return bytes(client.request(DescribeNodeStateRequest()).state).decode()
 
 
 def findings(state):
@@ -46,10 +41,7 @@ def test_the_history_of_a_group_only_counts_the_partitions_of_hidden_topics():
     app = as_user(scene.lab.connect())
 
     def history():
-        app.send(DescribeGroupsRequest(groups=("g",)), client_id=HISTORY_QUERY)
-        data = bytes(app.take().groups[0].members[0].member_metadata)
-        assert app.request(DescribeGroupHistoryRequest(group_id="g")).history == data
-        return data.decode()
+        return bytes(app.request(DescribeGroupHistoryRequest(group_id="g")).history).decode()
 
     partly = history()
     assert "secret" not in partly

@@ -8,7 +8,6 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.key import GROUPS
-from odradek.core.limits import Limits
 from odradek.core.requests.metadata import COORDINATOR_TOPICS, TOO_FEW_BROKERS, TOO_FEW_MS
 from odradek.core.types import ConnId
 from odradek.core.wire.membership import FindCoordinatorRequest
@@ -135,15 +134,6 @@ def test_a_full_page_ends_also_before_a_missing_topic() -> None:
 
 
 # FindCoordinator -----------------------------------------------------------------------------------------------------
-
-
-@pytest.mark.parametrize("version", range(1, 7))
-def test_coordinators_of_transactions_are_refused_for_good_before_the_upgrade(version: int) -> None:
-    _, client = booted(limits=Limits(level_max=1))
-    answer = client.request(coordinating("x", version, 1), version)
-    found = answer.coordinators[0] if version >= 4 else answer
-    assert found.error_code == ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-    assert "odradek cluster upgrade" in found.error_message
 
 
 @pytest.mark.parametrize("kind", COORDINATOR_TOPICS)

@@ -6,7 +6,6 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
-from odradek.core.limits import Limits
 from odradek.core.wire.producers import DescribeProducersRequest, InitProducerIdRequest, TopicRequest
 from tests.support.exchanges import batch, booted, create, creation, init_producer, produced, production
 from tests.support.lab import Client
@@ -24,14 +23,6 @@ def test_a_producer_gets_an_id_and_epoch_0_in_every_version(version: int) -> Non
     answer = client.request(InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=0), version)
     assert (answer.error_code, answer.producer_epoch) == (0, 0)
     assert answer.producer_id >= 0
-
-
-@pytest.mark.parametrize("version", range(6))
-def test_a_transactional_producer_is_refused_for_good_before_the_upgrade(version: int) -> None:
-    _, client = booted(limits=Limits(level_max=1))
-    answer = client.request(InitProducerIdRequest(transactional_id="x", transaction_timeout_ms=1000), version)
-    refused = ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-    assert (answer.error_code, answer.producer_id, answer.producer_epoch) == (refused, -1, -1)
 
 
 @pytest.mark.parametrize(("producer", "epoch"), [(0, 0), (5, 3), (-1, -1)])

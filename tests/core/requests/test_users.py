@@ -73,11 +73,6 @@ def test_unknown_and_repeated_users_have_their_errors():
     assert described(client, "c", "alice", "alice", "bob") == {"c": 91, "alice": 92, "bob": [4096, 4096]}
 
 
-def test_users_wait_for_the_feature_level():
-    client = admin(limits=Limits(level_max=1))
-    assert (alter(client, upsertion("c", "p", SCRAM)), described(client)) == ([ErrorCode.UNSUPPORTED_VERSION], {})
-
-
 @pytest.mark.parametrize("asked_again", [False, True])
 def test_first_users_that_were_deleted_come_back_only_if_the_start_asks_for_them(asked_again):
     client = admin()

@@ -25,7 +25,6 @@ SECRET = b"jane@example.org"
 MINUTE_MS = 60_000
 """The time within which the manual promises an erasure."""
 JOURNALED = Limits(direct_sync_files=0)
-LEVEL_4 = Limits(direct_sync_files=0, level_max=4)
 
 
 def holders(files, content=SECRET):
@@ -60,10 +59,9 @@ def with_copies(limits=JOURNALED, **config):
     return lab, client, ids["t"]
 
 
-@pytest.mark.parametrize("limits", [JOURNALED, LEVEL_4], ids=["newest level", "level 4"])
 @pytest.mark.parametrize("how", ["request", "expiry", "no trash"])
-def test_an_erased_topic_leaves_no_byte_and_other_topics_keep_all_theirs(how, limits):
-    lab, client, _ = with_copies(limits, log_trash_ms={"request": "3600000", "expiry": "5000", "no trash": "0"}[how])
+def test_an_erased_topic_leaves_no_byte_and_other_topics_keep_all_theirs(how):
+    lab, client, _ = with_copies(JOURNALED, log_trash_ms={"request": "3600000", "expiry": "5000", "no trash": "0"}[how])
     innocent = holders(lab.files, b"innocent")
 
     client.request(deletion("t"))
@@ -76,17 +74,16 @@ def test_an_erased_topic_leaves_no_byte_and_other_topics_keep_all_theirs(how, li
     assert lab.node.broker.trash.sizes[Reason.REPAIR] == sum(
         len(data) for name, data in lab.files.items() if "-repair/" in name
     )
-    assert read_all(restarted(lab, limits).connect(), "other") == [b"innocent"]
+    assert read_all(restarted(lab, JOURNALED).connect(), "other") == [b"innocent"]
 
 
-@pytest.mark.parametrize("limits", [JOURNALED, LEVEL_4], ids=["newest level", "level 4"])
-def test_a_later_topic_with_the_same_name_keeps_its_records_and_its_entries(limits):
-    lab, client, _ = with_copies(limits)
+def test_a_later_topic_with_the_same_name_keeps_its_records_and_its_entries():
+    lab, client, _ = with_copies(JOURNALED)
     client.request(deletion("t"))
     segment = f"{create(client, 't').hex()}-0/{0:020}.log"
     produce(client, "t", batch(b"later"))
     lab.files[segment] += b"torn"
-    lab = restarted(lab, limits)
+    lab = restarted(lab, JOURNALED)
 
     empty(lab, "t")
     lab.sleep(MINUTE_MS)
@@ -142,7 +139,7 @@ def test_an_erasure_goes_on_after_a_crash_although_the_metadata_has_forgotten_th
     assert not [name for name in holders(lab.files, topic_id) if "snapshot" in name or "checkpoint" in name]
     lab.files |= before  # A power cut has undone all that the trash did.
 
-    lab = restarted(lab, limits)
+    lab = restarted(lab, JOURNALED)
     lab.sleep(MINUTE_MS)
 
     assert holders(lab.files) == []
@@ -209,15 +206,6 @@ def test_the_cache_of_a_tiered_topic_is_erased_too():
     erase_topic(client, "t")
     lab.sleep(MINUTE_MS)
     assert holders(lab.files, tiers.value(0)) == []
-
-
-def test_below_level_5_the_entries_of_a_deleted_topic_keep_its_name_across_restarts():
-    lab, client, _ = with_copies(LEVEL_4)
-    client.request(deletion("t"))
-    lab.sleep(1)
-    for _ in range(2):
-        assert sorted(reason for name, reason in listed(lab) if name == "t") == ["cut", "deleted"]
-        lab = restarted(lab, LEVEL_4)
 
 
 def forgotten(damage=lambda table: table):

@@ -6,7 +6,6 @@ from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE,
 from odradek.core.controller.topics import topics
 from odradek.core.effects import Append
 from odradek.core.errors import ErrorCode
-from odradek.core.limits import Limits
 from odradek.core.wire.commits import OffsetFetchRequest, OffsetFetchRequestGroup
 from odradek.core.wire.groups import ListGroupsRequest
 from odradek.core.wire.placement import AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic
@@ -195,12 +194,6 @@ def test_the_oldest_topics_make_room_for_newly_deleted_ones(monkeypatch):
     create(client, "wide", 2)
     client.request(deletion("wide"))
     assert [item.summary.topic for item in items(lab)] == ["wide"]
-
-
-def test_below_level_5_only_the_files_of_a_deleted_topic_are_kept():
-    lab, _, _ = deleted_topic(limits=Limits(level_max=4))
-    assert [(item.summary.reason, item.is_topic) for item in items(lab)] == [("deleted", False)]
-    assert (lab.node.broker.metadata.image.trash, stored_offsets(lab)) == ({}, [])
 
 
 def test_a_log_that_the_metadata_has_forgotten_outlasts_time_and_a_full_disk_and_can_be_restored():

@@ -7,7 +7,6 @@ import pytest
 from odradek.core.effects import Append, HardLink, Release, Sync
 from odradek.core.errors import ErrorCode
 from odradek.core.events import SpaceMeasured
-from odradek.core.limits import Limits
 from odradek.core.log.commit.fullness import RESERVE
 from odradek.core.log.files.losses import LOSSES_FILE, Loss, LossList
 from odradek.core.log.files.trash_names import TRASH_FOLDER, EntryOrigin, Reason, origin_of
@@ -83,15 +82,15 @@ def test_a_deleted_topic_is_erased_after_its_time(setting, kept_ms):
     assert (items(lab), [name for name in lab.files if folder in name]) == ([], [])
 
 
-@pytest.mark.parametrize("announced", [False, True])
-def test_a_node_works_without_hard_links(announced):
-    lab, client = booted(limits=Limits(level_max=4))
-    lab.node.broker.links_files = announced
-    lab.fail = lambda effect: "EPERM" if isinstance(effect, HardLink) else None
-    create(client, "t")
+def test_without_hard_links_the_trash_takes_a_leftover_file_where_it_is():
+    lab, client = booted()
+    segment = f"{create(client, 't').hex()}-0/{0:020}.log"
     produce(client, "t", batch(b"record"))
-    client.request(deletion("t"))
-    assert (items(lab), lab.halted, lab.noted(NOT_KEPT)) == ([], None, announced)
+    lab.files[f"{segment}.9.0.00000000.tail"] = bytearray(b"left over")
+    lab = Lab(lab.files)
+    lab.fail = lambda effect: "EPERM" if isinstance(effect, HardLink) else None
+    lab.boot()
+    assert (reasons(lab), lab.halted, lab.noted(NOT_KEPT)) == (["lost"], None, True)
 
 
 def test_each_reason_has_its_time_and_the_copies_of_a_repair_have_none():
@@ -126,7 +125,6 @@ def test_an_entry_beyond_half_of_the_disk_stays_unless_a_user_has_set_that_limit
 
 def test_the_files_of_deleted_topics_are_synced_and_then_released():
     lab, client = booted(config={"durability": "replicated"})
-    lab.node.broker.releases_files = True
     segment = f"{create(client, 't').hex()}-0/{0:020}.log"
     produce(client, "t", batch(b"record"))
     effects = []
@@ -204,7 +202,6 @@ def test_a_leftover_tail_file_that_cannot_be_linked_stays_where_it_is_until_it_e
 @pytest.mark.parametrize("take_out", [restore, empty])
 def test_the_files_of_a_topic_that_leaves_the_trash_at_once_are_not_released(take_out):
     lab, client = booted()
-    lab.node.broker.releases_files = True
     folder = create(client, "t").hex()
     produce(client, "t", batch(b"record"))
     client.request(deletion("t"))

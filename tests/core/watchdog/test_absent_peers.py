@@ -3,7 +3,6 @@
 import pytest
 
 from odradek.core import effects as ef
-from odradek.core.controller.state import level
 from odradek.core.events import Closed, DiskMeasured
 from odradek.core.limits import Limits
 from odradek.core.watchdog.watchdog import GIVES_WAY
@@ -55,13 +54,9 @@ def set_clock_ahead(cluster, node):
     cluster.labs[node].wall += YEAR_MS
 
 
-@pytest.mark.parametrize(
-    ("strike", "level_max"),
-    [(strike, level.NEWEST) for strike in (hang_disk, accept_no_connections, lose_large_messages, set_clock_ahead)]
-    + [(hang_disk, level.STALLED_LEADERS)],
-)
-def test_a_faulty_controller_gives_way_to_a_voter_that_cannot_start_without_it(strike, level_max):
-    cluster = Cluster(limits=Limits(level_max=level_max))
+@pytest.mark.parametrize("strike", [hang_disk, accept_no_connections, lose_large_messages, set_clock_ahead])
+def test_a_faulty_controller_gives_way_to_a_voter_that_cannot_start_without_it(strike):
+    cluster = Cluster()
     bad, others = cluster.controller, cluster.voters_beside_the_controller()
     cluster.create("led", [bad, *others])
     cluster.run(20_000)

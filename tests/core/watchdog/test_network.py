@@ -2,8 +2,7 @@
 
 import pytest
 
-from odradek.core.controller.state import level
-from odradek.core.limits import KIB, Limits
+from odradek.core.limits import KIB
 from odradek.core.metadata.leader_reports import LEADERS_DEPOSED
 from odradek.core.types import MS
 from odradek.core.watchdog.link_observer import REPORTED_MAX
@@ -17,7 +16,6 @@ from tests.support.exchanges import creation
 
 LARGE = 2 * MTU_BYTES
 FOUND_MS = 30_000
-LEVELS = [level.STALLED_LEADERS, level.NEWEST]
 
 
 def lose_large_messages(cluster, *bad):
@@ -140,11 +138,10 @@ def test_a_restart_does_not_clear_a_blamed_node():
     assert cluster.labs[1].noted("ready")
 
 
-@pytest.mark.parametrize("level_max", LEVELS)
 @pytest.mark.parametrize("setting", ["broker.machine", "broker.rack"])
-def test_two_nodes_that_share_their_fault_depose_no_healthy_leader(setting, level_max):
+def test_two_nodes_that_share_their_fault_depose_no_healthy_leader(setting):
     own = {node: {setting: str(min(node, 3))} for node in (1, 2, 3, 4)}
-    cluster = BadMachines(4, roles=brokers_only(4), own=own, limits=Limits(level_max=level_max))
+    cluster = BadMachines(4, roles=brokers_only(4), own=own)
     topics = {"first": [1, 3, 2], "second": [1, 4, 2]}
     for topic, replicas in topics.items():
         cluster.create(topic, replicas)
@@ -154,7 +151,7 @@ def test_two_nodes_that_share_their_fault_depose_no_healthy_leader(setting, leve
 
     assert [cluster.partition(topic).leader_epoch for topic in topics] == [0, 0]
     assert all(cluster.write(topic, size=LARGE) for topic in topics)
-    assert {node for node, _ in cluster.faults(*cluster.labs)} == ({3, 4} if level_max == level.NEWEST else set())
+    assert {node for node, _ in cluster.faults(*cluster.labs)} == {3, 4}
 
 
 @pytest.mark.parametrize("roles", [{}, brokers_only(1, 2) | {3: "controller"}], ids=["broker", "controller"])
@@ -203,9 +200,8 @@ def test_one_broken_link_is_named_and_delays_writes_only_for_the_lag_time():
     assert details[follower] == f"has no working link to node {leader}: no new connection"
 
 
-@pytest.mark.parametrize("level_max", LEVELS)
-def test_a_pause_of_all_nodes_counts_against_none(level_max):
-    cluster = BadMachines(limits=Limits(level_max=level_max))
+def test_a_pause_of_all_nodes_counts_against_none():
+    cluster = BadMachines()
     cluster.create("led", [1, 2, 3])
     cluster.run(20_000)
     for _ in range(3):

@@ -4,10 +4,9 @@ from collections import Counter
 
 import pytest
 
-from odradek.core.controller.state import level
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.events import TrafficMeasured
-from odradek.core.limits import KIB, MIB, Limits
+from odradek.core.limits import KIB, MIB
 from odradek.core.requests.fetch.replica_view import ReplicaView
 from tests.support.bad_machines import MTU_BYTES, BadMachines
 
@@ -66,14 +65,12 @@ def test_a_leader_below_the_floor_gives_way_until_it_is_fast_again():
 
 
 @pytest.mark.parametrize(
-    ("slow", "client_bytes_per_s", "level_max"),
-    [([1], MIB, level.STALLED_LEADERS), ([1], MIB, level.NEWEST), ([1, 2, 3], 0, level.NEWEST)],
-    ids=["busy before the upgrade", "busy", "all are slow"],
+    ("slow", "client_bytes_per_s"),
+    [([1], MIB), ([1, 2, 3], 0)],
+    ids=["busy", "all are slow"],
 )
-def test_a_slow_leader_stays_and_its_followers_catch_up_if_no_other_would_do_better(
-    slow, client_bytes_per_s, level_max
-):
-    cluster = SlowLinks(slow, limits=Limits(level_max=level_max))
+def test_a_slow_leader_stays_and_its_followers_catch_up_if_no_other_would_do_better(slow, client_bytes_per_s):
+    cluster = SlowLinks(slow)
     cluster.run_seconds(120, client_bytes_per_s)
 
     assert cluster.partition("led").leader_epoch == 0
@@ -81,9 +78,8 @@ def test_a_slow_leader_stays_and_its_followers_catch_up_if_no_other_would_do_bet
     assert not cluster.faults(*cluster.labs)
 
 
-@pytest.mark.parametrize("level_max", [level.STALLED_LEADERS, level.NEWEST])
-def test_a_busy_leader_stays_although_it_has_refused_a_new_partition_just_before_a_burst(level_max, monkeypatch):
-    cluster = SlowLinks([1], limits=Limits(level_max=level_max))
+def test_a_busy_leader_stays_although_it_has_refused_a_new_partition_just_before_a_burst(monkeypatch):
+    cluster = SlowLinks([1])
     cluster.slow = ()
     cluster.run(1000)
     find = ReplicaView.find

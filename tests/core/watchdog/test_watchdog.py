@@ -4,9 +4,7 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core.base.observations import FAULT_OBSERVED, FAULT_OVER
-from odradek.core.controller.state import level
 from odradek.core.errors import ErrorCode
-from odradek.core.limits import Limits
 from odradek.core.types import MS
 from odradek.core.watchdog.watchdog import GIVES_WAY, IMPAIRED_MS_MIN, RECOVERED
 from odradek.core.wire.metadata import MetadataRequest
@@ -42,15 +40,12 @@ def with_topic(is_controller=False, **settings):
 
 # Each fault occurs, and each kind of fault strikes both the controller and another node.
 @pytest.mark.parametrize(
-    ("fault", "is_controller", "level_max"),
-    [(fault, True, level.NEWEST) for fault in ("hung writes", "slow syncs", "inbound", "outbound", "clock")]
-    + [(fault, False, level.NEWEST) for fault in ("hung syncs", "new inbound", "outbound", "clock")]
-    + [(fault, "new" in fault, level.STALLED_LEADERS) for fault in FAULTS if "bound" in fault],
+    ("fault", "is_controller"),
+    [(fault, True) for fault in ("hung writes", "slow syncs", "inbound", "outbound", "clock")]
+    + [(fault, False) for fault in ("hung syncs", "new inbound", "outbound", "clock")],
 )
-def test_a_faulty_node_gives_up_every_role_for_as_long_as_the_fault_lasts(fault, is_controller, level_max):
-    cluster, bad, others = with_topic(
-        is_controller, limits=Limits(level_max=level_max), leader_imbalance_check_interval_seconds="5"
-    )
+def test_a_faulty_node_gives_up_every_role_for_as_long_as_the_fault_lasts(fault, is_controller):
+    cluster, bad, others = with_topic(is_controller, leader_imbalance_check_interval_seconds="5")
     cluster.create("followed", [*others, bad])
     cluster.request(bad, coordinating("group", 3), 3)
     kind, strike = FAULTS[fault]
@@ -111,9 +106,8 @@ def test_an_idle_leader_that_reaches_only_the_controller_gives_way():
     assert cluster.run(25_000, lambda: cluster.partition("led").isr == (2, 3))
 
 
-@pytest.mark.parametrize("level_max", [level.STALLED_LEADERS, level.NEWEST])
-def test_a_leader_whose_isr_has_shrunk_to_itself_does_not_stay(level_max):
-    cluster, bad, others = with_topic(limits=Limits(level_max=level_max), replica_lag_time_max_ms="2000")
+def test_a_leader_whose_isr_has_shrunk_to_itself_does_not_stay():
+    cluster, bad, others = with_topic(replica_lag_time_max_ms="2000")
     cluster.firewall(bad, inbound=True, resets=True)
     cluster.write("led")
     assert cluster.run(5000, lambda: cluster.partition("led").isr == (bad,))

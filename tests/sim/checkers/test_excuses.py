@@ -6,7 +6,6 @@ import attrs
 import pytest
 
 from odradek.core.base.offset_ranges import OffsetInterval
-from odradek.core.controller.state import level
 from odradek.core.log.files.gap_files import gap_file
 from odradek.core.log.partition.log import Log
 from odradek.core.metadata.controller_tasks import ControllerTasks
@@ -201,15 +200,6 @@ def test_a_fault_explains_only_its_diagnoses_on_its_machine_for_a_while(cluster,
     assert not cluster.diagnoses(cluster.neighbour)
     cluster.skip(excuses.IMPAIRED_MS_MAX + 1)
     assert not cluster.diagnoses(cluster.broker)
-
-
-def test_one_broken_link_may_mislead_an_older_controller(cluster, monkeypatch):
-    monkeypatch.setattr(level, "LINK_JUDGEMENT", level.NEWEST + 1)
-    cluster.cut(cluster.broker, cluster.neighbour, 15_000)
-    cluster.skip(15_000)
-
-    assert cluster.diagnoses(cluster.broker) == NETWORK
-    assert not cluster.diagnoses(cluster.controller)
 
 
 def test_a_wrong_clock_is_an_excuse_until_it_is_corrected(cluster):

@@ -225,9 +225,3 @@ def test_a_replica_with_damage_elsewhere_neither_fills_the_gap_nor_loses_its_rec
     assert (cluster.holders(LOST), cluster.holders(7), cluster.leader) == ([2], [1], 1)
     assert cluster.keep_local() == 0
     assert cluster.run(10_000, lambda: len(cluster.state.isr) == 2)
-
-
-def test_below_level_8_a_repair_announces_no_gap():
-    cluster = led_with_a_gap(level_max=7)
-
-    assert (cluster.image.copy_evidence, [name for name in cluster.files[1] if name.endswith(GAP_SUFFIX)]) == ({}, [])

@@ -263,13 +263,3 @@ def test_a_held_log_serves_again_when_its_partition_moves_back():
     cluster.run(3000)
 
     assert (set(cluster.state.isr), held_entries(cluster, 2), cluster.holders(0)) == ({2, 3, 4}, [], [2])
-
-
-def test_below_level_8_a_move_does_not_wait_but_the_old_replica_keeps_its_records():
-    cluster = filled(strays=(1,), level_max=7)
-
-    cluster.reassign((3, 4))
-
-    assert cluster.has_moved_within(5000)
-    cluster.run(3000)
-    assert (cluster.holders(0), cluster.image.copy_evidence) == ([2], {})

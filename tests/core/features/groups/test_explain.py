@@ -5,21 +5,19 @@ import pytest
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.history import events
 from odradek.core.features.groups.history.events import GroupHistory
-from odradek.core.types import HISTORY_QUERY
 from odradek.core.wire.group_history import DescribeGroupHistoryRequest
-from odradek.core.wire.groups import DeleteGroupsRequest, DescribeGroupsRequest
+from odradek.core.wire.groups import DeleteGroupsRequest
 from odradek.io.client.admin.group_history import PartitionStandstills
 from tests.support.consumers import Scene
 from tests.support.streams import StreamsScene
 
 
-def asked(scene, *names):
-    scene.client.send(DescribeGroupsRequest(groups=names), client_id=HISTORY_QUERY)
-    return scene.client.take().groups[0]
+def history_of(scene):
+    return scene.client.request(DescribeGroupHistoryRequest(group_id="g"))
 
 
 def explained(scene):
-    explanation = json.loads(bytes(asked(scene, "g").members[0].member_metadata))
+    explanation = json.loads(bytes(history_of(scene).history))
     return [text for _, text, _ in explanation["events"]], [
         PartitionStandstills(*row) for row in sorted(explanation["partitions"])
     ]
@@ -57,13 +55,4 @@ def test_a_restart_empties_the_history_and_a_deletion_removes_it():
     member.leave()
     assert [standstill.cause for standstill in explained(scene)[1]] == [events.LEFT] * 2
     scene.client.request(DeleteGroupsRequest(groups_names=("g",)))
-    assert asked(scene, "g").error_code == ErrorCode.GROUP_ID_NOT_FOUND
-
-
-def test_the_api_and_the_form_of_release_0_3_give_the_same_history():
-    scene = Scene(2)
-    scene.settled("a")
-    response = scene.client.request(DescribeGroupHistoryRequest(group_id="g"))
-
-    assert (response.group_state, response.history) == ("Stable", asked(scene, "g").members[0].member_metadata)
-    assert scene.client.request(DescribeGroupHistoryRequest(group_id="h")).error_code == ErrorCode.GROUP_ID_NOT_FOUND
+    assert history_of(scene).error_code == ErrorCode.GROUP_ID_NOT_FOUND

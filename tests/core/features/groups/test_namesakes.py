@@ -2,12 +2,10 @@
 
 import pytest
 
-from odradek.core.controller.state import level
 from odradek.core.errors import ErrorCode
+from odradek.core.features.groups.context.cluster_view import ClusterView
 from odradek.core.features.groups.key import GROUPS
-from odradek.core.limits import Limits
 from odradek.core.types import NO_TOPIC_ID
-from odradek.core.wire.features import FeatureUpdateKey, UpdateFeaturesRequest
 from tests.support import exchanges as x
 from tests.support.lab import Lab
 from tests.support.lab_cluster import with_dedicated_controller
@@ -205,19 +203,18 @@ def test_a_commit_by_name_stores_the_id_and_keeps_its_expiry_time(version, reten
     assert value.expire_timestamp == (value.commit_timestamp + retention_ms if retention_ms > 0 else -1)
 
 
-def test_an_offset_of_an_earlier_release_gets_its_id_with_the_upgrade_and_keeps_its_age():
-    lab, client = x.booted(config=ONE_SHARD, limits=Limits(level_max=level.OFFSET_TOPIC_IDS - 1))
-    x.create(client, "t")
-    x.find(client, "g")
-    x.commit(client, "g", "t", 70)
-    lab = Lab(lab.files, ONE_SHARD).boot()
-    lab.sleep(1_000)
+def test_an_offset_that_is_stored_without_an_id_gets_it_at_the_load_and_keeps_its_age(monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(ClusterView, "id_to_store", lambda view, name: NO_TOPIC_ID)
+        lab, client = x.booted(config=ONE_SHARD)
+        x.create(client, "t")
+        x.find(client, "g")
+        x.commit(client, "g", "t", 70)
     before = stored(lab)
     assert before.topic_id == NO_TOPIC_ID
 
-    update = FeatureUpdateKey(feature=level.FEATURE, max_version_level=level.OFFSET_TOPIC_IDS)
-    assert lab.connect().request(UpdateFeaturesRequest(feature_updates=(update,))).error_code == 0
-    lab.sleep(100)
+    lab = Lab(lab.files, ONE_SHARD).boot()
+    lab.sleep(1_000)
 
     after = stored(lab)
     assert (after.offset, after.commit_timestamp) == (70, before.commit_timestamp)

@@ -4,7 +4,6 @@ from random import Random
 
 import pytest
 
-from odradek.core.controller.state import level
 from odradek.core.controller.state.image import Image
 from odradek.core.controller.state.records import EraseTopicRecord, RemoveTopicRecord, TopicRecord
 from odradek.core.errors import ErrorCode
@@ -13,6 +12,7 @@ from odradek.core.features.groups.shard.shard import ERASE_RETRY_MS, Shard
 from odradek.core.features.groups.stored.memory_budget import GroupMemory
 from odradek.core.features.groups.stored.offset_deletion import trash_name
 from odradek.core.limits import Limits
+from odradek.core.types import NO_TOPIC_ID
 
 NAMES = ("t", "u")
 GROUPS = ("g", "h")
@@ -22,11 +22,10 @@ PARTITIONS = (0, 1, 2)
 class Model:
     """This class changes topics and offsets at random, and keeps the offsets by (group, topic id, partition)."""
 
-    def __init__(self, make_lab, seed, feature_level):
+    def __init__(self, make_lab, seed):
         self.rng = Random(seed)
         self.offsets = {}
         self.image = Image("")
-        self.image.features[level.FEATURE] = feature_level
         lab = self.lab = make_lab(Limits(shard_work_per_step=self.rng.choice((2, 5, 100))), batch_bytes_max=300)
         view = ClusterView(self.image)
         lab.new_shard = lambda: Shard(0, lab.config, lab.limits, self.rng, GroupMemory(1 << 30), 0, view)
@@ -99,7 +98,7 @@ class Model:
 
 @pytest.mark.parametrize("seed", range(20))
 def test_offsets_follow_their_topics_through_fail_overs_and_rejected_records(make_lab, seed):
-    model = Model(make_lab, seed, level.OFFSET_TOPIC_IDS)
+    model = Model(make_lab, seed)
 
     model.play(model.refuse, model.fail_over)
 
@@ -107,13 +106,17 @@ def test_offsets_follow_their_topics_through_fail_overs_and_rejected_records(mak
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_offsets_without_ids_follow_their_topics_and_survive_fail_overs_after_the_upgrade(make_lab, seed):
-    model = Model(make_lab, seed, level.OFFSET_TOPIC_IDS - 1)
-    model.play(model.refuse)
-    assert {value[:2] for _, value in model.lab.log if value} == {b"\0\3"}
+def test_offsets_that_are_stored_without_ids_get_them_at_the_load_and_follow_their_topics(make_lab, seed, monkeypatch):
+    model = Model(make_lab, seed)
+    for name in NAMES:
+        model.image.apply(TopicRecord(name=name, topic_id=model.rng.randbytes(16)))
+    with monkeypatch.context() as patch:
+        patch.setattr(ClusterView, "id_to_store", lambda view, name: NO_TOPIC_ID)
+        for _ in range(20):
+            model.change_offset()
+    assert {value[:2] for _, value in model.lab.log if value} == {b"\0\3"}  # The last version without a topic id.
 
-    model.image.features[level.FEATURE] = level.OFFSET_TOPIC_IDS
-    model.lab.shard.levels_changed(model.lab.now)
+    model.lab.fail_over()
     model.check_stored()
 
     model.play(model.refuse, model.fail_over)

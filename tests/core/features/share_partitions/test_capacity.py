@@ -4,13 +4,11 @@ import pytest
 
 from odradek.core.base.notes import SHARE_LIMIT_REACHED
 from odradek.core.config.shares import PAUSED_MAX
-from odradek.core.controller.state.image import GROUP_RESOURCE
-from odradek.core.errors import ErrorCode
 from odradek.core.features.share_partitions import in_flight
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.limits import Limits
 from tests.support.default_log import default_log
-from tests.support.exchanges import alter, delete_records
+from tests.support.exchanges import delete_records
 from tests.support.lab import Lab
 from tests.support.share_waits import waits
 from tests.support.sharing import ACCEPT, REJECT, RELEASE, SMALL, Sharer, configure, positions, queue
@@ -104,11 +102,3 @@ def test_deleted_jobs_are_given_up_and_the_others_stay():
     lab.sleep(100)
 
     assert positions(client) == {("t", 0): (300, 100)}
-
-
-def test_below_level_5_the_state_is_one_record_and_the_setting_is_refused():
-    lab, client, member = queue(50, limits=Limits(share_page_ranges=8, level_max=4), **SETTINGS)
-    work(member, FAILING)
-
-    assert (len(stored(lab).ranges), stored(lab).pages) == (34, ())
-    assert alter(client, GROUP_RESOURCE, "g", **{PAUSED_MAX: "5"}).error_code == ErrorCode.UNSUPPORTED_VERSION

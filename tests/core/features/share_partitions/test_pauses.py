@@ -1,12 +1,10 @@
 """The pause before a retry."""
 
-import attrs
 import pytest
 
 from odradek.core.controller.state.image import GROUP_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
-from odradek.core.limits import Limits
 from odradek.core.wire import share_offsets
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from tests.support.exchanges import alter, booted
@@ -105,9 +103,7 @@ def test_a_reset_of_the_offsets_ends_the_pauses():
 
 
 @pytest.mark.parametrize("name", [*BACKOFF, *DELAY, "share_retry_backoff_max_ms"])
-def test_the_settings_need_level_4_and_a_number_from_zero_on(name):
-    _, old = booted(limits=attrs.evolve(Limits(), level_max=3))
-    _, new = booted()
+def test_the_settings_need_a_number_from_zero_on(name):
+    _, client = booted()
 
-    assert alter(old, GROUP_RESOURCE, "g", **{name: "5"}).error_code == ErrorCode.UNSUPPORTED_VERSION
-    assert alter(new, GROUP_RESOURCE, "g", **{name: "-1"}).error_code == ErrorCode.INVALID_CONFIG
+    assert alter(client, GROUP_RESOURCE, "g", **{name: "-1"}).error_code == ErrorCode.INVALID_CONFIG

@@ -5,11 +5,11 @@ from copy import deepcopy
 import pytest
 
 from odradek.core import effects as ef
-from odradek.core.controller.state import level
 from odradek.core.errors import ErrorCode
 from odradek.core.events import UNAVAILABLE
 from odradek.core.features.tiering.bucket import listing
 from odradek.core.features.tiering.reconciling import reconciler
+from odradek.core.features.tiering.reconciling.receipts import Receipts
 from odradek.core.features.tiering.reconciling.reconciliation import DIVERGED
 from odradek.core.wire.tiers import KEEP_LOCAL
 from tests.support.backups import WITH_BACKUP, lost
@@ -42,7 +42,7 @@ SCAN_MS = SMALL.tier_scan_ms // 4
 @pytest.fixture(params=["with receipts", "without receipts"])
 def any_bucket(request, monkeypatch):
     if request.param == "without receipts":
-        monkeypatch.setattr(level, "RECEIPTS", level.NEWEST + 1)
+        monkeypatch.setattr(Receipts, "_is_needed", lambda *_: False)
 
 
 def with_snapshot(config=WITH_BACKUP):

@@ -11,7 +11,6 @@ from unittest.mock import Mock
 import pytest
 from confluent_kafka import Producer
 
-from odradek.core.controller.state import level
 from odradek.core.log.files.marker import MARKER, OPEN
 from odradek.core.log.recovery.tail_files import LEFT_OVER
 from odradek.core.offline.repair import JOURNAL_REPLACED
@@ -256,16 +255,6 @@ def test_lost_metadata_needs_a_recovery_of_the_quorum_first(log, copy):
 
     with broker_on(copy) as broker:
         assert len(consumed(broker, "plain")) == COUNT
-
-
-def test_no_gap_is_written_that_a_node_of_the_cluster_could_not_read(log, copy, monkeypatch):
-    monkeypatch.setattr(level, "COMPACTION", level.NEWEST + 1)
-    path = files(log, copy, "plain")[0]
-    flip(path, 300)
-    before = path.read_bytes()
-
-    assert "cluster upgrade" in log("repair", copy, "--execute", code=1, kind="skipped")[0]["why"]
-    assert path.read_bytes() == before
 
 
 class OneFile:

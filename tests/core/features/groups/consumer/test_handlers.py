@@ -1,35 +1,30 @@
 import pytest
 
+from odradek.core.controller.brokers.features import GROUP_VERSION
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.groups.metrics import TABLES
-from odradek.core.limits import Limits
 from tests.support import consumers
 from tests.support.consumers import Consumer, Scene
-from tests.support.exchanges import alter, commit, coordinating, creation, deletion
+from tests.support.exchanges import commit, coordinating, creation, deletion
 from tests.support.readings import readings
 from tests.support.secured import SETTINGS, as_user, grant
 from tests.support.two_clusters import ready_cluster
 
 
-@pytest.mark.parametrize(
-    ("options", "advice"),
-    [
-        ({"limits": Limits(level_max=2)}, "odradek cluster upgrade"),
-        ({"group_coordinator_rebalance_protocols": "classic"}, "group.protocol=classic"),
-    ],
-)
-def test_the_protocol_is_refused_with_advice_until_it_is_enabled(options, advice):
-    member = Consumer(scene := Scene(**options), "a")
+def test_the_protocol_is_refused_with_advice_if_the_settings_leave_it_out():
+    member = Consumer(scene := Scene(group_coordinator_rebalance_protocols="classic"), "a")
 
     assert member.send_heartbeat() == scene.described().error_code == ErrorCode.UNSUPPORTED_VERSION
-    assert advice in member.response.error_message
+    assert "group.protocol=classic" in member.response.error_message
 
 
-def test_settings_of_groups_wait_for_level_3():
-    answer = alter(Scene(limits=Limits(level_max=2)).client, 32, "g", consumer_session_timeout_ms="50000")
+def test_the_protocol_is_refused_with_advice_until_its_feature_is_raised():
+    member = Consumer(scene := Scene(), "a")
+    del scene.lab.node.broker.metadata.image.features[GROUP_VERSION]
 
-    assert answer.error_code == ErrorCode.UNSUPPORTED_VERSION
+    assert member.send_heartbeat() == scene.described().error_code == ErrorCode.UNSUPPORTED_VERSION
+    assert "odradek cluster upgrade" in member.response.error_message
 
 
 def test_a_topic_that_the_client_may_not_describe_fails_its_heartbeat_and_the_description():

@@ -11,7 +11,6 @@ from odradek.core.security.acl import Permission
 from odradek.core.wire import mirrors as w
 from odradek.core.wire.topics import CreatePartitionsRequest, CreatePartitionsTopic
 from tests.support.exchanges import batch, creation, deletion, fetching
-from tests.support.lab_cluster import LabCluster
 from tests.support.mirrored import TOPIC, ScriptedMirror, source_batch
 from tests.support.secured import SETTINGS, acl, as_user, grant
 
@@ -40,14 +39,6 @@ def test_a_newer_generation_fences_the_older_also_across_a_deletion():
         mirror.generation = generation
         assert mirror.append(0, source_batch(0)).error_code == code
     assert mirror.log().end == 0
-
-
-def test_mirrors_wait_for_the_feature_level():
-    town = LabCluster(1, older=[1])
-    assert town.run(20_000, lambda: town.ready)
-    result = town.request(1, w.AlterMirrorsRequest(topics=(w.MirrorChange(name="x"),))).topics[0]
-    assert result.error_code == town.request(1, w.DescribeMirrorsRequest()).error_code == ErrorCode.UNSUPPORTED_VERSION
-    assert "odradek cluster upgrade" in result.error_message
 
 
 def test_an_empty_log_begins_at_any_offset_and_stays_there_after_a_restart():

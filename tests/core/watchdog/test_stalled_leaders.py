@@ -1,13 +1,8 @@
 """The controller replaces a leader from which two brokers cannot replicate, and no other leader."""
 
-from functools import partial
-
 import pytest
 
-from odradek.core.cluster.stalled_leaders import LEADER_REPORTED, REPORT_MS_MIN
-from odradek.core.controller.state import level
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.limits import Limits
 from odradek.core.replica.config import STALL_MS
 from odradek.core.requests.fetch.replica_view import ReplicaView
 from odradek.core.wire.brokers import BrokerHeartbeatRequest
@@ -16,20 +11,17 @@ from tests.support.exchanges import creation
 
 LARGE = 2 * MTU_BYTES
 MOVED_MS = STALL_MS + 10_000
+LASTING_MS = 45_000
+"""Long enough for several checks of the leaders' balance, and for a blame that is not renewed to end."""
 
 
-def cluster_with_topic(level_max, is_controller=False, **settings):
+def with_topic(is_controller=False, **settings):
     """Return a cluster, the leader of its topic "led", and the other nodes. Leaders are balanced every 5 s."""
-    cluster = BadMachines(limits=Limits(level_max=level_max), leader_imbalance_check_interval_seconds="5", **settings)
+    cluster = BadMachines(leader_imbalance_check_interval_seconds="5", **settings)
     leader, *others = sorted(cluster.labs, key=lambda node: (node == cluster.controller) != is_controller)
     cluster.create("led", [leader, *others])
     assert cluster.write("led", size=LARGE)
     return cluster, leader, others
-
-
-@pytest.fixture(params=[level.STALLED_LEADERS, level.NEWEST], ids=["reports", "judgement"])
-def with_topic(request):
-    return partial(cluster_with_topic, request.param)
 
 
 def blamed(cluster):
@@ -67,7 +59,7 @@ def refuse_followers(monkeypatch, *leaders):
 
 @pytest.mark.parametrize("is_controller", [False, True])
 @pytest.mark.parametrize("lag_ms", ["30000", "2000"], ids=["in sync", "ISR shrunk"])
-def test_a_leader_that_loses_large_messages_is_replaced_for_as_long_as_that_lasts(with_topic, is_controller, lag_ms):
+def test_a_leader_that_loses_large_messages_is_replaced_for_as_long_as_that_lasts(is_controller, lag_ms):
     cluster, bad, others = with_topic(is_controller, replica_lag_time_max_ms=lag_ms)
     lose_large_messages(cluster, bad)
     cluster.run(10_000)
@@ -78,7 +70,7 @@ def test_a_leader_that_loses_large_messages_is_replaced_for_as_long_as_that_last
     assert cluster.write("led", size=LARGE)
     assert committed(cluster) == 2
     epoch = cluster.partition("led").leader_epoch
-    cluster.run(REPORT_MS_MIN + 15_000)
+    cluster.run(LASTING_MS)
     assert (cluster.partition("led").leader_epoch, cluster.partition("led").unclean_epoch) == (epoch, -1)
     assert cluster.controller in others
     assert cluster.faults(*cluster.labs) == {(bad, "stalled-leader")}
@@ -90,7 +82,7 @@ def test_a_leader_that_loses_large_messages_is_replaced_for_as_long_as_that_last
     assert not cluster.faults(*cluster.labs)
 
 
-def test_a_controller_that_cannot_replicate_its_own_decision_is_replaced_too(with_topic):
+def test_a_controller_that_cannot_replicate_its_own_decision_is_replaced_too():
     cluster, bad, others = with_topic(is_controller=True)
     wide = creation("wide", 120)
     wide.topics[0].replication_factor = 3
@@ -102,7 +94,7 @@ def test_a_controller_that_cannot_replicate_its_own_decision_is_replaced_too(wit
     assert cluster.write("led", size=LARGE)
 
 
-def test_a_deposed_broker_holds_up_no_partition_that_it_follows_and_leads_no_new_one(with_topic):
+def test_a_deposed_broker_holds_up_no_partition_that_it_follows_and_leads_no_new_one():
     cluster, bad, others = with_topic()
     cluster.create("followed", [*others, bad])
     cluster.create("single", [bad])
@@ -113,7 +105,7 @@ def test_a_deposed_broker_holds_up_no_partition_that_it_follows_and_leads_no_new
     assert [cluster.partition(topic).leader for topic in ("new", "single")] == [others[0], bad]
 
 
-def test_a_leader_that_has_committed_records_alone_stays_and_is_named(with_topic):
+def test_a_leader_that_has_committed_records_alone_stays_and_is_named():
     cluster, bad, _ = with_topic(min_insync_replicas="1", replica_lag_time_max_ms="2000")
     cluster.create("unclean", cluster.partition("led").replicas, **{"unclean.leader.election.enable": "true"})
     lose_large_messages(cluster, bad)
@@ -126,7 +118,7 @@ def test_a_leader_that_has_committed_records_alone_stays_and_is_named(with_topic
 
 
 @pytest.mark.parametrize("paths", ["all", "to both followers", "to one follower"])
-def test_a_leader_stays_and_is_not_blamed_if_the_fault_is_not_its_own(with_topic, paths):
+def test_a_leader_stays_and_is_not_blamed_if_the_fault_is_not_its_own(paths):
     cluster, leader, others = with_topic()
     targets = {"all": [leader, *others], "to both followers": others, "to one follower": others[:1]}[paths]
     cluster.loses_large = lambda source, target: target in targets
@@ -137,18 +129,7 @@ def test_a_leader_stays_and_is_not_blamed_if_the_fault_is_not_its_own(with_topic
     assert blamed(cluster) <= set(targets if len(targets) == 1 else ())
 
 
-def test_one_report_deposes_no_leader():
-    cluster, leader, others = cluster_with_topic(level.STALLED_LEADERS)
-    cluster.loses_large = lambda source, target: (source, target) == (leader, others[0])
-    cluster.write("led", size=LARGE)
-    cluster.run(PROMISED_MS)
-
-    assert cluster.labs[others[0]].noted(LEADER_REPORTED)
-    assert cluster.partition("led").leader_epoch == 0
-    assert not cluster.faults(*cluster.labs)
-
-
-def test_connections_that_a_short_fault_has_left_stuck_are_replaced_and_not_their_leader(with_topic):
+def test_connections_that_a_short_fault_has_left_stuck_are_replaced_and_not_their_leader():
     cluster, leader, _ = with_topic()
     lose_large_messages(cluster, leader)
     cluster.heal()
@@ -158,7 +139,7 @@ def test_connections_that_a_short_fault_has_left_stuck_are_replaced_and_not_thei
     assert cluster.partition("led").partition_epoch == 0
 
 
-def test_a_leader_that_responds_only_with_errors_is_replaced_and_kept_away_longer(with_topic, monkeypatch):
+def test_a_leader_that_responds_only_with_errors_is_replaced_and_kept_away_longer(monkeypatch):
     cluster, bad, others = with_topic()
     refuse_followers(monkeypatch, bad)
     cluster.write("led")
@@ -166,12 +147,10 @@ def test_a_leader_that_responds_only_with_errors_is_replaced_and_kept_away_longe
     assert cluster.run(MOVED_MS, lambda: is_led_by(cluster, others))
     assert cluster.write("led")
     cluster.run(4000)
-    assert not cluster.run(
-        REPORT_MS_MIN + 15_000, lambda: bad not in cluster.labs[others[0]].node.broker.replicas.context.impaired
-    )
+    assert not cluster.run(LASTING_MS, lambda: bad not in cluster.labs[others[0]].node.broker.replicas.context.impaired)
 
 
-def test_leadership_does_not_circle_if_every_leader_responds_with_errors(with_topic, monkeypatch):
+def test_leadership_does_not_circle_if_every_leader_responds_with_errors(monkeypatch):
     cluster, _, _ = with_topic()
     refuse_followers(monkeypatch, *cluster.labs)
     cluster.write("led")
@@ -180,7 +159,7 @@ def test_leadership_does_not_circle_if_every_leader_responds_with_errors(with_to
     assert cluster.partition("led").leader_epoch == 1
 
 
-def test_heartbeats_confirm_no_leadership_until_the_deposed_broker_has_read_the_decision(with_topic):
+def test_heartbeats_confirm_no_leadership_until_the_deposed_broker_has_read_the_decision():
     cluster, bad, others = with_topic(replica_lag_time_max_ms="2000")
     lose_large_messages(cluster, bad)
     cluster.run(10_000)
@@ -194,27 +173,3 @@ def test_heartbeats_confirm_no_leadership_until_the_deposed_broker_has_read_the_
 
     assert not is_confirmed(before)
     assert is_confirmed(broker.metadata.applied - 1)
-
-
-def test_reports_of_another_broker_epoch_and_about_oneself_do_not_count():
-    cluster, leader, others = cluster_with_topic(level.STALLED_LEADERS)
-    for node, epoch_change in ((leader, 0), (others[0], 0), (others[1], -1)):
-        broker = cluster.labs[node].node.broker
-        heartbeat = BrokerHeartbeatRequest(
-            broker_id=node,
-            broker_epoch=broker.epoch + epoch_change,
-            current_metadata_offset=broker.metadata.applied - 1,
-            stalled_leaders=(leader, leader, 99),
-        )
-        cluster.request(cluster.controller, heartbeat, among_nodes=True)
-    cluster.run(1000)
-
-    assert cluster.partition("led").partition_epoch == 0
-
-
-def test_nothing_is_reported_below_the_feature_level():
-    cluster, bad, _ = cluster_with_topic(level.STALLED_LEADERS - 1)
-    lose_large_messages(cluster, bad)
-    cluster.run(MOVED_MS)
-
-    assert not any(lab.noted(LEADER_REPORTED) for lab in cluster.labs.values())
