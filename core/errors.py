@@ -9,7 +9,7 @@ The code distinguishes three kinds of error:
 """
 
 from enum import IntEnum
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 
 class ErrorCode(IntEnum):
@@ -250,3 +250,16 @@ class Broken(Exception):
 
 class Unusable(Exception):
     """A data directory cannot be used; the message says why and what to do."""
+
+
+AnyError = TypeVar("AnyError", bound=BaseException)
+
+
+def without_frames(error: AnyError) -> AnyError:
+    """Prepare a caught exception for being kept beyond its `except` block, and return it.
+
+    Its traceback refers to the frames of all callers, and so to whatever keeps the exception. Until the garbage
+    collector finds that cycle, the frames would keep the requests of other clients in memory.
+    """
+    error.__traceback__ = error.__context__ = error.__cause__ = None
+    return error

@@ -36,6 +36,7 @@ from odradek.core.config.topic import ACCEPTED, DECOMPRESSED_MAX, SEGMENT_BYTES_
 from odradek.core.config.topic import REFUSED as TOPIC_REFUSED
 from odradek.core.config.topic_policy import check_name_rule
 from odradek.core.config.totals import DECOMPRESSED_BATCH
+from odradek.core.errors import without_frames
 
 
 class BrokerConfig(NamedTuple):
@@ -493,7 +494,7 @@ def topic_config(overrides: Mapping[str, str], broker: BrokerConfig) -> TopicCon
                 raise _unknown_topic_setting(name)
             own[name] = read(setting, text)
         except ConfigError as error:
-            errors.append(error)
+            errors.append(without_frames(error))
     if errors:
         raise all_of(errors)
 
@@ -628,7 +629,7 @@ def check_broker_settings(texts: Mapping[str, str], for_all: bool = False) -> No
                 why = "Cannot update these configs at default cluster level, broker id must be specified"
                 raise ConfigError(name, f"{why}: {shown(name)}")
         except ConfigError as error:
-            errors.append(error)
+            errors.append(without_frames(error))
     if errors:
         raise all_of(errors)
 
@@ -745,7 +746,7 @@ def _unreadable(texts: Mapping[str, str]) -> list[ConfigError]:
         try:
             read(definition_of(name) or BROKER[name], text)
         except ConfigError as error:
-            errors.append(error)
+            errors.append(without_frames(error))
     return errors
 
 

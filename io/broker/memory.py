@@ -3,6 +3,7 @@
 Only anonymous memory counts. The kernel takes back the pages of code and of the page cache when it needs them.
 """
 
+import gc
 import mmap
 import time
 from collections.abc import Mapping
@@ -107,6 +108,8 @@ class MemoryWatch:
         worker_bytes = self._worker_bytes()
         is_tight = 0 < TIGHT_PERCENT * self._target_bytes <= 100 * (own_bytes + worker_bytes)
 
+        if is_tight:
+            gc.collect(1)  # A node collects seldom. The oldest generation is left out, because that would pause it.
         if is_tight or (is_quiet and own_bytes >= self._lowest_bytes + GROWTH_BYTES):
             heap.trim()
             own_bytes = anonymous_bytes()

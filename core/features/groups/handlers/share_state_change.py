@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.coordinator.out import ShardOut
-from odradek.core.errors import ErrorCode, Refused, received_code
+from odradek.core.errors import ErrorCode, Refused, received_code, without_frames
 from odradek.core.features.groups.context.shard_context import ShardContext
 from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.groups.modern import epochs
@@ -107,7 +107,7 @@ class ShareStateChange:
             MEMBERSHIP.write(draft, draft.group, [(self, _COMMITTED)])
             ctx.table.add(ctx, draft.group)
         except Refused as refused:
-            self._end(refused, now, out)
+            self._end(without_frames(refused), now, out)
             return
         self.group, draft.group.is_changing_state = draft.group, True
         host.perform(step, now, out)

@@ -17,6 +17,7 @@ from typing import Final, NamedTuple
 from odradek.core.base.machine import Out
 from odradek.core.base.offset_ranges import OffsetInterval
 from odradek.core.base.traffic import TierTraffic
+from odradek.core.errors import without_frames
 from odradek.core.features.tiering.caching.cache import CachedChunk, ChunkCache
 from odradek.core.features.tiering.caching.pages import ChunkLocation, TierPages, location_of
 from odradek.core.features.tiering.ports import TieringServices
@@ -67,7 +68,7 @@ def _chunks_of(
                 unknown = UnknownChunk(None)
             except Awaited as awaited:
                 index = None
-                unknown = UnknownChunk(awaited)
+                unknown = UnknownChunk(without_frames(awaited))
             if index is None:
                 yield from [unknown] * max(1, segment.size // limits.tier_chunk_bytes)
                 continue
@@ -75,7 +76,7 @@ def _chunks_of(
                 if entry.base < offsets.end:
                     yield location_of(tier, segment, index, entry)
     except Awaited as awaited:
-        yield UnknownChunk(awaited)
+        yield UnknownChunk(without_frames(awaited))
 
 
 class ChunkReadAhead:
