@@ -227,7 +227,8 @@ def _size_of(event: ClientEvent) -> int:
 
 def about_clients(broker: Broker, session: Session, request: DescribeNodeStateRequest, now: Now) -> bytes:
     """Return the JSON object with which DescribeNodeState reports notes and writers.  Its `hidden_writers` has the
-    positions, in the request, of the topics whose writers the sender may not see."""
+    positions, in the request, of the topics whose writers the sender may not see.  If the request names no topic,
+    `hides_topics` says whether the cluster has a topic that the sender may not describe."""
     viewer = NoteViewer(broker, session, request.groups, now)
     topics = None if request.topics is None else frozenset(request.topics)
     document = {
@@ -236,4 +237,6 @@ def about_clients(broker: Broker, session: Session, request: DescribeNodeStateRe
         "hidden_writers": viewer.unreadable(request.topics or ()) if request.include_writers else [],
         "partial": viewer.is_partial,
     }
+    if not request.topics:
+        document["hides_topics"] = not all(map(viewer.may_describe_topic, broker.topics))
     return json.dumps(document, separators=(",", ":")).encode()

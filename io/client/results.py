@@ -2,6 +2,7 @@
 
 from typing import TypeVar
 
+from odradek.io.client import missing
 from odradek.io.client.errors import ClientError
 
 K = TypeVar("K")
@@ -21,6 +22,13 @@ class Results(dict[K, V | ClientError]):
     @property
     def errors(self) -> dict[K, ClientError]:
         return {key: result for key, result in self.items() if isinstance(result, ClientError)}
+
+    def available(self, subject: str) -> dict[K, V]:
+        """Return the values of the items that have succeeded, and note each error as a missing part of the result.
+        `subject` names that part, and may have `{}` for the item."""
+        for key, error in self.errors.items():
+            missing.note(subject.format(key), error)
+        return self.succeeded
 
     def checked(self) -> dict[K, V]:
         """Return the values of all items, or raise the first error if there is one."""

@@ -23,6 +23,7 @@ from odradek.io.client.admin.configs import (
     config_resources,
     describe_configs,
 )
+from odradek.io.client.admin.fenced import note_fenced
 from odradek.io.client.admin.groups import list_groups
 from odradek.io.client.errors import ClientError
 from odradek.io.shims import entities
@@ -115,7 +116,9 @@ def _existing(client: Client, kind: str) -> list[str]:
         return config_resources(client, CLIENT_METRICS)
     if kind == "groups":
         return sorted({*(group.name for group in list_groups(client)), *config_resources(client, GROUP)})
-    return [*map(str, sorted(client.nodes())), *([DEFAULT] if kind == "brokers" else [])]
+    live = client.nodes()
+    note_fenced(client, live, "the settings of broker {}")
+    return [*map(str, sorted(live)), *([DEFAULT] if kind == "brokers" else [])]
 
 
 def _is_absent(client: Client, kind: str, name: str) -> bool:

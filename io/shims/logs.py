@@ -10,6 +10,7 @@ from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.client import TopicPartition
+from odradek.io.client.admin.fenced import note_fenced
 from odradek.io.client.admin.logs import LogDir, delete_records, log_dirs
 from odradek.io.client.admin.offsets import offsets_at
 from odradek.io.client.errors import ServerError, code_of
@@ -126,6 +127,8 @@ def directories(argv: list[str]) -> None:
         if unknown := set(args.broker_list) - client.nodes().keys():
             raise Failed(f"The given brokers do not exist from --broker-list: {joined(sorted(unknown))}")
         print("Querying brokers for log directories information")
+        if not args.broker_list:
+            note_fenced(client, client.nodes(), "the directories of broker {}")
         by_broker = log_dirs(client, args.broker_list or None)
     print(f"Received log directory information from brokers {joined(by_broker)}")
     rows = [

@@ -31,7 +31,7 @@ def version(argv: list[str]) -> int:
         _show_installation(args.output)
         return 0
     with client(args) as connected:
-        nodes = releases(connected, describe_as_allowed(connected)[0])
+        nodes = releases(connected, describe_as_allowed(connected))
     show_rows(args.output, "NODE ADDRESS RELEASE", [(node.node, str(node.address), node.release) for node in nodes])
     return 0
 

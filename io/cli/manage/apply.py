@@ -19,7 +19,8 @@ from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors
 from odradek.io.cli.shared.registry_options import REGISTRY_VARIABLE, add_registry_options, registry_client
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, put, run, warn
-from odradek.io.client import Client
+from odradek.io.client import Client, missing
+from odradek.io.client.admin.notes import note_hidden_topics
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.apply.declarations import Declared
 from odradek.io.tools.apply.declared import read_declared
@@ -94,12 +95,14 @@ def _run(argv: list[str]) -> int:
     if args.json_schema:
         put(files("odradek.io.tools.apply").joinpath("cluster.schema.json").read_bytes())
         return 0
-    return _export(args) if args.export else _apply(args)
+    with missing.optional():  # The plan and the export decide the exit code.
+        return _export(args) if args.export else _apply(args)
 
 
 def _export(args: argparse.Namespace) -> int:
     read_registry = partial(read_schemas, registry_client(args)) if args.registry else None
     with client(args) as connected:
+        note_hidden_topics(connected)
         state = read_cluster(connected, Declared(), read_registry)
         inherited = inherited_from_files(state)
     document, left_out = document_of(state.declared)
@@ -109,6 +112,7 @@ def _export(args: argparse.Namespace) -> int:
         put(row_line(document))
     else:
         comments = [*(f"Missing from this export: {subject}." for subject in state.gaps), *warnings]
+        comments += [f"Incomplete: {part}." for part in missing.noted()]
         if inherited:
             comments.append(lacking)
         if state.declared.schemas:

@@ -107,12 +107,12 @@ def listing(argv: list[str]) -> int:
         if args.status:
             return _verdicts(args, connected, None)
         by_broker = groups_by_broker(connected)
-    groups = merged(by_broker.succeeded.values())
+    groups = merged(by_broker.available("the groups of broker {}").values())
     if args.output == "json" or args.state:
         show_rows(args.output, "GROUP TYPE PROTOCOL STATE", [(g.name, g.type, g.protocol, g.state) for g in groups])
     else:
         put("".join([f"{shown(group.name)}\n" for group in groups]))
-    return show_errors(by_broker.errors.values())
+    return 0
 
 
 def describe(argv: list[str]) -> int:

@@ -13,12 +13,12 @@ from odradek.io.base.errors import Usage
 from odradek.io.base.text import shown, sized
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.lazily import verb_in
-from odradek.io.cli.shared.listings import output_option, show_errors, show_gaps, show_result, show_rows, show_vanished
+from odradek.io.cli.shared.listings import output_option, show_errors, show_result, show_rows, show_vanished
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, put, run, verbs
 from odradek.io.cli.shared.value_types import rate, setting_pair
-from odradek.io.client import Client, Topic, TopicPartition
+from odradek.io.client import Client, Topic, missing
 from odradek.io.client.admin.configs import TOPIC, read_configs
-from odradek.io.client.admin.logs import read_log_dirs, replica_sizes
+from odradek.io.client.admin.logs import known_sum, partition_sizes
 from odradek.io.client.admin.topics import (
     Eligible,
     Outcomes,
@@ -165,9 +165,10 @@ def listing(argv: list[str]) -> int:
     args = parser.parse_args(argv)
     with client(args) as connected:
         by_name = connected.metadata().topics
-        sizes = _sizes(connected, by_name) if args.output == "text" and _on_terminal() else None
-        shows_only_names = args.output == "text" and sizes is None and not args.verbose
+        shows_sizes = args.output == "text" and _on_terminal()
+        shows_only_names = args.output == "text" and not shows_sizes and not args.verbose
         factors = {} if shows_only_names else replication_factors(connected, by_name)
+        sizes = _sizes(connected, by_name) if shows_sizes else None  # A hung broker uses up the time, so this is last.
     topics = [by_name[name] for name in sorted(by_name) if not (args.exclude_internal and by_name[name].internal)]
     if shows_only_names:
         put("".join([f"{shown(topic.name)}\n" for topic in topics]))
@@ -189,11 +190,11 @@ def _on_terminal() -> bool:
 def _sizes(connected: Client, topics: Mapping[str, Topic]) -> dict[str, str | None]:
     """Return the formatted size of each topic, counting the largest replica of each partition. It is None if no broker
     reported one of the partitions, for example because the user lacks the permission."""
-    stored = replica_sizes(read_log_dirs(connected).succeeded)
     sizes = {}
-    for name, topic in topics.items():
-        copies = [stored.get(TopicPartition(name, partition.number), {}) for partition in topic.partitions]
-        sizes[name] = sized(sum(max(replica_bytes.values()) for replica_bytes in copies)) if all(copies) else None
+    with missing.optional():
+        for name, partitions in partition_sizes(connected, topics.values()).items():
+            size = known_sum(partition.one_copy for partition in partitions)
+            sizes[name] = None if size is None else sized(size)
     return sizes
 
 
@@ -222,18 +223,21 @@ def describe(argv: list[str]) -> int:
         factors = replication_factors(connected, topics)
         observed = observe_topics(connected, topics, reads_logs=bool(args.names))
         topics = named.succeeded | unnamed.remaining()
-    settings = {name: settings_of(entries) for name, entries in configs.succeeded.items()}
+    with missing.optional():
+        settings = {name: settings_of(entries) for name, entries in configs.available("settings").items()}
     for name, topic in topics.items():
         wanted = [setting for setting in settings.get(name, ()) if args.all_configs or not setting.default]
         factor = factors[name][0]
         fields = _object(topic, factor, wanted) | ({} if name in settings else {"configs": None})
-        fields["writers"] = list(map(observations.writer_fields, observed[name].writers))
+        writers = list(map(observations.writer_fields, observed[name].writers))
+        knows_all_writers = not (observed[name].lacks_writers or observed[name].hides_writers)
+        fields["writers"] = writers if writers or knows_all_writers else None
         fields["observations"] = list(map(observations.observation_fields, observed[name].observations))
         show_result(args.output, description(topic, factor, wanted, eligible).removesuffix("\n"), **fields)
         if args.output == "text":
             observations.show_writers(name, observed[name].writers if args.names else ())
             observations.show_observations("topic", name, observed[name].observations)
-    return show_gaps("settings", configs.errors.values()) | show_errors(named.errors.values())
+    return show_errors(named.errors.values())
 
 
 def description(topic: Topic, factor: int, settings: list[Setting], eligible: Eligible) -> str:

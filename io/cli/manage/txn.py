@@ -18,9 +18,10 @@ from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors, show_result, show_rows
 from odradek.io.cli.shared.partition_filters import filtered_partitions
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, run, verbs
-from odradek.io.client import Client, TopicPartition
+from odradek.io.client import Client, TopicPartition, missing
 from odradek.io.client.admin import txns
 from odradek.io.client.admin.groups import merged
+from odradek.io.client.admin.notes import note_hidden_topics
 from odradek.io.client.errors import ClientError, ServerError
 from odradek.io.client.tasks import together
 from odradek.io.tools.destructive import steps
@@ -61,9 +62,11 @@ def listing(argv: list[str]) -> int:
             producer_ids=args.producer_id,
             longer_than_ms=args.duration_filter,
             pattern=args.pattern,
+            notes_hidden=True,
         )
-    _show(args, txns.ListedTransaction._fields, merged(results.succeeded.values()))
-    return show_errors(results.errors.values())
+    by_broker = results.available("the transactional ids of broker {}")
+    _show(args, txns.ListedTransaction._fields, merged(by_broker.values()))
+    return 0
 
 
 def describe(argv: list[str]) -> int:
@@ -107,10 +110,11 @@ def describe_producers(argv: list[str]) -> int:
     args = _parse(parser, argv)
     with client(args) as connected, _partitions(connected, args) as partitions:
         results = txns.producers_by_partition(connected, partitions)
-    if results.succeeded or not results:
-        producers = sorted(producer for of_partition in results.succeeded.values() for producer in of_partition)
+    available = results.available("the producers of {}")
+    if available or not results:
+        producers = sorted(producer for of_partition in available.values() for producer in of_partition)
         _show(args, PRODUCER_FIELDS, [(*producer.place, *producer[1:]) for producer in producers])
-    return show_errors(results.errors.values())
+    return 0
 
 
 def find_hanging(argv: list[str]) -> int:
@@ -127,8 +131,10 @@ def find_hanging(argv: list[str]) -> int:
     add("--max-transaction-timeout", type=number, metavar="MINUTES", help="only if the last record is older than that")
     args = _parse(parser, argv)
     with client(args) as connected, _partitions(connected, args, args.broker_id) as partitions:
-        readable = txns.producers_by_partition(connected, partitions)
-        hanging = txns.find_hanging(connected, readable.succeeded)
+        if args.topic is None:
+            note_hidden_topics(connected)
+        readable = txns.producers_by_partition(connected, partitions).available("the transactions in {}")
+        hanging = txns.find_hanging(connected, readable)
     if args.max_transaction_timeout:
         hanging = [
             producer
@@ -137,9 +143,9 @@ def find_hanging(argv: list[str]) -> int:
         ]
     if hanging:
         _show(args, PRODUCER_FIELDS, [(*producer.place, *producer[1:]) for producer in hanging])
-    elif not readable.errors:
+    elif not missing.has_essential(missing.noted()):
         print("No transaction hangs.", file=sys.stderr)
-    return show_errors(readable.errors.values())
+    return 0
 
 
 def abort(argv: list[str]) -> int:

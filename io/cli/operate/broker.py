@@ -8,15 +8,17 @@ from collections import Counter
 
 from odradek.io.base.errors import Usage
 from odradek.io.cli.shared.destructive import announce
-from odradek.io.cli.shared.listings import output_option, show_errors, show_gaps, show_result, show_rows
+from odradek.io.cli.shared.listings import output_option, show_result, show_rows
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, run, verbs
 from odradek.io.cli.shared.value_types import setting_pair
-from odradek.io.client import Client
+from odradek.io.client import Client, missing
 from odradek.io.client.admin.cluster import Node, brokers
 from odradek.io.client.admin.configs import ALL_BROKERS, BROKER, change_configs, read_configs
+from odradek.io.client.admin.fenced import note_fenced
 from odradek.io.client.admin.identity import reaches_another_node
 from odradek.io.client.admin.logs import read_log_dirs
-from odradek.io.client.errors import ClientError
+from odradek.io.client.admin.notes import note_hidden_topics
+from odradek.io.client.errors import ClientError, Unreachable
 from odradek.io.client.tasks import both, together
 from odradek.io.tools.destructive.settings import changing_settings
 
@@ -42,12 +44,23 @@ def listing(argv: list[str]) -> int:
     with client(args) as connected:
         nodes = brokers(connected)
         cluster = connected.metadata()
+        note_hidden_topics(connected)  # The columns count only the others.
+        with missing.optional():
+            note_fenced(connected, [node.id for node in nodes], "the replicas and sizes of broker {}")
         log_dirs, misdirected = both(
             lambda: read_log_dirs(connected, [node.id for node in nodes]),
             lambda: _misdirected(connected, nodes, cluster.id),
         )
     log_dirs.update(misdirected)  # The directories of another node are not shown as those of this broker.
-    dirs = log_dirs.succeeded
+    # Operators check the advertised addresses with this command, so one that fails costs more than a column.
+    unreached = {
+        node: error for node, error in log_dirs.errors.items() if node in misdirected or isinstance(error, Unreachable)
+    }
+    for number, error in unreached.items():
+        missing.note(f"the sizes of broker {number}", error)
+        del log_dirs[number]
+    with missing.optional():
+        dirs = log_dirs.available("sizes")
     partitions = [partition for topic in cluster.topics.values() for partition in topic.partitions]
     replicas = Counter(node for partition in partitions for node in partition.replicas)
     leaders = Counter(partition.leader for partition in partitions)
@@ -58,7 +71,7 @@ def listing(argv: list[str]) -> int:
         counts = replicas[node.id], leaders[node.id]
         rows.append((node.id, str(node.address), node.rack, *counts, size, sum(free) if free else None))
     show_rows(args.output, "BROKER ADDRESS RACK REPLICAS LEADERS BYTES FREE-BYTES", rows)
-    return show_gaps("sizes", log_dirs.errors.values())
+    return 0
 
 
 def _misdirected(connected: Client, nodes: list[Node], cluster_id: str | None) -> dict[int, ClientError]:
@@ -87,16 +100,22 @@ def describe(argv: list[str]) -> int:
     add_cluster_options(parser)
     args = parser.parse_args(argv)
     with client(args) as connected:
-        configs = read_configs(connected, BROKER, _names(args) or map(str, sorted(connected.nodes())))
+        subject = "the settings of broker {}"
+        names = _names(args)
+        if not names:
+            live = connected.nodes()
+            note_fenced(connected, live, subject)
+            names = list(map(str, sorted(live)))
+        configs = read_configs(connected, BROKER, names).available(subject)
     rows = [
         (int(name) if name else None, entry.name, entry.source, entry.read_only, entry.value)
-        for name, entries in configs.succeeded.items()
+        for name, entries in configs.items()
         for entry in entries
         if args.all_configs or not entry.default
     ]
-    if configs.succeeded:
+    if configs:
         show_rows(args.output, "BROKER NAME SOURCE READ-ONLY VALUE", rows)
-    return show_errors(configs.errors.values())
+    return 0
 
 
 def alter(argv: list[str]) -> int:

@@ -19,6 +19,7 @@ from odradek.io.cli.shared.terminal import (
     reusable_path,
     warn,
 )
+from odradek.io.client import missing
 from odradek.io.tools.check.envelope import beyond_envelope
 from odradek.io.tools.check.evidence import Evidence
 from odradek.io.tools.check.report import (
@@ -42,7 +43,7 @@ def check(argv: list[str]) -> int:
     """Run `odradek cluster check`, and return the exit code for its verdict."""
     args = _parser().parse_args(argv)
     registry = registry_client(args) if args.registry else None
-    with client(args) as connected:
+    with client(args) as connected, missing.ignored():  # The report says what was not checked.
         connected.patience_s = min(args.timeout, RETRY_S)
         has_schema = TopicSchemas(registry).has_schema if registry else None
         evidence = Evidence(connected, args.max_partitions_per_broker, has_schema)

@@ -12,7 +12,7 @@ from odradek.core.controller.state.identity import id_text
 from odradek.core.raft.voters import NO_DIRECTORY
 from odradek.io.base.text import shown
 from odradek.io.cli.shared.lazily import verb_in as _in
-from odradek.io.cli.shared.listings import output_option, show_gaps, show_result
+from odradek.io.cli.shared.listings import output_option, show_result
 from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, run, verbs
 from odradek.io.client.admin.cluster import Described, Quorum, Replica, describe_as_allowed
@@ -50,12 +50,12 @@ def describe(argv: list[str]) -> int:
     add_cluster_options(parser, controllers=True)
     args = parser.parse_args(argv)
     with client(args) as connected:
-        description, gaps = describe_as_allowed(connected)
+        description = describe_as_allowed(connected)
         running = {node.node: node.release for node in releases(connected, description)}
     text = f"{_text(description)}\n{table(('Node', 'Release'), running.items())}".removesuffix("\n")
     by_node = [{"node": node, "release": release} for node, release in running.items()]
     show_result(args.output, text, **_object(description), releases=by_node)
-    return show_gaps("the controllers", gaps)
+    return 0
 
 
 # Text output ----------------------------------------------------------------------------------------------------------

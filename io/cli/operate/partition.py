@@ -15,12 +15,12 @@ from typing import Any
 from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.shared.destructive import announce
-from odradek.io.cli.shared.listings import output_option, show_errors, show_gaps, show_result, show_rows
+from odradek.io.cli.shared.listings import output_option, show_errors, show_result, show_rows
 from odradek.io.cli.shared.places import FORM, partitions_named, topic_names
 from odradek.io.cli.shared.progress import StatusLine
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, run, verbs
 from odradek.io.cli.shared.value_types import rate
-from odradek.io.client import Client, Partition, TopicPartition
+from odradek.io.client import Client, Partition, TopicPartition, missing
 from odradek.io.client.admin.partitions import (
     PREFERRED,
     UNCLEAN,
@@ -86,23 +86,25 @@ def listing(argv: list[str]) -> int:
     with client(args) as connected:
         partitions = partitions_named(connected, args.places) if args.places else None
         topics = connected.metadata(topic_names(args.places) or None).topics
-        gaps: list[ClientError] = []
+        knows_moves = True
         try:
             moves = reassignments(connected)
         except ClientError as error:
             if args.reassigning:
                 raise
-            moves, gaps = {}, [error]
+            with missing.optional():
+                missing.note("reassignments", error)
+            moves, knows_moves = {}, False
     rows = []
     for name in sorted(topics):
         for info in topics[name].partitions:
             move = moves.get(TopicPartition(name, info.number), Move((), (), ()))
             if (partitions is None or TopicPartition(name, info.number) in partitions) and _wanted(args, info, move):
-                moving = (None, None) if gaps else (list(move.adding), list(move.removing))
+                moving = (list(move.adding), list(move.removing)) if knows_moves else (None, None)
                 leader = info.leader if info.leader >= 0 else None
                 rows.append((name, info.number, leader, list(info.replicas), list(info.isr), *moving))
     show_rows(args.output, COLUMNS, rows)
-    return show_gaps("reassignments", gaps)
+    return 0
 
 
 def _wanted(args: argparse.Namespace, partition: Partition, move: Move) -> bool:

@@ -39,7 +39,7 @@ def upgrade(argv: list[str]) -> int:
     if wrong:
         raise Usage(f"{wrong[0]} has no valid level: use a number that odradek cluster describe shows")
     with client(args) as connected:
-        cluster = describe_as_allowed(connected)[0]
+        cluster = describe_as_allowed(connected)
         nodes = features_by_node(connected, cluster)
         reached = {node: features for node, features in nodes.items() if features is not None}
         levels = {name: int(level) for name, level in args.features}

@@ -7,6 +7,7 @@ from odradek.io.base.text import shown, sized
 from odradek.io.cli.shared.listings import output_option, show_errors, show_result
 from odradek.io.cli.shared.progress import Progress, StatusLine
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, run, warn
+from odradek.io.client.admin.notes import note_hidden_topics
 from odradek.io.tools.backup.applications import inconsistency_warnings
 from odradek.io.tools.backup.archive import read_manifest, require_unused
 from odradek.io.tools.backup.increments import EarlierBackup
@@ -36,6 +37,8 @@ def backup(argv: list[str]) -> int:
     earlier = None if args.since is None else EarlierBackup(args.since, read_manifest(args.since))
     progress = Progress("saved", quiet=not sys.stderr.isatty())
     with client(args) as connected:
+        if not args.topic or any("*" in pattern for pattern in args.topic):
+            note_hidden_topics(connected)
         try:
             manifest, errors = save(connected, args.home, args.topic, progress, StatusLine(), earlier)
         finally:

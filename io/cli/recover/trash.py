@@ -12,6 +12,7 @@ from odradek.io.base.text import shown, sized
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors, show_rows
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, put, run, verbs, warn
+from odradek.io.client import missing
 from odradek.io.client.admin import trash
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.destructive import steps
@@ -37,7 +38,7 @@ def listing(argv: list[str]) -> int:
     """Run `odradek trash list`."""
     parser = Parser(
         f"{PROG} list",
-        "List what is in the trash of the running brokers, the oldest first.",
+        "List what is in the trash of the brokers, the oldest first.",
         f"examples:\n  {PROG} list\n  {PROG} list events --json",
     )
     parser.add_argument("names", nargs="*", metavar="TOPIC|ID", help="only these topics or entries")
@@ -45,9 +46,9 @@ def listing(argv: list[str]) -> int:
     add_cluster_options(parser)
     args = parser.parse_args(argv)
     with client(args) as connected:
-        reports, errors = trash.describe_trash(connected)
+        reports = trash.describe_trash(connected)
     _show(args.output, _selected(trash.items_of(reports), args.names))
-    return show_errors(errors)
+    return 0
 
 
 def _selected(
@@ -107,8 +108,8 @@ def restore(argv: list[str]) -> int:
     add_cluster_options(parser)
     args = parser.parse_args(argv)
     with client(args) as connected:
-        reports, errors = trash.describe_trash(connected)
-        warn(map(str, errors))
+        with missing.optional():  # The plan shows what cannot be restored.
+            reports = trash.describe_trash(connected)
         item = _topic_to_restore(trash.items_of(reports), args.name)
         name = item.summary.topic if args.new_name is None else args.new_name
         if not name:
@@ -165,8 +166,7 @@ def empty(argv: list[str]) -> int:
     add_cluster_options(parser)
     args = parser.parse_args(argv)
     with client(args) as connected:
-        reports, errors = trash.describe_trash(connected)
-        listed = trash.items_of(reports)
+        listed = trash.items_of(trash.describe_trash(connected))
         items = _selected(listed, args.names, trash.select_to_erase)
         for name in args.names:
             if not trash.select(items, name):
@@ -181,8 +181,9 @@ def empty(argv: list[str]) -> int:
     _show(args.output, items)
     if spared := len(_selected(listed, args.names)) - len(items):
         warn([f"{spared} entries of another topic with the same name stay: give their ids to erase them"])
-    _conclude(args.output, args.execute, "Erased." if items else "The trash is empty.")
-    return show_errors(errors)
+    nothing = "Nothing was erased." if missing.noted() else "The trash is empty."
+    _conclude(args.output, args.execute, "Erased." if items else nothing)
+    return 0
 
 
 def _conclude(output: str, executed: bool, result: str) -> None:

@@ -21,6 +21,7 @@ from odradek.io.broker.metrics.server import Page, Server, line
 from odradek.io.broker.startup.addresses import shown
 from odradek.io.cli.shared.listening import listening
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, positive, run
+from odradek.io.client import missing
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.causes.watch import CauseWatch
 from odradek.io.tools.health import metrics as health_metrics
@@ -45,7 +46,7 @@ def lag(argv: list[str]) -> int:
     sock = listening(args.listen)
     monitor = Monitor(only=args.group, seconds=not args.no_seconds, stable=args.read_committed)
     causes = CauseWatch(GROUPS_PER_POLL, CAUSES_S, reads_records=False)
-    with client(args) as connected:
+    with client(args) as connected, missing.ignored():  # Each report has its own problems.
 
         def read_report() -> Report:
             return causes.poll(connected, monitor.poll(connected))

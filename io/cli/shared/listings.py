@@ -1,7 +1,7 @@
 """This module prints tables, results and errors for all commands, as text or as JSON according to `-o`.
 
 Invariant: with `-o json`, standard output has only JSON, one object on a line.  Errors and warnings are text on
-standard error.
+standard error.  Once a part of the result is noted as missing, each object names it in its field `incomplete`.
 """
 
 import argparse
@@ -11,8 +11,8 @@ from collections.abc import Iterable, Sequence
 from odradek.io.base.text import shown
 from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import put, warn, with_connection
+from odradek.io.client import missing
 from odradek.io.client.coverage import Vanished
-from odradek.io.client.errors import ClientError, Unsupported, is_denied
 from odradek.io.tools.formats.jsonlines import row_line
 
 
@@ -31,9 +31,18 @@ def show_rows(
     columns = head.split() if isinstance(head, str) else head
     if output == "json":
         fields = fields or [column.lower().replace("-", "_") for column in columns]
-        put("".join([row_line(dict(zip(fields, row, strict=True))) for row in rows]))
+        mark = _incomplete()
+        lines = [row_line(dict(zip(fields, row, strict=True)) | mark) for row in rows]
+        # No line at all would say that there is nothing.
+        put(row_line(mark) if not lines and missing.has_essential(missing.noted()) else "".join(lines))
     else:
         put(table(columns, [[_cell(value) for value in row] for row in rows]))
+
+
+def _incomplete() -> dict[str, object]:
+    """The field with which a JSON object names the missing parts of the result; empty if there are none."""
+    subjects = [("hidden " if part.impact is missing.Impact.HIDDEN else "") + part.subject for part in missing.noted()]
+    return {"incomplete": subjects} if subjects else {}
 
 
 def _cell(value: object) -> object:
@@ -42,7 +51,7 @@ def _cell(value: object) -> object:
 
 def show_result(output: str, text: str, /, **fields: object) -> None:
     """Print one result: `text` as a line or, if `output` is "json", an object with these fields."""
-    put(row_line(fields) if output == "json" else f"{text}\n")
+    put(row_line(fields | _incomplete()) if output == "json" else f"{text}\n")
 
 
 def show_errors(errors: Iterable[object]) -> int:
@@ -52,19 +61,6 @@ def show_errors(errors: Iterable[object]) -> int:
     for text in texts:
         print(f"odradek: {with_connection(text)}", file=sys.stderr)
     return 1 if texts else 0
-
-
-def show_gaps(what: str, errors: Iterable[ClientError]) -> int:
-    """Print the errors that occurred while reading optional columns of a table, which `what` names. Returns the exit
-    code, which is 1 if there was an error.
-
-    If the user lacks a permission, or the broker lacks an API, that is only a warning.
-    """
-    errors = list(errors)
-    excused = [error for error in errors if is_denied(error) or isinstance(error, Unsupported)]
-    more = f" (and {len(excused) - 1} more)" if len(excused) > 1 else ""
-    warn(f"{what} are not shown: {error}{more}" for error in excused[:1])
-    return show_errors(error for error in errors if error not in excused)
 
 
 def show_vanished(vanished: Vanished) -> None:

@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import partial
 from typing import NamedTuple, TypeVar
 
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.errors import ErrorCode
 from odradek.core.types import batched
 from odradek.core.wire.commits import (
@@ -26,6 +27,7 @@ from odradek.core.wire.commits import (
 )
 from odradek.core.wire.groups import DeleteGroupsRequest, ListGroupsRequest
 from odradek.io.client import Client, TopicPartition
+from odradek.io.client.admin.fenced import note_missing_coordinators
 from odradek.io.client.admin.group_kinds import CLASSIC, CONSUMER, GROUPS_AT_ONCE, SHARE, describe_at
 from odradek.io.client.admin.group_kinds import DEAD as DEAD  # noqa: PLC0414 - these three are part of this module's interface
 from odradek.io.client.admin.group_kinds import Group as Group  # noqa: PLC0414
@@ -94,7 +96,9 @@ class GroupState(NamedTuple):
 
 def groups_by_broker(client: Client) -> Results[int, list[Listed]]:
     """The groups that each broker coordinates."""
-    return client.each_broker(lambda node, link: listed_at(link, f"groups of broker {node}"))
+    live = client.nodes()
+    note_missing_coordinators(client, live, OFFSETS_TOPIC, "groups")
+    return client.each_broker(lambda node, link: listed_at(link, f"groups of broker {node}"), live)
 
 
 def list_groups(client: Client) -> list[Listed]:

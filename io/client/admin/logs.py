@@ -3,16 +3,17 @@
 Invariant: a size that a broker does not report is missing or -1, never 0.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from functools import partial
 from typing import NamedTuple
 
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.log_dirs import DescribableLogDirTopic, DescribeLogDirsRequest
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
-from odradek.io.client import Client, TopicPartition
+from odradek.io.client import Client, Partition, Topic, TopicPartition, missing
 from odradek.io.client.admin import TIMEOUT_MS, WAIT_S
 from odradek.io.client.admin.configs import TOPIC, read_configs
+from odradek.io.client.admin.fenced import IS_DOWN
 from odradek.io.client.admin.groups import by_topic
 from odradek.io.client.admin.offsets import LATEST, list_offsets
 from odradek.io.client.errors import ClientError, ServerError, check, error_of
@@ -43,6 +44,14 @@ class LogDir(NamedTuple):
     total: int
     usable: int
     logs: dict[TopicPartition, StoredLog]
+
+
+class PartitionSize(NamedTuple):
+    """The bytes of a partition's largest replica, and of all its replicas. Each is None if it is not known."""
+
+    number: int
+    one_copy: int | None
+    all_copies: int | None
 
 
 def read_log_dirs(
@@ -86,6 +95,45 @@ def replica_sizes(dirs: Mapping[int, Iterable[LogDir]]) -> dict[TopicPartition, 
                 if not log.future:
                     sizes.setdefault(partition, {})[node] = log.size
     return sizes
+
+
+def partition_sizes(client: Client, topics: Collection[Topic]) -> dict[str, list[PartitionSize]]:
+    """Read the sizes of the partitions of each topic, from the brokers that have their replicas. A broker that does
+    not report them is noted as missing, which is essential only if no replica that is in sync makes up for it."""
+    holders = {node for topic in topics for partition in topic.partitions for node in partition.replicas}
+    reports = read_log_dirs(client, holders.intersection(client.nodes()))
+    dirs = reports.succeeded
+    sizes = replica_sizes(dirs)
+    intact = {node for node, directories in dirs.items() if not any(directory.error for directory in directories)}
+    reasons: dict[int, object] = {**dict.fromkeys(dirs, "a directory has failed"), **reports.errors}
+
+    def size_of(name: str, partition: Partition) -> PartitionSize:
+        # An intact broker that lacks a replica has not created it yet.
+        copies = dict.fromkeys(intact.intersection(partition.replicas), 0)
+        copies |= sizes.get(TopicPartition(name, partition.number), {})
+        unknown = [node for node in partition.replicas if node not in copies]
+        has_whole_copy = not unknown or any(node in copies for node in partition.isr)
+        for node in unknown:
+            reason = reasons.get(node, IS_DOWN)
+            if has_whole_copy:
+                with missing.optional():
+                    missing.note(f"the sizes of the replicas on broker {node}", reason)
+            else:
+                missing.note(f"the sizes of partitions on broker {node}", f"{name}-{partition.number}: {reason}")
+        one_copy = max(copies.values(), default=0) if has_whole_copy else None
+        return PartitionSize(partition.number, one_copy, None if unknown else sum(copies.values()))
+
+    return {topic.name: [size_of(topic.name, partition) for partition in topic.partitions] for topic in topics}
+
+
+def known_sum(numbers: Iterable[int | None]) -> int | None:
+    """Return the sum, or None if one of the numbers is not known."""
+    total = 0
+    for number in numbers:
+        if number is None:
+            return None
+        total += number
+    return total
 
 
 def refusals_of_deletion(client: Client, topics: Iterable[str]) -> dict[str, ServerError]:

@@ -25,7 +25,7 @@ from odradek.core.wire.mirrors import (
     MirrorPosition,
     MirrorStatus,
 )
-from odradek.io.client import Client, TopicPartition
+from odradek.io.client import Client, TopicPartition, missing
 from odradek.io.client.admin import TIMEOUT_MS, WAIT_S
 from odradek.io.client.admin.groups import by_topic
 from odradek.io.client.errors import ADMIN_RETRIABLE, ClientError, ServerError, check, error_of
@@ -151,7 +151,9 @@ def refused_topics(client: Client) -> dict[str, str]:
     """Return the topics that a running mirror cannot create in this cluster, each with the reason. Every live broker is
     queried."""
     responses = client.each_broker(lambda node, link: link.ask(DescribeMirrorsRequest()))
-    entries = [entry for response in responses.succeeded.values() for entry in response.refused_topics]
+    with missing.optional():
+        available = responses.available("the topics that broker {} has refused to mirror")
+    entries = [entry for response in available.values() for entry in response.refused_topics]
     return dict(sorted((entry.name, entry.problem) for entry in entries))
 
 

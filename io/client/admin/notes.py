@@ -13,7 +13,8 @@ from typing import Any, Final, NamedTuple
 
 from odradek.core.base.client_notes import MAY_BE_COMMIT, NO_PARTITION, NoteKind, OffsetChange
 from odradek.core.wire.node_state import ABOUT_CLIENTS_SINCE, DescribeNodeStateRequest
-from odradek.io.client import Client
+from odradek.io.client import Client, missing
+from odradek.io.client.admin.fenced import note_fenced
 from odradek.io.client.errors import ClientError, check
 from odradek.io.client.link import Link
 from odradek.io.client.tasks import together
@@ -94,6 +95,8 @@ class NodeNotes(NamedTuple):
     """Whether a node was not reached or keeps no notes, or a response has reached its bound."""
     hidden_writers: frozenset[str] = frozenset()
     """The named topics whose writers are left out, because the user may not read them."""
+    lacks_brokers: bool = False
+    """Whether a broker has not responded, or is known to be down."""
 
     def of_topic(self, topic: str) -> list[ClientNote]:
         """The notes that name a topic."""
@@ -122,19 +125,51 @@ def describe_notes(
         about_clients=True, topics=names, groups=tuple(dict.fromkeys(groups)), include_writers=writers
     )
     brokers = sorted(client.nodes())
-    results = together(brokers, lambda node: _of_node(client.node(node), node, request))
-    parts = [part for part in results.succeeded.values() if part is not None]
+    subject = f"the {'writers and ' if writers else ''}observations of broker {{}}"
+    with missing.optional():
+        fenced = note_fenced(client, brokers, subject)
+        results = together(brokers, lambda node: _of_node(client.node(node), node, request))
+        parts = [part for part in results.available(subject).values() if part is not None]
     return NodeNotes(
         sorted([note for part in parts for note in part.notes], key=lambda note: note.age_ms),
         _merged([writer for part in parts for writer in part.writers]),
         tuple([node for part in parts for node in part.nodes]),
         is_partial=len(parts) < len(brokers) or any(part.is_partial for part in parts),
         hidden_writers=frozenset([topic for part in parts for topic in part.hidden_writers]),
+        lacks_brokers=bool(fenced or results.errors),
     )
 
 
+def hides_topics(client: Client) -> bool:
+    """Whether the cluster has topics that this user may not describe, which Metadata leaves out without a word. Only
+    Odradek reports that, since release 0.11; for other brokers this is false. Raises `ClientError`."""
+
+    def attempt() -> bool:
+        link = client.any()
+        if not _keeps_notes(link):
+            return False
+        response = link.ask(DescribeNodeStateRequest(about_clients=True, topics=()))
+        check(response.error_code, "hidden topics")
+        try:
+            return bool(json.loads(bytes(response.state)).get("hides_topics"))
+        except (ValueError, AttributeError) as error:
+            raise ClientError(f"{link.address} sent notes that cannot be read: {error}") from None
+
+    return client.retry(attempt)
+
+
+def note_hidden_topics(client: Client) -> None:
+    """Note it if the cluster `hides_topics`. Call this for a total, a verdict or a copy that covers all topics."""
+    if hides_topics(client):
+        missing.note_hidden("topics")
+
+
+def _keeps_notes(link: Link) -> bool:
+    return link.has(DescribeNodeStateRequest) and link.version(DescribeNodeStateRequest) >= ABOUT_CLIENTS_SINCE
+
+
 def _of_node(link: Link, node: int, request: DescribeNodeStateRequest) -> NodeNotes | None:
-    if not link.has(DescribeNodeStateRequest) or link.version(DescribeNodeStateRequest) < ABOUT_CLIENTS_SINCE:
+    if not _keeps_notes(link):
         return None
     response = link.ask(request, timeout_s=RESPONSE_TIMEOUT_S)
     check(response.error_code, f"the notes of broker {node}")

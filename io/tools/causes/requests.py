@@ -1,21 +1,22 @@
 """This module limits the requests that only serve a sentence.
 
-Invariant: such a request fails nothing, and a broker that hangs delays its caller by a bounded time.
+Invariant: such a request fails nothing, and a broker that hangs delays its caller by a bounded time.  Only a broker
+that does not respond makes the observations a missing part: any other error is a response, such as a denial.
 """
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TypeVar
 
-from odradek.io.client import Client
+from odradek.io.client import Client, missing
 from odradek.io.client.admin.notes import NodeNotes
-from odradek.io.client.errors import ClientError
+from odradek.io.client.errors import ClientError, Unreachable
 from odradek.io.client.tasks import is_in_task
 
 PATIENCE_S = 0.2
 """How long a request is retried: long enough to find a coordinator or a leader that has moved."""
 
-NO_NOTES = NodeNotes(notes=[], writers=[], nodes=(), is_partial=True)
+NO_NOTES = NodeNotes(notes=[], writers=[], nodes=(), is_partial=True, lacks_brokers=True)
 
 T = TypeVar("T")
 
@@ -28,10 +29,10 @@ def briefly(client: Client, seconds: float) -> Iterator[None]:
     if not is_in_task():
         client.patience_s = min(patience_s, PATIENCE_S)
     try:
-        with client.deadline.within(seconds):
+        with client.deadline.within(seconds), missing.optional():
             yield
-    except ClientError:
-        pass
+    except ClientError as error:
+        _note(error)
     finally:
         if not is_in_task():
             client.patience_s = patience_s
@@ -42,5 +43,12 @@ def unless_failed(read: Callable[[], T]) -> T | None:
     """Return what `read` returns, or None if its request fails, as it does without a right."""
     try:
         return read()
-    except ClientError:
+    except ClientError as error:
+        _note(error)
         return None
+
+
+def _note(error: ClientError) -> None:
+    if isinstance(error, Unreachable):
+        with missing.optional():
+            missing.note("some observations", error)

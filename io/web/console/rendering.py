@@ -11,6 +11,7 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from odradek.core.config.topic import is_odradek_only
 from odradek.core.types import VERSION
+from odradek.io.client import missing
 from odradek.io.tools.lag.verdict import MEANING
 from odradek.io.web.console import wording
 from odradek.io.web.console.banner import headline
@@ -51,5 +52,6 @@ TEMPLATES.globals.update(
     MEANING=MEANING,
     OUTCOMES=OUTCOMES,
     VERSION=VERSION,
+    missing=missing,
     is_odradek_only=is_odradek_only,
 )

@@ -12,7 +12,9 @@ from typing import NamedTuple, TypeVar
 from odradek.io.client import Client, Cluster, TopicPartition
 from odradek.io.client.admin.cluster import Described, Node, brokers, describe_cluster
 from odradek.io.client.admin.configs import TOPIC, read_configs
+from odradek.io.client.admin.fenced import IS_DOWN
 from odradek.io.client.admin.logs import LogDir, log_dirs
+from odradek.io.client.admin.notes import hides_topics
 from odradek.io.client.admin.partitions import Move, reassignments
 from odradek.io.client.admin.tiers import RemotePart, remote_logs
 from odradek.io.client.coverage import UNKNOWN_TOPIC
@@ -40,6 +42,7 @@ class Survey(NamedTuple):
     problems: list[str]
     mirrors: Sequence[Standing] = ()
     remote: Mapping[TopicPartition, RemotePart] = MappingProxyType({})
+    hides_topics: bool = False
 
 
 def survey(client: Client, cluster: Cluster) -> Survey:
@@ -56,6 +59,7 @@ def survey(client: Client, cluster: Cluster) -> Survey:
     with client.deadline.within(QUORUM_S):
         described = tried("quorum", partial(describe_cluster, client))
     nodes = described.nodes if described else tried("brokers", partial(brokers, client))
+    has_hidden_topics = bool(tried("hidden topics", partial(hides_topics, client)))
 
     def read_disks(node: int) -> dict[int, list[LogDir]]:
         return tried(f"disks of broker {node}", partial(log_dirs, client, [node])) or {}
@@ -87,7 +91,8 @@ def survey(client: Client, cluster: Cluster) -> Survey:
         if setting.name == ISR_MIN and setting.value
     }
     by_id = {node.id: node for node in nodes or ()}
-    return Survey(described, by_id, dirs, moves or {}, isr_min, problems, mirrors, remote)
+    problems += [f"disks of broker {node.id}: {IS_DOWN}" for node in by_id.values() if node.fenced]
+    return Survey(described, by_id, dirs, moves or {}, isr_min, problems, mirrors, remote, has_hidden_topics)
 
 
 def is_unavailable(error: ClientError) -> bool:

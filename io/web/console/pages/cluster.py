@@ -6,7 +6,6 @@ from starlette.responses import Response
 
 from odradek.io.client.admin.configs import BROKER, describe_configs
 from odradek.io.web.console.listing import listing
-from odradek.io.web.console.snapshot import total
 from odradek.io.web.console.visit import INT32_MAX, Visit
 
 SHOWN = 5
@@ -27,7 +26,7 @@ def overview(visit: Visit) -> Response:
         health=health,
         history=visit.backend.watch.history,
         topics=topics,
-        stored=total(disk.size for disk in disks),
+        stored=sum(disk.size for disk in disks) if disks and all(node.disks for node in snapshot.nodes) else None,
         fullest=max((disk for disk in disks if disk.used is not None), key=lambda disk: disk.used or 0, default=None),
         largest=nlargest(SHOWN, topics, key=lambda topic: topic.size or 0),
         behind=behind[:SHOWN],

@@ -21,6 +21,9 @@ from odradek.io.web.console.rendering import url
 from odradek.io.web.console.visit import FAILURES, Visit
 from odradek.io.web.console.wording import plural, sentence
 
+LIST_WAIT_S = 10.0
+"""How long a hung broker can delay the list of the trash."""
+
 MEANINGS = {
     Reason.MOVED.value: "A replica whose partition was assigned to other brokers",
     Reason.CUT.value: "Records that a follower truncated, and did not know as committed",
@@ -39,24 +42,23 @@ def listed(visit: Visit) -> Response:
     """List the topics, which can be restored, before the other entries, and both with the newest first."""
     empty = ("The trash is empty", "A deleted topic stays here for a while, and can be restored.")
     reports: list[trash.BrokerTrash] = []
-    errors: list[ClientError] = []
     try:
-        with visit.client() as client:
-            reports, errors = trash.describe_trash(client)
+        with visit.client() as client, client.deadline.within(LIST_WAIT_S):
+            reports = trash.describe_trash(client)
     except Unsupported:
         empty = ("Not available on this cluster", "Only Odradek has a trash, since release 0.5.0.")
     except ClientError as error:
         empty = unavailable(error)
     items = sorted(trash.items_of(reports), key=lambda item: (not item.is_topic, -item.summary.discarded_ms))
     table = listing(visit, items, name=lambda item: f"{item.summary.topic} {item.id}")
-    return visit.render("trash", table=table, empty=empty, errors=errors, meanings=MEANINGS)
+    return visit.render("trash", table=table, empty=empty, meanings=MEANINGS)
 
 
 def restore(visit: Visit) -> Response:
     """Serve the form that restores the topic with the id `id`. The controller validates the restore for the preview."""
     topic_id = visit.required("id")
-    with visit.client() as client:
-        reports, errors = trash.describe_trash(client)
+    with visit.client() as client, client.deadline.within(LIST_WAIT_S):
+        reports = trash.describe_trash(client)
     item = next((item for item in trash.items_of(reports) if item.is_topic and item.id == topic_id), None)
     if item is None:
         raise Rejected("The trash has no topic with this id: it was restored or erased.", 404)
@@ -80,7 +82,6 @@ def restore(visit: Visit) -> Response:
         "restore_topic",
         failure=failure,
         item=item,
-        errors=errors,
         warnings=warnings,
         partitions=partitions,
         previewed=_fingerprint(name, partitions),

@@ -44,6 +44,7 @@ async function refresh(seconds, afterwards) {
       if (one("#live:active")) continue; // A click is under way.
       const wasOnChart = document.activeElement === one(".chart");
       for (const id of ["problems", "live", "age"]) replace(one(`#${id}`), one(`#${id}`, page));
+      if (one("#missing", page)) one("#missing").replaceWith(one("#missing", page));
       afterwards();
       if (wasOnChart) one(".chart")?.focus({ preventScroll: true });
       one("#offline").hidden = true;
