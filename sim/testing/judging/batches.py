@@ -45,12 +45,10 @@ ListPath = tuple[str | Each, ...]
 
 class Batches:
     """The batches of one test. `unsplit` says to which input each effect of the references belongs, as the service has
-    written it: its `recorded` runs are the raw ones, and its `references` are those runs with that attribution. Without
-    `splits`, this class leaves all effects as they are."""
+    written it: its `recorded` runs are the raw ones, and its `references` are those runs with that attribution."""
 
-    def __init__(self, unsplit: Origins, splits: bool) -> None:
-        self._splits = splits
-        targets = unsplit.roles.compared if splits else []
+    def __init__(self, unsplit: Origins) -> None:
+        targets = unsplit.roles.compared
         self.paths = {target: paths for target in targets if (paths := _batch_paths(target, unsplit))}
         """The lists at which each target takes batches."""
         self.left_out: dict[Target, set[str]] = {}
@@ -66,8 +64,6 @@ class Batches:
 
     def split(self, run: Observation) -> Observation:
         """Return a run with an effect for each item of its batches."""
-        if not self._splits:
-            return run
         effects = {}
         for target, written in run.effects.items():
             paths = self.paths.get(target) or self._paths_after_faults(target, written)

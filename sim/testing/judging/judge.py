@@ -18,7 +18,6 @@ Invariant: the judge reads only observations. It knows nothing of the service's 
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from functools import cached_property, partial
 from itertools import filterfalse
 from typing import Final
 
@@ -26,10 +25,6 @@ from odradek.sim.testing.judging.batches import Batches
 from odradek.sim.testing.judging.details import Details
 from odradek.sim.testing.judging.fields import Fields, field_label, grouped
 from odradek.sim.testing.judging.model import (
-    RELEASE_0_7,
-    RELEASE_0_8,
-    RELEASE_0_9,
-    RELEASE_0_10,
     Assessment,
     Demands,
     Difference,
@@ -39,7 +34,6 @@ from odradek.sim.testing.judging.model import (
     Observation,
     Outcome,
     References,
-    Release,
     Role,
     Target,
 )
@@ -49,7 +43,6 @@ from odradek.sim.testing.judging.outcomes import RunOutcomes
 from odradek.sim.testing.judging.per_input import PerInput, uncovered
 from odradek.sim.testing.judging.per_key import PerKey, learn_per_key
 from odradek.sim.testing.judging.races import derived_fields
-from odradek.sim.testing.judging.roles import is_log_line
 from odradek.sim.testing.judging.summaries import Summary
 from odradek.sim.testing.judging.usual import Usual
 from odradek.sim.testing.judging.values import Values
@@ -72,14 +65,12 @@ class Judge:
         references: References,
         demands: Demands = NO_DEMANDS,
         abandoned: Observation | None = None,
-        splits_batches: bool = True,
     ) -> None:
         self.demands = demands
-        self.batches = Batches(Origins(inputs, demands.roles, references), splits_batches)
+        self.batches = Batches(Origins(inputs, demands.roles, references))
         origins = self.batches.origins
         self.roles = origins.roles
         self.usual = Usual(origins, abandoned and self.batches.split(abandoned), demands.redact)
-        self._new_judge = partial(Judge, inputs, references, demands, abandoned)
         self.unseen = references.plain.unseen
         """The stores and files that the service writes and no check can read."""
         self.per_input = dict(origins.checks)
@@ -148,11 +139,6 @@ class Judge:
         """Return whether a target has this role in the runs without faults."""
         return target in self.roles.assignments and self.roles.assignments[target].role is role
 
-    @cached_property
-    def without_splitting(self) -> "Judge":
-        """A judge that takes a batch for one effect, as the releases before 0.10.0 did in their approved files."""
-        return self._new_judge(splits_batches=False)
-
     @property
     def undecided(self) -> list[str]:
         """The names of the outcomes and fields that timing decides, and whose numbers vary too."""
@@ -186,7 +172,7 @@ class Judge:
         """The outcomes of the runs without faults that the file lacks. A refused request without effects needs none."""
         approvals = self.demands.approvals
         notable = {self.usual.outcome(own) for own in self.usual.alternatives if own.is_confirmed or own.summaries}
-        notable |= self.gaps if self.demands.lists_gaps else set()
+        notable |= self.gaps if self.demands.lists_outcomes else set()
         return sorted(notable - approvals.usual - approvals.allowed) if approvals else []
 
     # Assessing a run -------------------------------------------------------------------------------------------------
@@ -198,39 +184,7 @@ class Judge:
     def assess(self, observation: Observation, has_unjudged_input: bool = False) -> Assessment:
         """Compare a run with the references. It `has_unjudged_input` if a fault has added a record that cannot be
         parsed. Any effect without a known input may stem from that record, so only single inputs are then compared."""
-        split = self.batches.split(observation)
-        assessment = self._assess(self.usual.origins.labelled(split), has_unjudged_input)
-        has_batches = self.batches.paths or split != observation
-        if (
-            has_batches
-            and self.demands.is_file_older_than(RELEASE_0_10)
-            and any(map(self.fails, assessment.differences))
-        ):
-            return self._spared(assessment, self.without_splitting.assess(observation, has_unjudged_input))
-        return assessment
-
-    def _spared(self, assessment: Assessment, unsplit: Assessment) -> Assessment:
-        """Spare the outcomes and facts that the approved file lacks only because it describes whole batches. A loss
-        that only splitting reveals is not spared, and neither is what `--strict` forbids without any file."""
-        failing = {own.input for own in unsplit.differences if is_provisional(own) and self.fails(own)}
-        accepted = {own.input for own in unsplit.differences if own.judged and own.judged.is_approved}
-        differences = []
-        for difference in assessment.differences:
-            index, judged = difference.input, difference.judged
-            if index not in failing and judged is None and difference.rule == NEW_OUTCOME:  # It is a broken fact.
-                continue
-            if index not in failing and judged is not None and self.forbids(judged):
-                was_lost = index is not None and unsplit.outcomes[index].kind is Kind.LOSS
-                if index in accepted and (was_lost or judged.kind is not Kind.LOSS):
-                    judged = judged._replace(is_approved=True, is_spared=True)
-                else:
-                    judged = self._with_approval(judged, RELEASE_0_10)
-                if index is not None:
-                    assessment.outcomes[index] = judged
-            differences.append(difference._replace(judged=judged))
-        return assessment._replace(differences=differences)
-
-    def _assess(self, run: Observation, has_unjudged_input: bool) -> Assessment:
+        run = self.usual.origins.labelled(self.batches.split(observation))
         allowed = self.demands.approvals.allowed if self.demands.approvals else ()
         outcomes = RunOutcomes(self.usual, run, allowed)
         # From here on, `written` has the inputs that must have all their effects, whatever their response was.
@@ -254,15 +208,13 @@ class Judge:
         for index, of_input in self._values.with_responses(run, outcomes.effects).items():
             judged, differences = outcomes.judge(index, found.get(index, []))
             # An input is not compared if what it lacks varies without faults too. The approved file must allow that.
-            if index in outcomes.excused and self.demands.lists_gaps:
+            if index in outcomes.excused and self.demands.lists_outcomes:
                 judged = judged._replace(kind=Kind.NEW)
-            since = run.fault_releases.get(index, RELEASE_0_8 if outcomes.is_refused_in_body(index) else RELEASE_0_7)
-            judged = self._with_approval(judged, since)
+            judged = self._with_approval(judged)
             # If a response was lost, the effects given to its request may be those of another one.
             changed = dict(self._values.changed(None if index in outcomes.adopters else index, of_input))
             if changed and (with_changes := outcomes.with_changes(index, judged, changed)):
-                # If the outcome would pass without its changed constants, only a check of 0.9.0 objects to it.
-                judged = self._with_approval(with_changes, since if self.forbids(judged) else RELEASE_0_9)
+                judged = self._with_approval(with_changes)
             if judged.kind is Kind.NEW or (judged.kind is Kind.DEAD_LETTER and self.demands.lists_outcomes):
                 differences.append(outcomes.novelty(index, judged, changed))
             assessment.outcomes[index] = judged
@@ -275,9 +227,9 @@ class Judge:
     def _assess_all_inputs(self, run: Observation, outcomes: RunOutcomes, assessment: Assessment) -> None:
         """Add the duplicates and the new outcomes that belong to no single input."""
 
-        def add_outcome(target: Target, effect: Summary | str, text: str, since: Release) -> None:
+        def add_outcome(target: Target, effect: Summary | str, text: str) -> None:
             new = Judged(self._of_all_inputs(effect), Kind.NEW, is_confirmed=True)
-            judged = self._with_approval(new, max([since, *run.fault_releases.values()]))
+            judged = self._with_approval(new)
             if judged.kind is Kind.NEW:
                 assessment.differences.append(Difference(NEW_OUTCOME, target, text, judged=judged))
 
@@ -287,17 +239,16 @@ class Judge:
         explained = {summary.target for effects in outcomes.effects.values() for summary in effects}
         for target, (role, _) in assessment.roles.items():
             if role is Role.OUTPUT and target not in explained and target not in self.usual.targets:
-                since = RELEASE_0_9 if all(is_log_line(target, own) for own in run.effects[target]) else RELEASE_0_7
-                add_outcome(target, Summary(target), f"{target.name} gets effects that name no input", since)
+                add_outcome(target, Summary(target), f"{target.name} gets effects that name no input")
         for target, state in self.per_key.items():
             constants = self._values.of_keys.get(target)
             if constants and (paths := constants.changed_in(state.effects_in(run))):
                 text = f"{target.name} has another {field_label(min(paths))}"
-                add_outcome(target, Summary(target).with_changes(paths), text, RELEASE_0_9)
+                add_outcome(target, Summary(target).with_changes(paths), text)
         by_input = self._values.with_responses(run, outcomes.effects)
         for decision, text in self._values.exceeded(assessment.outcomes, by_input):
             if decision.name not in self.undecided:
-                add_outcome(decision.summary.target, OTHER_NUMBERS + decision.name, text, RELEASE_0_9)
+                add_outcome(decision.summary.target, OTHER_NUMBERS + decision.name, text)
 
     def _assess_final_states(self, run: Observation, outcomes: RunOutcomes, assessment: Assessment) -> None:
         """Compare the final state of each key that only inputs with their usual effects have changed."""
@@ -359,7 +310,7 @@ class Judge:
         if judged.kind is Kind.LOSS:
             return True
         if self.demands.lists_outcomes:
-            return not (self.demands.approves or judged.is_spared)
+            return not self.demands.approves
         return self.demands.strict and judged.kind is Kind.NEW
 
     def fails(self, difference: Difference) -> bool:
@@ -370,25 +321,21 @@ class Judge:
             return self.forbids(difference.judged)
         if difference.rule == DUPLICATE:
             is_forbidden = self.demands.exactly_once and not difference.target.allows_duplicates
-            if difference.is_log_line and self.demands.is_file_older_than(RELEASE_0_9):
-                return is_forbidden and self.demands.strict
             return is_forbidden or (self.demands.strict and difference.inflates_total)
         return self.demands.strict or difference.rule != WRONG_ORDER
 
     def _can_fail(self, target: Target) -> bool:
         return not (target in self.failed or self.has_role(target, Role.BOOKKEEPING))
 
-    def _with_approval(self, judged: Judged, since: Release) -> Judged:
-        """Mark an outcome as approved if the file lists it, or as *spared* if it only earns a warning. `since` is the
-        first release whose faults and checks show it. An older file spares nothing that `--strict` alone forbids."""
+    def _with_approval(self, judged: Judged) -> Judged:
+        """Mark an outcome as approved if the file lists it. Without a file, one that a control run has had is usual."""
         demands = self.demands
         if demands.approvals is None:
             is_usual = judged.kind is Kind.NEW and judged.outcome in self._also_usual and not demands.approves
             return judged._replace(kind=Kind.USUAL) if is_usual else judged
         if demands.approvals.cover(judged, [self.usual.text(Summary(target)) for target in self.usual.cleaned]):
             return judged._replace(is_approved=True)
-        is_harmless = judged.kind is Kind.DEAD_LETTER or (judged.kind is Kind.NEW and not demands.strict)
-        return judged._replace(is_spared=is_harmless and demands.is_file_older_than(since))
+        return judged
 
     # Corrections after a control run ---------------------------------------------------------------------------------
 
@@ -436,8 +383,6 @@ class Judge:
         self.usual_counts += earlier.usual_counts
         self.usual.reliable &= earlier.usual.reliable
         self._also_usual |= earlier._also_usual
-        if self.batches.paths and self.demands.is_file_older_than(RELEASE_0_10):
-            self.without_splitting.inherit(earlier.without_splitting)
 
 
 def is_missing(difference: Difference) -> bool:

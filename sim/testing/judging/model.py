@@ -18,13 +18,6 @@ SERVER_ERROR: Final = 500
 REFUSED_WITH: Final = " with "
 """In the response of an outcome, this introduces the field that shows a refusal, as in `200 with errors`."""
 
-Release = tuple[int, ...]
-"""The number of a release, such as `(0, 8, 0)`. Each fault and each check has the one that has introduced it."""
-RELEASE_0_7: Final = (0, 7, 0)
-RELEASE_0_8: Final = (0, 8, 0)
-RELEASE_0_9: Final = (0, 9, 0)
-RELEASE_0_10: Final = (0, 10, 0)
-
 Headers = tuple[tuple[bytes, bytes | None], ...]
 
 
@@ -217,8 +210,6 @@ class Judged(NamedTuple):
     is_confirmed: bool
     """False for a request that was refused, or got no response."""
     is_approved: bool = False
-    is_spared: bool = False
-    """Whether it only earns a warning, since the approved file is older than the fault or the check that shows it."""
     only_values_differ: bool = False
     """Whether it would be usual if no constant had changed."""
 
@@ -307,8 +298,6 @@ class Approvals(NamedTuple):
     """The losses that the team accepts."""
     details: frozenset[Detail] = frozenset()
     """The facts that must stay true."""
-    release: Release = RELEASE_0_7
-    """The release that has written the file."""
 
     def cover(self, judged: Judged, cleaned: Sequence[str] = ()) -> bool:
         """Return whether an outcome is approved. It may lack the rows of the `cleaned` tables, such as `row outbox`."""
@@ -340,15 +329,6 @@ class Demands(NamedTuple):
     def lists_outcomes(self) -> bool:
         """Whether there is a file of approved outcomes, or will be one."""
         return self.approves or self.approvals is not None
-
-    @property
-    def lists_gaps(self) -> bool:
-        """Whether an output or an input that could not be compared needs a line in that file."""
-        return self.lists_outcomes and not self.is_file_older_than(RELEASE_0_8)
-
-    def is_file_older_than(self, release: Release) -> bool:
-        """Return whether there is an approved file that cannot list what the faults and checks of a release show."""
-        return self.approvals is not None and self.approvals.release < release and not self.approves
 
     def names(self, role: Role) -> list[str]:
         """Return the names and patterns that the user has given this role."""
@@ -450,8 +430,6 @@ class Observation(NamedTuple):
     stored_words: frozenset[str] = frozenset()
     """The words in all changes of the stores, and their possible states as `name=value`, in lower case. They include
     the states that a row has only passed through."""
-    fault_releases: dict[int, Release] = {}  # noqa: RUF012 - it is never changed
-    """The inputs that have met a fault which release 0.7.0 did not have, each with the release of that fault."""
 
     def stored_values(self, path: str) -> set[str]:
         """Return the possible states that the stores have had in the fields with the name of this one."""
@@ -494,8 +472,6 @@ class Difference(NamedTuple):
     """Whether this is a duplicate that a number counts twice, so that no reader can filter it out."""
     judged: Judged | None = None
     """The outcome of the input, if this difference makes it a loss or a new outcome."""
-    is_log_line: bool = False
-    """Whether this is a repeated log line, which releases before 0.9.0 did not count as a duplicate."""
 
 
 class Assessment(NamedTuple):

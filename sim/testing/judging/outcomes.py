@@ -244,7 +244,7 @@ class RunOutcomes:
             usual, *others = self._usual.repetitions.get(summary, [distinct])
             if len(effects) > usual and not (others or summary.target in reported):
                 text = f"reached {summary.target.name} {len(effects)} times instead of {usual}"
-                yield Difference(DUPLICATE, summary.target, text, index, is_log_line=summary.is_log_line)
+                yield Difference(DUPLICATE, summary.target, text, index)
 
 
 def _has_loss(differences: list[Difference]) -> bool:

@@ -20,13 +20,5 @@ def test_approve_writes_the_committed_file(tmp_path):
     assert (copy / "shop.outcomes").read_text() == WRITTEN_BY.sub(THIS_RELEASE, (EXAMPLE / "shop.outcomes").read_text())
 
 
-@pytest.mark.parametrize("folder", ["format-7", "format-8", "format-9"])
-def test_the_file_of_an_earlier_release_still_passes(folder, tmp_path):
-    copy = shutil.copytree(EXAMPLE, tmp_path / "shop")
-    shutil.copy(EXAMPLE.parents[2] / "released" / folder / "shop.outcomes", copy)
-
-    assert main(["service", str(copy / "shop.yaml"), "--minutes", "0"]) == 0
-
-
 def test_twenty_further_seeds_have_only_the_approved_outcomes():
     assert main(["service", str(EXAMPLE / "shop.yaml"), *(f"--seed={seed}" for seed in range(100, 120))]) == 0

@@ -2,8 +2,7 @@
 
 import pytest
 
-from tests.sim.testing.verdict.test_earlier_file import RELEASED
-from tests.sim.testing.verdict.test_sinks import SINKS, check_file, check_sink, sim
+from tests.sim.testing.verdict.test_sinks import SINKS, check_file, check_sink
 
 pytestmark = [pytest.mark.timeout(600), pytest.mark.usefixtures("one_core")]
 
@@ -12,14 +11,6 @@ pytestmark = [pytest.mark.timeout(600), pytest.mark.usefixtures("one_core")]
 @pytest.mark.parametrize("sink", SINKS)
 def test_the_verdict_is_right(sink, has_bug, capsys):
     check_sink(sink, has_bug, capsys)
-
-
-def test_a_file_of_release_0_9_0_that_describes_whole_batches_passes_with_a_warning(capsys):
-    file = RELEASED / "format-9" / "lines.outcomes"
-
-    code, text = sim("posts_lines", f"{SINKS['posts_lines'][0]} --approved-file {file}", capsys)
-
-    assert (code, "describes whole batches" in text) == (0, True), text
 
 
 @pytest.mark.parametrize(

@@ -95,8 +95,6 @@ class CallFault:
     def __init__(self, fault: Fault, site: Site, run: RunContext) -> None:
         self.is_still_retrying = False
         """Whether a refusal has ended at its bound, before the client had moved on."""
-        self.was_prolonged = False
-        """Whether an attempt was refused after the planned duration, or after the client had seemed to be quiet."""
         self._fault = fault
         self._site = site
         self._test = run.test
@@ -246,7 +244,6 @@ class CallFault:
             self._longest_gap_ms = max(self._longest_gap_ms, now_ms - self._last_attempt_ms)
         self._attempts += 1
         self._last_attempt_ms = now_ms
-        self.was_prolonged = self._is_overdue
         self._attempt_s = min(ATTEMPT_S_MAX, 2 * self._attempt_s)
         return self._attempt_s
 

@@ -24,8 +24,7 @@ class Strike(NamedTuple):
 
     has_struck: bool
     is_still_retrying: bool = False
-    was_prolonged: bool = False
-    """These two are those of `CallFault`."""
+    """See `CallFault.is_still_retrying`."""
 
 
 class Injector:
@@ -83,7 +82,7 @@ class Injector:
     async def _finish(self, call_fault: CallFault) -> Strike:
         await call_fault.finish()
         self._call_faults = [other for other in self._call_faults if other is not call_fault]
-        return Strike(call_fault.has_struck, call_fault.is_still_retrying, call_fault.was_prolonged)
+        return Strike(call_fault.has_struck, call_fault.is_still_retrying)
 
     async def _wait_for_restarts(self, fault: Fault, first: int) -> Strike:
         """Wait for the next start of the instances that a fault has ended since the event with the index `first`."""

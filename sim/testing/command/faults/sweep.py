@@ -22,7 +22,6 @@ from odradek.sim.testing.command.profile.aiming import (
     BAD_INPUT_AND_KILL,
     DOWN_MS,
     ENDINGS,
-    WITH_KILL,
     describe,
     inputs_needed,
     needs_rush,
@@ -33,13 +32,13 @@ from odradek.sim.testing.command.profile.profile import ErrorPath, Profile, kind
 from odradek.sim.testing.command.profile.progress import Progress
 from odradek.sim.testing.command.verdict.survival import STILL_RETRYING, UNCHECKED, tolerated_rules
 from odradek.sim.testing.judging.judge import Judge, is_missing
-from odradek.sim.testing.judging.model import RELEASE_0_8, RELEASE_0_9, RELEASE_0_10, Assessment, Judged, ServiceTest
+from odradek.sim.testing.judging.model import Assessment, Judged, ServiceTest
 from odradek.sim.testing.observing import observed
 from odradek.sim.testing.observing.following import Location
 from odradek.sim.testing.observing.observed import FAULT, SEND, Event, Partition, located
 from odradek.sim.testing.real.relayed_stage import RelayedStage
 from odradek.sim.testing.scenarios.world import Controls, PromiseBroken, World
-from odradek.sim.testing.services.faults import OUTAGE, Fault
+from odradek.sim.testing.services.faults import Fault
 
 UNPARSABLE: Final = b"\xff\xfe{unparsable"
 """This is no UTF-8, JSON or number, and does not begin like a record with a schema."""
@@ -119,9 +118,6 @@ class Sweep:
                 share = share[1:]
             self._warm_lives = self._lives()
             self._first_events.append((fault, len(self._events)))
-            if fault.kind in WITH_KILL.values():
-                # Odradek 0.10.0 has added this fault, so an earlier approved file cannot list its outcomes.
-                self._pacer.fault_releases |= dict.fromkeys(range(total), RELEASE_0_10)
             if fault.kind in (BAD_INPUT, BAD_INPUT_AND_KILL):
                 first = len(self._events)
                 await self._strike_with_bad_input(fault, share)
@@ -207,18 +203,11 @@ class Sweep:
     async def _inject(self, injector: Injector, fault: Fault, share: list[int]) -> Strike:
         path = self._profile.error_paths.get(fault.trigger)
         if path:
-            strike = await injector.inject_on_error_path(fault, path, share, partial(self._catch_up, path.cause))
-        else:
-            strike = await injector.inject(fault, share)
-        if fault.kind == OUTAGE:
-            self._pacer.fault_releases |= dict.fromkeys(range(len(self._test.inputs)), RELEASE_0_9)
-        elif path or strike.was_prolonged or (fault.trigger, fault.kind) in self._profile.later_cells:
-            self._pacer.fault_releases |= dict.fromkeys(share - self._pacer.fault_releases.keys(), RELEASE_0_8)
-        return strike
+            return await injector.inject_on_error_path(fault, path, share, partial(self._catch_up, path.cause))
+        return await injector.inject(fault, share)
 
     async def _play_probe(self, fault: Fault, rules: set[str], index: int) -> Judged | None:
         self._warm_lives = self._lives()
-        self._pacer.fault_releases.setdefault(index, RELEASE_0_8)
         await self._pacer.play([index], ())
         return self.assessment.outcomes.get(index) if await self._settle(fault, rules) else None
 

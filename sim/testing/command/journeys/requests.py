@@ -17,7 +17,7 @@ from odradek.core.records.build import build
 from odradek.core.records.read import Record
 from odradek.sim.testing.command.journeys.http_client import TIMEOUT_S, Session, exchange
 from odradek.sim.testing.command.journeys.logins import Logins
-from odradek.sim.testing.judging.model import RELEASE_0_8, Input, Release, Response, ServiceTest, Step, main_step
+from odradek.sim.testing.judging.model import Input, Response, ServiceTest, Step, main_step
 from odradek.sim.testing.observing.following import Location
 from odradek.sim.testing.observing.observed import DELIVERY, FAILED, RESPONSE, Partition, located
 from odradek.sim.testing.reporting.redaction import without_secret_fields
@@ -46,9 +46,7 @@ class Requests:
     """This class holds the HTTP clients of one run. There is one for each `Input.partition` of each route, and it sends
     its journeys one after the other."""
 
-    def __init__(
-        self, stage: Stage, inputs: list[Input], patience_s: float, fault_releases: dict[int, Release]
-    ) -> None:
+    def __init__(self, stage: Stage, inputs: list[Input], patience_s: float) -> None:
         self.journeys: dict[int, tuple[Response, ...]] = {}
         """The results of the steps of each journey that has ended, by the index of its input."""
         self.responses: dict[int, Response] = {}
@@ -56,7 +54,6 @@ class Requests:
         self.abandons = False
         """Whether the clients leave their journeys early, in turn after each step but the last."""
         self.logins = Logins(stage.observed, inputs, self._take_step_of_before)
-        self._fault_releases = fault_releases
         self._texts: dict[tuple[str, int], str] = {}
         """The `Input.text` of each journey with the values that it has kept, by its route and its running number."""
         self._stage = stage
@@ -136,8 +133,6 @@ class Requests:
             if responses[0] != NOT_SENT:
                 self.journeys[index] = responses
                 self.responses[index] = responses[-1]
-            if self.logins.renewals:
-                self._fault_releases.setdefault(index, RELEASE_0_8)
             if responses[-1] == NOT_SENT:
                 break
             failures = 0 if responses[-1].shows_service else failures + 1

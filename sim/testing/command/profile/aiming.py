@@ -117,11 +117,6 @@ class Aims(NamedTuple):
         """Return the names of the cells of each run, by its seed."""
         return {seed: list(map(self.name_of, self.faults_of(seed))) for seed in (*self.singles, *self.sweeps)}
 
-    def second_series(self) -> frozenset[tuple[str, str]]:
-        """Return the value of `Profile.later_cells`."""
-        cells = (cell for seed, cell in self.singles.items() if SECOND_SERIES_SEEDS <= seed < ERROR_PATH_SEEDS)
-        return frozenset((cell.trigger, cell.kind) for cell in cells)
-
     def add_series(self, cells: dict[int, Fault], first_seed: int, test: ServiceTest) -> None:
         """Add the cells of a later series, with their sweeps."""
         self.singles.update(cells)

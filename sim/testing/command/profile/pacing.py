@@ -21,7 +21,7 @@ from odradek.sim.testing.command.profile.profile import (
     kind_of,
     moment_of,
 )
-from odradek.sim.testing.judging.model import Release, ServiceTest
+from odradek.sim.testing.judging.model import ServiceTest
 from odradek.sim.testing.observing.following import Location
 from odradek.sim.testing.observing.observed import ACK, COMMIT, COMMIT_SENT, FAULT, SOURCE, Event, Partition, spans
 from odradek.sim.testing.scenarios.world import Controls, World, batches_of
@@ -49,8 +49,6 @@ class Pacer:
         """The partition and the offset of each input record that the cluster has acknowledged."""
         self.has_unjudged_record = False
         """Whether a record was written that the references lack. Any total or final state may rightly include it."""
-        self.fault_releases: dict[int, Release] = {}
-        """See `Observation.fault_releases`."""
         self._test = test
         self._profile = profile
         self._world = world
@@ -73,7 +71,7 @@ class Pacer:
         self._has_standing_fault = False
         self._kills_at_commit: list[tuple[Fault, Location]] = []
         """The kills that wait for a commit past a certain record."""
-        self.requests = Requests(controls.stage, test.inputs, profile.patience_s, self.fault_releases)
+        self.requests = Requests(controls.stage, test.inputs, profile.patience_s)
         self._is_stalled = False
         self._loop = asyncio.get_running_loop()
         self._observed.after_event = self._strike_if_armed

@@ -106,8 +106,6 @@ class Profile(NamedTuple):
     transaction_ms: int = 0
     uses_librdkafka: bool = False
     subscriptions: Sequence[Subscription] = ()
-    later_cells: frozenset[tuple[str, str]] = frozenset()
-    """The trigger and the kind of each cell of the second series (`aiming.py`)."""
     error_paths: dict[str, ErrorPath] = {}  # noqa: RUF012 - it is never changed
     """What the aimed runs have revealed, by the `trigger` of the faults that aim there."""
 

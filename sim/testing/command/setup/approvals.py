@@ -1,6 +1,6 @@
 """This module reads and writes the file of approved outcomes, which a team edits and commits.
 
-    # Written by Odradek 0.9.0.
+    # Written by Odradek 0.10.0.
     [POST shop/orders]
     usual:   201; row orders {status: paid}; topic paid
     allowed: 201; row orders {status: cancelled}; topic cancelled    # The provider was down.
@@ -11,7 +11,7 @@ A heading names a *source*: the topic or route to which inputs go. Each *entry* 
 if the input is a request, and the effects. A `usual` outcome must occur without faults, and has *vanished* if no such
 run has had it. An `allowed` outcome may occur. A `lost` outcome is a loss that the team accepts.
 An `each` line has an effect or an outcome, and in brackets the facts about it that must stay true (`details.py`).
-The comment with the release says which faults and checks the file can know. Earlier releases can still read it.
+The comment names the release whose faults and checks have produced the entries.
 
 Invariant: `updated` never adds a `lost` entry, and removes only the `usual` entries that have vanished.
 """
@@ -25,7 +25,7 @@ from typing import Final, NamedTuple
 
 from odradek.core.types import VERSION
 from odradek.sim.testing.command.setup.samples import read_text
-from odradek.sim.testing.judging.model import NOTHING, RELEASE_0_7, RELEASE_0_8, Approvals, Detail, Fact, Outcome, Verb
+from odradek.sim.testing.judging.model import NOTHING, Approvals, Detail, Fact, Outcome, Verb
 from odradek.sim.testing.judging.summaries import LIKE_FIELDS
 
 SUFFIX: Final = ".outcomes"
@@ -38,7 +38,7 @@ HEADER: Final = """\
 # A "usual" outcome must occur without faults, and an "allowed" one may occur. "lost" accepts a known loss.
 # "each" says what must stay true of an effect or an outcome.
 """
-WRITTEN_BY: Final = re.compile(r"^[ \t]*# *Written by Odradek (\d{1,9})\.(\d{1,9})\.(\d{1,9})[^\r\n]*", re.MULTILINE)
+WRITTEN_BY: Final = re.compile(r"^[ \t]*# *Written by Odradek \d+\.\d+\.\d+[^\r\n]*", re.MULTILINE)
 THIS_RELEASE: Final = f"# Written by Odradek {'.'.join(VERSION.split('.')[:3])}."
 RESPONSE: Final = re.compile(r"(\d{3}|no response)( at step \d+)?( with (another )?[\w.@$-]+)?")
 WITH_FACTS: Final = re.compile(r"([^\[\]]*)\[([^\[\]]*)\]")
@@ -81,15 +81,13 @@ NO_DETAIL_CHANGES: Final = DetailChanges()
 
 def read_approvals(path: str) -> Approvals:
     """Return the outcomes of a file. Raises ValueError."""
-    text = read_text(path)
-    lines = list(_lines(text, path))
+    lines = list(_lines(read_text(path), path))
     usual, allowed, lost = (
         frozenset(line.outcome for line in lines if line.outcome and line.keyword == keyword)
         for keyword in (USUAL, ALLOWED, LOST)
     )
     details = frozenset(Detail(line.outcome, fact) for line in lines if line.outcome for fact in line.facts)
-    named = [tuple(map(int, numbers)) for numbers in WRITTEN_BY.findall(text)]
-    return Approvals(path, usual, allowed, lost, details, max(named, default=RELEASE_0_8 if details else RELEASE_0_7))
+    return Approvals(path, usual, allowed, lost, details)
 
 
 def approve(

@@ -9,7 +9,7 @@ from odradek.sim.testing.command.setup.approvals import ALLOWED, LOST, USUAL, De
 from odradek.sim.testing.command.verdict.coverage import INDENT, Coverage, counted, labelled_line
 from odradek.sim.testing.judging.details import broken, change_of, constant_details
 from odradek.sim.testing.judging.judge import Judge
-from odradek.sim.testing.judging.model import RELEASE_0_10, Judged, Kind, Outcome, Sighting, TrialResult, Verb
+from odradek.sim.testing.judging.model import Judged, Kind, Outcome, Sighting, TrialResult, Verb
 from odradek.sim.testing.running.search import Findings
 from odradek.sim.testing.scenarios.runs import Run
 
@@ -124,23 +124,10 @@ class OutcomeTable:
         ]
         if excused[Kind.NEW] and not (demands.approvals or demands.approves):
             lines.append(labelled_line("new", "if these outcomes are right, --approve them; --strict forbids them"))
-        spared = {judged.outcome for judged in self._with_faults if judged.is_spared}
-        if demands.approvals and spared:
-            text = f"{demands.approvals.path} lacks {counted(len(spared), 'outcome')} of faults or checks"
-            lines.append(labelled_line("warning", f"{text} that are newer than it. If they are right, --approve them"))
-        if demands.approvals and self._has_spared_changes():
-            text = f"{demands.approvals.path} describes whole batches, whose items are now judged one by one"
-            lines.append(labelled_line("warning", f"{text}. Run the command with --approve"))
         if demands.approvals and not (demands.approvals.details or demands.approves) and self._details:
             text = f"{demands.approvals.path} does not say what each effect carries and adds, so that is not checked"
             lines.append(labelled_line("warning", f"{text}. Run the command with --approve"))
         return [*lines, *(labelled_line("totals", text) for text in self._additions()[:ROWS_MAX])]
-
-    def _has_spared_changes(self) -> bool:
-        """Return whether the test has passed although it departs from a file that describes whole batches."""
-        judge = self._judge
-        may_be_spared = judge.demands.is_file_older_than(RELEASE_0_10) and not self._has_failed
-        return may_be_spared and bool(_changes(judge) or broken(judge.details.approved, self._sightings))
 
     def _additions(self) -> list[str]:
         """Say what each outcome that only faults produce adds to each total, or that this is unknown."""
@@ -154,15 +141,7 @@ class OutcomeTable:
 
 
 def changes_without_faults(judge: Judge) -> list[str]:
-    """Return the report of a system whose runs without faults depart from its file; empty if they do not. A file that
-    describes whole batches need only be true of those."""
-    changes = _changes(judge)
-    if changes and judge.batches.paths and judge.demands.is_file_older_than(RELEASE_0_10):
-        return _changes(judge.without_splitting)
-    return changes
-
-
-def _changes(judge: Judge) -> list[str]:
+    """Return the report of a system whose runs without faults depart from its file; empty if they do not."""
     approvals = judge.demands.approvals
     if approvals is None or judge.demands.approves:
         return []

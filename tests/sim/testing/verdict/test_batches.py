@@ -11,7 +11,6 @@ from random import Random
 import pytest
 
 from odradek.sim.testing.command.campaign import has_unconfirmed_ids
-from odradek.sim.testing.command.setup.approvals import read_approvals
 from odradek.sim.testing.command.trial.trial import thinned
 from odradek.sim.testing.command.verdict.coverage import Coverage
 from odradek.sim.testing.judging.fields import flattened
@@ -19,7 +18,6 @@ from odradek.sim.testing.judging.judge import Judge
 from odradek.sim.testing.judging.model import Demands, Observation, References, Target
 from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, NEW_OUTCOME
 from tests.sim.testing.verdict import test_outcomes
-from tests.sim.testing.verdict.test_details import approve
 from tests.sim.testing.verdict.test_judge import ALL, INPUTS, ORDERS, TABLE
 from tests.sim.testing.verdict.test_outcomes import failing_rules
 from tests.sim.testing.verdict.test_rules import BY_PARTITION, DEAD_LETTERS, verdict
@@ -249,49 +247,3 @@ def test_digits_do_not_stand_in_for_a_whole_id_that_cannot_be_confirmed():
 
     assert (judge.checked, has_unconfirmed_ids(judge, LEDGER)) == ([], True)
     assert Coverage(judge, {}).obstacle == "No output could be checked."
-
-
-# Approved files that describe whole batches --------------------------------------------------------------------------
-
-
-def file_of(release, service, path, *runs):
-    """Return what the judge approves if it takes a batch for one effect, as a file of this release."""
-    approve(path, Judge(INPUTS, references_of(service), Demands(approves=True), splits_batches=False), *runs)
-    path.write_text(f"# Written by Odradek {release}.\n" + path.read_text().partition("\n")[2])
-    return read_approvals(str(path))
-
-
-def in_fours(packing, items=invoices):
-    return lambda indexes, *changes: map(packing, in_batches_of(4, items(indexes, *changes)))
-
-
-@pytest.mark.parametrize(("release", "code"), [("0.8.0", 0), ("0.9.0", 0), ("0.10.0", 2)])
-def test_what_only_splitting_changes_is_a_warning_with_an_earlier_file(release, code, tmp_path):
-    service = in_fours(lines)
-    judge = judge_of(service, approvals=file_of(release, service, tmp_path / "file"), strict=True)
-    run = run_of(service(ALL))
-
-    result, report = verdict(judge, run)
-
-    assert (result, "describes whole batches" in report) == (code, code == 0), report
-    assert failing_rules(judge, run) == set()
-
-
-def test_an_earlier_file_still_notices_a_harmful_change_and_spares_no_loss(tmp_path):
-    approvals = file_of("0.9.0", in_fours(array), tmp_path / "file")
-    without_account = in_fours(array, lambda indexes: [own | {"account": None} for own in invoices(indexes)])
-    judge = judge_of(in_fours(array), approvals=approvals)
-
-    assert verdict(judge_of(without_account, approvals=approvals))[0] == 2
-    assert failing_rules(judge, run_of(in_fours(array)(ALL, {"cents": 0}))) == {LOSS}
-    assert failing_rules(judge, run_of(in_fours(array)(ALL, {"account": "DE00"}))) == {NEW_OUTCOME}
-
-
-def test_an_allowed_outcome_that_splitting_renames_stays_allowed(tmp_path):
-    service = in_fours(lines)
-    run = run_of(service(ALL[4:]))
-    run.effects[DEAD_LETTERS] = [flattened(value=lines(invoices(ALL[:4])))]
-    judge = judge_of(service, approvals=file_of("0.9.0", service, tmp_path / "file", run), strict=True)
-
-    assert failing_rules(judge, run) == set()
-    assert "lacks 1 outcome" in verdict(judge, run)[1]

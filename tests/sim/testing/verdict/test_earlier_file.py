@@ -1,4 +1,4 @@
-"""A correct service passes with the approved files that releases 0.7.0 to 0.9.0 have written for it."""
+"""The approved files of all releases can be read, and that of the previous release needs no change."""
 
 import json
 import shutil
@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from odradek.sim.main import main
+from odradek.sim.testing.command.setup.approvals import read_approvals
 from tests.sim.testing.verdict.table import SERVICES
 
 pytestmark = pytest.mark.usefixtures("one_core")
@@ -25,17 +26,21 @@ def sim(folder, faults, *options):
     return main(["service", str(folder / "billing.yaml"), *OPTIONS, f"--faults={faults}", *options])
 
 
-def test_the_file_of_release_0_7_0_passes_with_a_hint(tmp_path, capsys):
+@pytest.mark.parametrize("file", sorted(RELEASED.glob("*/*.outcomes")), ids=lambda file: "-".join(file.parts[-2:]))
+def test_the_file_of_each_release_can_be_read(file):
+    assert read_approvals(str(file)).usual
+
+
+def test_an_older_file_passes_after_one_approval(tmp_path, capsys):
     shutil.copy(RELEASED / "format-7" / "billing.outcomes", tmp_path)
 
-    code = sim(tmp_path, "call-refused,node-outage")
+    codes = [sim(tmp_path, "call-refused,node-outage", *options) for options in (["--approve"], [])]
 
-    assert (code, "Run the command with --approve" in (report := capsys.readouterr().out)) == (0, True), report
+    assert codes == [0, 0], capsys.readouterr().out
 
 
-@pytest.mark.parametrize("folder", ["format-8", "format-9"])
-def test_the_file_of_a_later_release_passes_even_under_strict(folder, tmp_path, capsys):
-    shutil.copy(RELEASED / folder / "billing.outcomes", tmp_path)
+def test_the_file_of_the_previous_release_passes_even_under_strict(tmp_path, capsys):
+    shutil.copy(RELEASED / "format-10" / "billing.outcomes", tmp_path)
 
     code = sim(tmp_path, "call-refused,node-outage", "--strict")
 

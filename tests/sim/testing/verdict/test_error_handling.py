@@ -134,17 +134,11 @@ def test_a_random_seed_that_ends_with_dead_letters_is_repeated_with_fresh_inputs
     check(result, 2 * has_bug, "^The service does not recover.*after the last fault" if has_bug else "in dead letters")
 
 
-@pytest.mark.parametrize(
-    ("fault", "code", "text"),
-    [
-        ("a refusal of HTTP call (GET crm:80/customers/…)", 0, r"warning: +\S+ lacks 1 outcome.*--approve"),
-        ("a refusal of send (enriched)", 2, "^An outcome is not approved"),
-    ],
-)
-def test_an_old_approved_file_needs_only_the_outcomes_of_the_faults_of_its_release(sim, fault, code, text):
+@pytest.mark.parametrize("fault", ["a refusal of HTTP call (GET crm:80/customers/…)", "a refusal of send (enriched)"])
+def test_an_outcome_of_error_handling_must_be_approved(sim, fault):
     Path("error_handling.outcomes").write_text("[topic orders]\nusual:   topic enriched\n")
 
-    check(sim(*shop("gives_up", "--aim", fault)), code, text)
+    check(sim(*shop("gives_up", "--aim", fault)), 2, "^An outcome is not approved")
 
 
 def test_a_client_that_outlasts_a_refusal_is_still_retrying(sim):

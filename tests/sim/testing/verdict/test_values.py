@@ -11,13 +11,12 @@ import pytest
 from odradek.sim.testing.command.faults.recovery import is_unusual
 from odradek.sim.testing.command.setup.approvals import read_approvals
 from odradek.sim.testing.judging.fields import flattened
-from odradek.sim.testing.judging.model import RELEASE_0_8, RELEASE_0_9, RELEASE_0_10, Kind, Response, Role, Target
+from odradek.sim.testing.judging.model import Kind, Response, Role, Target
 from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, NEW_OUTCOME
 from tests.sim.testing.verdict import test_rules
 from tests.sim.testing.verdict.test_details import approve, judge_with_stored, numbered
 from tests.sim.testing.verdict.test_judge import ALL, FRESH, TABLE
 from tests.sim.testing.verdict.test_outcomes import (
-    CANCELLED,
     CANCELS,
     CHARGED,
     NOTHING,
@@ -268,12 +267,7 @@ def test_numbers_that_have_agreed_only_by_chance_are_no_longer_compared():
 
 
 USUAL = "[POST shop/orders]\nusual: 201; row orders {status: paid}; POST pay/charges; topic paid\n"
-FILES = {
-    7: USUAL,
-    8: f"{USUAL}each: topic paid [occurs once]\n",
-    9: f"# Written by Odradek 0.9.0.\n{USUAL}",
-    10: f"# Written by Odradek 0.10.0.\n{USUAL}",
-}
+APPROVED = f"{USUAL}each: topic paid [occurs once]\n"
 DEAD_LETTER = writes(Target("orders.DLT", True))
 
 
@@ -283,45 +277,32 @@ def judge_with(text, tmp_path, **demands):
 
 
 @pytest.mark.parametrize(
-    ("seventh", "fault", "spared_by", "spared_under_strict"),
+    "seventh",
     [
-        (CANCELS, None, [], False),
-        (CANCELS, RELEASE_0_8, [7], False),
-        (CANCELS, RELEASE_0_9, [7, 8], False),
-        (CANCELS, RELEASE_0_10, [7, 8, 9], False),
-        (DEAD_LETTER, RELEASE_0_9, [7, 8], True),
-        (CHARGED, RELEASE_0_9, [], False),
-        (all_of(CHARGED, writes(PAID, currency="DE00")), None, [7, 8], False),
-        (all_of(CHARGED, writes(PAID, currency="unknown")), None, [], False),
-        (all_of(CHARGED, writes(PAID, currency="DE00"), writes(CANCELLED)), None, [], False),
+        CANCELS,
+        DEAD_LETTER,
+        CHARGED,
+        all_of(CHARGED, writes(PAID, currency="DE00")),
+        all_of(CHARGED, writes(PAID, currency="unknown")),
     ],
 )
-@pytest.mark.parametrize("strict", [False, True])
-def test_a_file_spares_only_what_is_harmless_newer_than_it_and_allowed_without_it(
-    seventh, fault, spared_by, spared_under_strict, strict, tmp_path
-):
-    run = observe(SHOP, seventh)._replace(fault_releases={7: fault} if fault else {})
-    judges = {release: judge_with(text, tmp_path, strict=strict) for release, text in FILES.items()}
+def test_an_outcome_that_the_file_lacks_fails_whichever_release_wrote_the_file(seventh, tmp_path):
+    judge = judge_with(f"# Written by Odradek 0.9.0.\n{APPROVED}", tmp_path)
 
-    passing = [release for release, judge in judges.items() if not failing_rules(judge, run)]
-
-    assert passing == (spared_by if spared_under_strict or not strict else [])
-    assert all("lacks 1 outcome of faults or checks" in verdict(judges[release], run)[1] for release in passing)
+    assert failing_rules(judge, observe(SHOP, seventh))
+    assert not failing_rules(judge, observe(SHOP))
 
 
-@pytest.mark.parametrize(("release", "rules"), [(8, set()), (9, {DUPLICATE})])
-def test_a_repeated_log_line_is_a_duplicate_unless_the_file_is_older_than_that_check(release, rules, tmp_path):
-    text = FILES[release] + USUAL.splitlines()[1].replace("usual", "allowed") + "; topic alerts\n"
+def test_a_repeated_log_line_is_a_duplicate(tmp_path):
+    text = APPROVED + USUAL.splitlines()[1].replace("usual", "allowed") + "; topic alerts\n"
     run = observe(SHOP, all_of(SHOP, writes(ALERTS), writes(ALERTS)))
-    judge = judge_with(text, tmp_path, exactly_once=True)
 
-    assert failing_rules(judge, run) == rules
-    assert rules or "warning:     alerts, in 1 of 1 run, has duplicates" in verdict(judge, run)[1]
+    assert failing_rules(judge_with(text, tmp_path, exactly_once=True), run) == {DUPLICATE}
 
 
 @pytest.mark.parametrize("status", [201, 500])
 def test_a_line_of_the_file_can_call_a_doubtful_effect_a_replacement(status, tmp_path):
     run = observe(SHOP, partial(row, "declined"), status)
 
-    assert failing_rules(judge_with(FILES[8], tmp_path), run) == {LOSS}
-    assert failing_rules(judge_with(FILES[8] + "allowed: 201; row orders {status: declined}", tmp_path), run) == set()
+    assert failing_rules(judge_with(APPROVED, tmp_path), run) == {LOSS}
+    assert failing_rules(judge_with(APPROVED + "allowed: 201; row orders {status: declined}", tmp_path), run) == set()
