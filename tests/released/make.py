@@ -1,11 +1,11 @@
 """Writes data with the installed release, to be kept for all that follow.
 
-    python -m tests.released.make tests/released/format-10
+    python -m tests.released.make tests/released/format-11
 
 The folder gets the directories of one node that was stopped, of one that was killed, and of three that were stopped,
 each with its bucket, a backup, a cluster with held records, an export, a converted quorum and a marked directory,
 all as archives; `expected.json` with what clients must find in the first four; and the release itself with its Helm
-chart, for tests that upgrade a running cluster of it.
+chart, for the tests that upgrade a running cluster of it to the next release.
 """
 
 import json

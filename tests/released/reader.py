@@ -1,23 +1,13 @@
 """Reads metadata as a node of the release that runs this: `python reader.py < records`, one in hexadecimal a line.
 
-Prints a line for each record that would halt such a node: its number, and why.  It runs with every release.
+Prints a line for each record that would halt such a node: its number, and why.
 """
 
 import sys
 
-try:  # Up to release 0.8.0.
-    from odradek.core.configs import parse_broker, topic_config, with_dynamic
-    from odradek.core.quorum import records
-    from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image
-except ImportError:
-    from odradek.core.config.values import parse_broker, topic_config, with_dynamic
-
-    try:  # Release 0.9.0.
-        from odradek.core.controller import records
-        from odradek.core.controller.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image
-    except ImportError:
-        from odradek.core.controller.state import records
-        from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image
+from odradek.core.config.values import parse_broker, topic_config, with_dynamic
+from odradek.core.controller.state import records
+from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image
 
 NODE = "0"
 

@@ -1,7 +1,6 @@
 """This program prints, as JSON, the public interface of the release that runs it: `python surface.py`.
 
-The public interface is what the README of that release describes.
-Invariant: it runs with the first release and with every later one, so it imports only what all of them have.
+Invariant: it runs with the previous release and with this one, so it imports only what both have.
 """
 
 import contextlib

@@ -1,21 +1,18 @@
-"""These tests check that earlier releases read what this one writes while the cluster has their feature level.
+"""These tests check that the previous release reads what this one writes while the cluster has its feature level.
 
 They make no assumption about which request writes what, and send the controller every request that they can.
 """
 
 import subprocess
-from functools import cache
 from pathlib import Path
 from typing import Any
-
-import pytest
 
 from odradek.core.config.broker import BROKER
 from odradek.core.config.kafka import UNIMPLEMENTED
 from odradek.core.config.topic import ACCEPTED
 from odradek.core.controller.state import level
 from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE
-from odradek.core.controller.state.records import MetadataRecord, encode
+from odradek.core.controller.state.records import ConfigRecord, MetadataRecord, encode
 from odradek.core.controller.topics.settings import SET
 from odradek.core.limits import Limits
 from odradek.core.types import NodeId
@@ -25,20 +22,18 @@ from odradek.core.wire.configs import (
     IncrementalAlterConfigsRequestAlterConfigsResource,
 )
 from tests.core.controller.controller_bench import Cluster
-from tests.support.releases import running
+from tests.support.releases import PREVIOUS_CODE, running
 
 HERE = Path(__file__).parent
-RELEASES = sorted(HERE.glob("format-*/release.tar.xz"))
 TIMEOUT_S = 60
 VALUES = ("", "0", "1", "true", "false", "x", "0:0", "0:0,", "-5", "delete,delete", "0.5d", "0" * 20 + "1")
 """Tried for every setting, beside its default: some are refused, the rest is written down."""
 
 OWN = BrokerRegistrationRequestFeature(
-    name=level.FEATURE, min_supported_version=level.FIRST, max_supported_version=level.NEWEST
+    name=level.FEATURE, min_supported_version=level.OLDEST, max_supported_version=level.NEWEST
 )
 
 
-@cache
 def asked_for_everything(reached: int) -> list[MetadataRecord]:
     """The records of a cluster at a level, of which every setting was changed in every way that is accepted."""
     cluster = Cluster(0, limits=Limits(level_max=reached))
@@ -70,9 +65,9 @@ def change(cluster: Cluster, kind: int, name: str, key: str, value: str) -> None
     cluster.commit(cluster.controller.incremental_alter_configs([resource]))
 
 
-def unreadable(release: Path, home: Path, written: list[MetadataRecord]) -> list[Any]:
-    """The records at which a node of that release ends, each with the reason."""
-    *command, _ = running(str(release), home)
+def unreadable(home: Path, written: list[MetadataRecord]) -> list[Any]:
+    """The records at which a node of the previous release ends, each with the reason."""
+    *command, _ = running(str(PREVIOUS_CODE), home)
     lines = "".join(encode(record).hex() + "\n" for record in written)
     done = subprocess.run(
         [*command, str(HERE / "reader.py")],
@@ -86,13 +81,14 @@ def unreadable(release: Path, home: Path, written: list[MetadataRecord]) -> list
     return [(written[int(number)], why) for number, _, why in ends]
 
 
-@pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.parent.name)
-def test_a_release_reads_all_that_is_written_at_its_level(release: Path, tmp_path: Path) -> None:
-    written = asked_for_everything(reached=int(release.parent.name.rpartition("-")[2]))
+def test_the_previous_release_reads_all_that_is_written_at_its_level(tmp_path: Path) -> None:
+    written = asked_for_everything(reached=level.OLDEST)
 
     assert len(written) > 100
-    assert unreadable(release, tmp_path, written) == []
+    assert unreadable(tmp_path, written) == []
 
 
-def test_the_first_release_would_end_at_what_waits_for_the_next_level(tmp_path: Path) -> None:
-    assert unreadable(RELEASES[0], tmp_path, asked_for_everything(reached=level.FIRST + 1))
+def test_the_previous_release_would_end_at_a_topic_setting_that_it_does_not_know(tmp_path: Path) -> None:
+    unknown = ConfigRecord(resource_type=TOPIC_RESOURCE, resource_name="t", name="not.in.any.release", value="1")
+
+    assert [record for record, _ in unreadable(tmp_path, [*asked_for_everything(level.OLDEST), unknown])] == [unknown]

@@ -18,17 +18,16 @@ from odradek.io.client import Client
 from odradek.io.client.admin.cluster import describe_cluster
 from odradek.io.testing import Broker, BrokerFailed, Cluster
 from tests.released import contents, contents_2, contents_3, contents_4, contents_5, contents_6, contents_7, contents_8
-from tests.released.make import BACKUP, RELEASE, keep_single_node
-from tests.support.releases import earlier, unpack
+from tests.released.make import BACKUP, keep_single_node
+from tests.support.releases import PREVIOUS_FORMAT, previous, unpack
 from tests.support.waiting import wait_until
 
 HERE = Path(__file__).parent
-FORMATS = sorted(HERE.glob("format-*"))
+FORMATS = [HERE / f"format-{number}" for number in range(1, level.NEWEST)]
 DIRECTORIES = ("cluster-stopped", "single-killed", "single-stopped")
 KEPT = [folder / f"{name}.tar.xz" for folder in FORMATS for name in DIRECTORIES]
-DOWNGRADED = [folder / "cluster-stopped.tar.xz" for folder in FORMATS]
-CONTENTS = (contents, contents_2, contents_3, contents_4, contents_5, contents_6, contents_7, *[contents_8] * 2)
-"""For each format, the module that stores and finds what it has. What format 9 has added needs samples of its own."""
+CONTENTS = (contents, contents_2, contents_3, contents_4, contents_5, contents_6, contents_7, *[contents_8] * 3)
+"""For each format, the module that stores and finds what it has. What formats 9 and 10 add needs samples of its own."""
 UNEXPIRING = {"offsets.retention.minutes": str(2**30)}
 """The samples grow old."""
 
@@ -61,12 +60,12 @@ def upgrade(running: Broker | Cluster) -> None:
     command = [sys.executable, "-P", "-m", "odradek.io.main", "cluster", "upgrade", "-b", running.bootstrap_servers]
     done = subprocess.run(command, capture_output=True, text=True, check=True, timeout=COMMAND_TIMEOUT_S)
     assert f"{level.FEATURE} was upgraded to {level.NEWEST}." in done.stdout
+    wait_until(lambda: levels(running).get("transaction.version") == 2, "transaction.version 2")
+
+
+def levels(running: Broker | Cluster) -> dict[str, int]:
     with Client(running.bootstrap_servers) as client:
-
-        def levels() -> dict[str, int]:
-            return {feature.name: feature.level for feature in describe_cluster(client).features}
-
-        wait_until(lambda: levels().get("transaction.version") == 2, "transaction.version 2")
+        return {feature.name: feature.level for feature in describe_cluster(client).features}
 
 
 def nodes(of: Broker | Cluster) -> tuple[Broker, ...]:
@@ -93,6 +92,7 @@ def test_all_that_a_release_stored_is_found(kept: Broker | Cluster, request: pyt
 
     kept.start()
     assert found(kept.bootstrap_servers) == expected
+    assert levels(kept)[level.FEATURE] == level.OLDEST
 
     upgrade(kept)
     kept.stop()
@@ -103,18 +103,13 @@ def test_all_that_a_release_stored_is_found(kept: Broker | Cluster, request: pyt
     kept.stop()
 
 
-@of_each(DOWNGRADED)
-def test_the_earlier_release_opens_what_was_written_at_its_level(
-    kept: Broker | Cluster, request: pytest.FixtureRequest, tmp_path: Path
-) -> None:
-    archive = request.node.callspec.params["kept"]
-    fill, found = contents_of(archive).fill, contents_of(archive).found
+@of_each([PREVIOUS_FORMAT / "cluster-stopped.tar.xz"])
+def test_the_previous_release_opens_what_was_written_at_its_level(kept: Broker | Cluster) -> None:
+    fill, found = CONTENTS[-1].fill, CONTENTS[-1].found
     kept.start()
     admin = AdminClient({"bootstrap.servers": kept.bootstrap_servers})
-    if format_of(archive) >= 4:
-        contents_4.end_protection(kept.bootstrap_servers)
-    if format_of(archive) >= 5:
-        contents_5.empty_trash(kept.bootstrap_servers)
+    contents_4.end_protection(kept.bootstrap_servers)
+    contents_5.empty_trash(kept.bootstrap_servers)
     topics = [name for name in admin.list_topics(timeout=COMMAND_TIMEOUT_S).topics if not name.startswith("_")]
     for future in admin.delete_topics(topics).values():
         future.result(COMMAND_TIMEOUT_S)
@@ -123,9 +118,8 @@ def test_the_earlier_release_opens_what_was_written_at_its_level(
     for node in nodes(kept):
         node.kill()
 
-    command = earlier(str(archive.with_name(f"{RELEASE}.tar.xz")), tmp_path)
     for node in nodes(kept):
-        node.command = command
+        node.command = previous()
     kept.start()
     assert found(kept.bootstrap_servers) == written
     kept.stop()
@@ -151,27 +145,18 @@ def test_the_bucket_of_a_release_is_restored(folder: Path, tmp_path: Path) -> No
     assert restored == json.loads((folder / "expected.json").read_text())[contents_3.BUCKET]
 
 
-@pytest.mark.parametrize("folder", FORMATS, ids=lambda folder: folder.name)
-def test_the_earlier_release_refuses_data_of_a_newer_level(folder: Path, tmp_path: Path) -> None:
-    broker = opened(folder / "single-stopped.tar.xz", tmp_path / "home")
+def test_the_previous_release_refuses_data_of_the_newest_level(tmp_path: Path) -> None:
+    broker = opened(PREVIOUS_FORMAT / "single-stopped.tar.xz", tmp_path / "home")
     assert isinstance(broker, Broker)
     try:
         broker.start()
         upgrade(broker)
         broker.stop()
-        broker.command = earlier(str(folder / f"{RELEASE}.tar.xz"), tmp_path)
-        # The first release knows no levels, and stops at the record of the era.
-        refusal = "is unknown to this release" if folder == FORMATS[0] else f"the cluster has level {level.NEWEST}"
-        with pytest.raises(BrokerFailed, match=f"UNSUPPORTED_VERSION|{refusal}"):
+        broker.command = previous()
+        with pytest.raises(BrokerFailed, match=f"UNSUPPORTED_VERSION|the cluster has level {level.NEWEST}"):
             broker.start()
     finally:
         broker.close()
-
-
-def test_every_release_before_the_newest_level_has_left_its_data() -> None:
-    assert [folder.name for folder in FORMATS][: level.NEWEST - 1] == [
-        f"format-{number}" for number in range(level.FIRST, level.NEWEST)
-    ]
 
 
 def test_the_data_of_this_release_can_be_kept_the_same_way(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""These tests check that what an earlier release offered to programs is still there.
+"""These tests check that what the previous release offered to programs is still there.
 
 They compare what `surface.py` prints for both releases. Other suites test the behaviour.
 """
@@ -13,17 +13,17 @@ import pytest
 
 from odradek.core.config.values import check_topic_settings, parse_broker
 from tests.released.surface import surface
-from tests.support.releases import running
+from tests.support.releases import PREVIOUS_CODE, running
 
 HERE = Path(__file__).parent
 TIMEOUT_S = 60
 PRESENT = surface()
 
 
-@pytest.fixture(scope="module", params=sorted(HERE.glob("format-*/release.tar.xz")), ids=lambda path: path.parent.name)
-def earlier(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Any:
-    """What the earlier release says of itself."""
-    *command, _ = running(str(request.param), tmp_path_factory.mktemp("release"))
+@pytest.fixture(scope="module")
+def earlier(tmp_path_factory: pytest.TempPathFactory) -> Any:
+    """What the previous release says of itself."""
+    *command, _ = running(str(PREVIOUS_CODE), tmp_path_factory.mktemp("release"))
     done = subprocess.run([*command, str(HERE / "surface.py")], stdout=subprocess.PIPE, check=True, timeout=TIMEOUT_S)
     return json.loads(done.stdout)
 
@@ -48,19 +48,12 @@ def test_every_command_has_the_options_that_it_had(earlier: Any) -> None:
 
 
 def test_brokers_of_tests_and_nodes_are_made_and_used_as_before(earlier: Any) -> None:
-    assert missing(earlier["calls"], PRESENT["calls"]) == []
+    assert missing(earlier["calls"], PRESENT["calls"]) == ["Started(links)", "Started(releases)"]  # See the changelog.
     assert sorted({*earlier["members"]} - {*PRESENT["members"]}) == []
 
 
-def test_a_driver_of_a_node_meets_no_effect_that_it_does_not_know(earlier: Any) -> None:
+def test_each_effect_has_the_fields_that_it_had(earlier: Any) -> None:
     assert missing(earlier["effects"], PRESENT["effects"]) == []
-    on_request = {"Clean", "StopCleaning"}  # Only for a driver that sets `Started.cleans`.
-    on_request |= {"Taken"}  # Only for one that feeds `Offered`.
-    on_request |= {"HardLink"}  # Only for one that sets `Started.links`.
-    on_request |= {"Release"}  # Only for one that sets `Started.releases`.
-    on_request |= {"PutObject", "GetObject", "DeleteObject", "ListObjects"}  # Only with `remote.storage.url`.
-    on_request |= {"LookUpSchema"}  # Only for a topic that validates schema ids.
-    assert sorted({*PRESENT["effects"]} - {*earlier["effects"]} - on_request) == []
 
 
 def test_every_setting_that_was_accepted_still_is(earlier: Any) -> None:

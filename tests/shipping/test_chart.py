@@ -14,7 +14,7 @@ from tests.docs.markdown import blocks
 from tests.shipping.kubelet import expand
 from tests.shipping.programs import CHART, ROOT, CommandFailed, output_of, program
 from tests.support.applying import PRODUCTION, SHOP_SCOPE
-from tests.support.releases import unpack
+from tests.support.releases import PREVIOUS_FORMAT, unpack
 
 MANUAL = blocks((ROOT / "docs/operating/kubernetes.md").read_text("utf-8"))
 EXAMPLES = {block.file: yaml.safe_load(block.text) for block in MANUAL if block.file}
@@ -114,14 +114,13 @@ def test_a_pipeline_may_use_digits_as_names_and_dots_in_settings():
 
 
 @pytest.mark.parametrize(("before", "after"), [(1, {}), (3, {}), (1, {"replicas": 3, "initialReplicas": 1})])
-@pytest.mark.parametrize("released", ["format-4", "format-5", "format-6", "format-7", "format-8", "format-9"])
-def test_reused_values_of_an_earlier_chart_keep_what_cannot_change(tmp_path, released, before, after):
+def test_reused_values_of_the_previous_chart_keep_what_cannot_change(tmp_path, before, after):
     def fixed_parts(values, chart):
         nodes = render(values, chart=chart)["StatefulSet/odradek"]
         variables = {variable["name"]: variable for variable in pod_of(nodes)["containers"][0]["env"]}
         return nodes["spec"]["selector"], nodes["spec"]["volumeClaimTemplates"], variables["CLUSTER_ID"]
 
-    unpack((ROOT / "tests/released" / released / "chart.tar.xz").read_bytes(), tmp_path)
+    unpack((PREVIOUS_FORMAT / "chart.tar.xz").read_bytes(), tmp_path)
     shutil.copytree(CHART, tmp_path / "new")
     shutil.copy(tmp_path / "chart/values.yaml", tmp_path / "new")  # `--reuse-values` also keeps the old defaults.
     values = {"replicas": before, "topics": [{"name": "orders"}]}

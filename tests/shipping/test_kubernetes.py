@@ -1,6 +1,6 @@
 """The chart and the built image, under Kubernetes' own API server and controllers.
 
-One node, and in a second series three nodes, are installed with the chart of 0.9.0. They then go through a series of
+One node, and in a second series three nodes, are installed with the chart of 0.10.0. They then go through a series of
 changes under load, while the names of pods lag as long as real ones do.
 """
 
@@ -19,15 +19,14 @@ from tests.shipping.containers import HOST, private_network
 from tests.shipping.control_plane import POD_WAIT, ControlPlane
 from tests.shipping.kubelet import port_number
 from tests.shipping.load import TOPIC, under_load
-from tests.shipping.programs import ROOT, CommandFailed, output_of, program
+from tests.shipping.programs import CommandFailed, output_of, program
 from tests.shipping.release import Release
 from tests.support import seaweed
 from tests.support.pki import Authority
-from tests.support.releases import unpack
+from tests.support.releases import PREVIOUS_CODE, PREVIOUS_FORMAT, unpack
 from tests.support.waiting import wait_until
 
 PASSWORDS = {"admin": "a,b]c$(HOME)'\\@:/%ü\n", "shop": 'with "quotes"', "writer": "constant"}
-RELEASED = ROOT / "tests/released/format-9"
 DNS_LAG_S = 25
 NODES = ("odradek-0", "odradek-1", "odradek-2")
 
@@ -81,7 +80,7 @@ def key_pair(authority, names=()):
 
 
 class SecuredRelease(Release):
-    """A release with every feature of the chart. Its values are at first valid for the chart of 0.9.0."""
+    """A release with every feature of the chart. Its values are at first valid for the chart of 0.10.0."""
 
     def __init__(self, plane, home, replicas, bucket_port):
         super().__init__(plane, f"secured-{replicas}", DNS_LAG_S)
@@ -159,11 +158,11 @@ class SecuredRelease(Release):
 
 @pytest.fixture(scope="module", params=[1, 3], ids="from-{}".format)
 def secured(plane, request, tmp_path_factory):
-    """Three nodes that were installed with the chart and the code of 0.9.0, as one node or as three."""
+    """Three nodes that were installed with the chart and the code of 0.10.0, as one node or as three."""
     home = tmp_path_factory.mktemp("secured")
-    unpack((RELEASED / "chart.tar.xz").read_bytes(), home)
+    unpack((PREVIOUS_FORMAT / "chart.tar.xz").read_bytes(), home)
     with seaweed.seaweed(warm=False) as port, closing(SecuredRelease(plane, home, request.param, port)) as release:
-        release.images["odradek:0.9.0.dev0"] = images.of_release(RELEASED / "release.tar.xz", home / "release")
+        release.images["odradek:0.10.0.dev0"] = images.of_release(PREVIOUS_CODE, home / "release")
         release.apply(release.values, home / "chart")
         release.odradek("produce", TOPIC, stdin="first\n")
         assert release.odradek("consume", TOPIC, "--group", "readers", "-n", "1") == "first\n"

@@ -9,8 +9,7 @@
     python -m tests.soak --nodes 3 --faults kill,pause,kill-all,cut,one-way,slow,roll
                                                                   three nodes, with network faults between them
     python -m tests.soak --nodes 3 --faults roll --patient        a rolling restart that no client notices
-    python -m tests.soak --nodes 3 --faults upgrade --patient --older tests/released/format-1/release.tar.xz
-                                                                  a rolling upgrade from that release, or from a commit
+    python -m tests.soak --nodes 3 --faults upgrade --patient  a rolling upgrade from the previous release, and back
     python -m tests.soak --nodes 3 --faults kill,reassign         partitions move meanwhile
     python -m tests.soak --nodes 3 --faults pause,cut --seconds 900   no process ends, so leaks show
 
@@ -67,7 +66,7 @@ def parser() -> argparse.ArgumentParser:
     add("--every", type=float, default=3.0, metavar="S", help="seconds between faults, on average (3)")
     add("--rounds", type=int, default=0, metavar="N", help="go on until every fault was struck N times (0)")
     add("--patient", action="store_true", help="clients go on trying for long, and no operation may fail")
-    add("--older", metavar="RELEASE", default="", help="what an upgrade begins with: a commit or an archive (made up)")
+    add("--older", metavar="RELEASE", default="", help="what an upgrade begins with: a commit (the previous release)")
     add("--threads", type=int, default=4)
     add("--topics", type=int, default=3)
     add("--partitions", type=int, default=2)

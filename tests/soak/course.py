@@ -31,7 +31,7 @@ from tests.soak.scraper import Scraper
 from tests.soak.scribe import Key, Scribe
 from tests.soak.watch import watched
 from tests.soak.worker import HASTY, PATIENT, Deadline, Unseen, Work, Worker
-from tests.support.releases import MADE_UP, earlier
+from tests.support.releases import earlier, previous
 
 MAIN_GRACE_S = 40.0
 """What an operation under way when the main phase ends may still take; a send waits longest."""
@@ -151,7 +151,7 @@ def made(
     command = SERVE
     if "upgrade" in orders.faults:
         home = Path(stack.enter_context(TemporaryDirectory(prefix="odradek-older-")))
-        command = earlier(orders.older, home) if orders.older else MADE_UP
+        command = earlier(orders.older, home) if orders.older else previous()
     cluster = WiredCluster(orders.nodes, durability=orders.durability, config=BROKER_CONFIG, kind=kind, command=command)
     stack.callback(cluster.close)
     cluster.start()

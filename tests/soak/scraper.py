@@ -10,7 +10,6 @@ from typing import Any
 
 from odradek.io.testing import Broker, held_port
 from tests.soak.growth import SCRAPES_MIN, growing, quantities
-from tests.support.releases import MADE_UP, PRESENT
 from tests.support.scraping import WAIT_S_MAX, scrape
 
 INTERVAL_S = 2.0
@@ -36,8 +35,6 @@ class Scraper:
 
             def launch(self) -> None:
                 self.config["http.listener"] = str(self.http_port)
-                if self.command not in (PRESENT, MADE_UP):  # Earlier releases refuse the setting.
-                    del self.config["http.listener"]
                 super().launch()
 
         return Scraped

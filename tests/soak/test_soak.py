@@ -24,9 +24,6 @@ ROOT = Path(__file__).parents[2]
 COURSES = {"librdkafka": "sync", "kafka-python": "interval", "aiokafka": "replicated"}
 SLICE = ("--seconds=0", "--rounds=1", "--every=0.7", "--json")
 ATTEMPTS = 2
-RELEASES = sorted(ROOT.glob("tests/released/format-*/release.tar.xz"))
-UPGRADED = (RELEASES[-1], RELEASES[0])
-"""The newest and the oldest release.  `tests/released` takes the data of every release to this one and back."""
 
 
 def faults(client: str) -> tuple[str, ...]:
@@ -109,11 +106,8 @@ def test_three_nodes_keep_what_was_acked_when_they_die_hang_and_lose_one_another
     assert_clean(run_soak(tmp_path / "history.jsonl", *kind), struck)
 
 
-@pytest.mark.parametrize("older", [str(path) for path in UPGRADED], ids=[path.parent.name for path in UPGRADED])
-def test_no_operation_of_a_client_fails_when_a_cluster_is_upgraded_node_by_node_and_back(
-    tmp_path: Path, older: str
-) -> None:
-    kind = ("--nodes=3", "--client=librdkafka", "--faults=upgrade", "--patient", f"--older={older}")
+def test_no_operation_of_a_client_fails_when_a_cluster_is_upgraded_node_by_node_and_back(tmp_path: Path) -> None:
+    kind = ("--nodes=3", "--client=librdkafka", "--faults=upgrade", "--patient")
 
     assert_clean(run_soak(tmp_path / "history.jsonl", *kind), ("upgrade",))
 

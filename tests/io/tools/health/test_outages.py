@@ -22,7 +22,7 @@ from odradek.io.web.console.app import console
 from odradek.io.web.console.options import Options
 from odradek.io.web.site import Site, bound
 from tests.support.pki import Authority
-from tests.support.releases import MADE_UP
+from tests.support.releases import previous
 from tests.support.scraping import get, http_port, scrape
 from tests.support.small_disk import fill, on_a_small_disk
 from tests.support.waiting import wait_until
@@ -183,7 +183,7 @@ def test_the_outages_of_a_cluster(odradek, witness):
 
 @pytest.mark.expects_errors("a partition is damaged")
 def test_the_outages_of_one_node(odradek, witness, tmp_path):
-    with Broker(config=SMALL, command=MADE_UP) as broker:
+    with Broker(config=SMALL, command=previous()) as broker:
         expect = witness([broker])
         broker.command = SERVE
         broker.restart()

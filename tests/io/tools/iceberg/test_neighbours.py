@@ -1,6 +1,5 @@
 """An export continues its table after other tools have worked on it, after its topic has moved, and after outages."""
 
-import subprocess
 from contextlib import closing
 from pathlib import Path
 
@@ -11,10 +10,9 @@ from odradek.io.client import Client
 from odradek.io.testing import Broker
 from odradek.io.tools.sql import following
 from tests.io.web.console.console_scene import record, topic, write
-from tests.support.lake import configured
-from tests.support.releases import running
+from tests.support.releases import unpack
 
-RELEASE_0_4_0 = Path(__file__).parents[3] / "released" / "format-4" / "release.tar.xz"
+TABLE_OF_0_4_0 = Path(__file__).parents[3] / "released" / "format-4" / "iceberg.tar.xz"
 
 
 @pytest.fixture
@@ -59,15 +57,16 @@ def test_a_new_table_has_no_reserved_name_unless_it_is_chosen(lake, command):
     assert "another column" in command("--partition-column", "_pos_1").err
 
 
-def test_a_table_of_release_0_4_0_continues_after_renames_and_a_restore(lake, command, odradek, tmp_path):
-    (tmp_path / "release").mkdir()
-    released = [*running(str(RELEASE_0_4_0), tmp_path / "release"), "odradek.io.main", "export", lake.topic]
-    lake.write({"n": 1, "list": [], "any": {}, "to": {"a.b": 1}}, headers=[(b"h", b"1")])
-    options = ["--iceberg", lake.table_name, "--catalog", "lake"]
-    subprocess.run([*released, *options], env=configured(tmp_path, lake.properties), check=True, timeout=300)
+def test_a_table_of_release_0_4_0_continues_after_renames_and_a_restore(lake, command, odradek, tmp_path, monkeypatch):
+    """Its one row is from the record `{"n": 1, "list": [], "any": {}, "to": {"a.b": 1}}`, which has a header."""
+    unpack(TABLE_OF_0_4_0.read_bytes(), tmp_path)
+    monkeypatch.chdir(tmp_path)  # The paths in the table's metadata are relative.
+    lake.catalog.create_namespace("shop")
+    lake.catalog.register_table(lake.table_name, str(max(Path("stored").rglob("*.metadata.json"))))
+    lake.topic = "exported"
     with lake.table.update_schema() as change:
         change.rename_column("_timestamp", "at").rename_column("n", "number")
-    restore(lake, odradek, tmp_path)
+    odradek.ok("restore", "backup", "--no-groups")
     schema = lake.table.schema()
 
     lake.write({"n": 2, "list": ["a"], "any": {"b": 1}, "to": {"a.b": 2}})
