@@ -121,8 +121,7 @@ def _of_zookeeper(properties: Mapping[str, str]) -> SettingTreatment:
         return SettingTreatment()
     if any(properties.get(f"controller.quorum.{name}", "").strip() for name in ("voters", "bootstrap.servers")):
         return SettingTreatment("there is no ZooKeeper here: controller.quorum.* decides which nodes form the cluster")
-    # Releases up to 0.6.0 advised `process.roles`, so a node that has followed them still starts.
-    return SettingTreatment(REMOVED["zookeeper.connect"], "process.roles" not in properties)
+    return SettingTreatment(REMOVED["zookeeper.connect"], refused=True)
 
 
 def _lost_underscore(name: str, properties: Mapping[str, str]) -> str:

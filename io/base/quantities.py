@@ -118,15 +118,8 @@ def size_bytes(text: str) -> int:
 
 
 def throttle_bytes(text: str) -> int:
-    """Parse a throttle: a size above 0, which may end with `/s`. Raises `BadValue`.
-
-    Unlike `size_bytes`, this accepts `250k` and `50mb`, as decimal units, because scripts for earlier releases use
-    them.
-    """
-    size = text.removesuffix("/s").removesuffix("/S")
-    if short := re.fullmatch(r"([0-9]+[KMG]?)B?", size.upper()):
-        size = f"{short[1]}B"
-    if not (count := size_bytes(size)):
+    """Parse a throttle: a size above 0, which may end with `/s`. Raises `BadValue`."""
+    if not (count := size_bytes(text.removesuffix("/s"))):
         raise BadValue(f"{text!r} lets nothing through: use a number of bytes per second above 0")
     return count
 

@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -64,9 +63,7 @@ func startCluster(fields url.Values) (*harness, url.Values, error) {
 		if err != nil {
 			return nil, nil, err
 		}
-		if !slices.Equal(h.command.Env, fields["env"]) {
-			fields["harness-env"] = h.command.Env // It is empty unless the command is pinned.
-		}
+		fields["harness-env"] = h.command.Env // It is empty unless the command is pinned.
 		response, err := h.request("start", fields)
 		if !errors.Is(err, errHarnessEnded) || isNew || attempt == 2 {
 			return h, response, err

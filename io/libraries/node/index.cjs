@@ -29,7 +29,6 @@ async function startOdradek({ test, nodes = 1, settings = {}, topics = [], regis
   }
 
   const harness = sharedHarness();
-  const hasOtherEnvironment = JSON.stringify(harness.environment) !== JSON.stringify({ ...process.env });
   const started = await harness.request("start", [
     ["nodes", String(nodes)],
     ["registry", registry ? "1" : "0"],
@@ -37,7 +36,7 @@ async function startOdradek({ test, nodes = 1, settings = {}, topics = [], regis
     ...topics.map((topic) => /** @type {Field} */ (["topic", topic])),
     ...assignments("setting", settings),
     ...assignments("env", process.env),
-    ...(hasOtherEnvironment ? assignments("harness-env", harness.environment ?? {}) : []),
+    ...assignments("harness-env", harness.environment ?? {}),
   ]);
   const mayHaveFailed = () => !context || context.passed === false || context.task?.result?.state === "fail";
   const cluster = clusterOf(harness, started, mayHaveFailed);

@@ -139,7 +139,7 @@ remote.log.storage.system.enable=true => refuses name the bucket
 remote.log.storage.system.enable=yes & remote.storage.url=file:///b => refuses name the bucket
 remote.log.storage.system.enable=true & remote.storage.url=file:///b => ignores system.enable
 remote.log.storage.manager.class.name=a => ignores class.name
-zookeeper.connect=z & process.roles=broker,controller => warns no ZooKeeper
+zookeeper.connect=z & process.roles=broker,controller => refuses no ZooKeeper
 zookeeper.connect=z => refuses KAFKA_SINGLE_BROKER=true
 zookeeper.connect=z & single.broker=false => refuses the same controller.quorum.voters
 zookeeper.connect=z & single.broker=true => ignores zookeeper.connect

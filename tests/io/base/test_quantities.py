@@ -73,8 +73,10 @@ def test_drawn_text_gives_a_number_or_a_bad_value(parse):
             assert isinstance(parse("".join(rng.choices(pieces, k=rng.randrange(6)))), int)
 
 
-def test_a_throttle_keeps_the_spellings_of_earlier_releases():
-    assert {throttle_bytes(text) for text in ("2000000", "2000k", "2M", "2mb/s", "2MB")} == {2_000_000}
+def test_a_throttle_is_a_size_for_each_second():
+    assert {throttle_bytes(text) for text in ("2000000", "2000kB", "2MB/s", "2MB")} == {2_000_000}
+    with pytest.raises(BadValue, match="use 2MB or 2MiB"):
+        throttle_bytes("2M")
 
 
 def test_a_boolean_is_never_guessed():

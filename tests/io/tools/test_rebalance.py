@@ -27,7 +27,7 @@ def test_a_node_is_filled_in_an_interrupted_run_and_another_is_emptied(odradek, 
             )
 
         def interrupted():
-            process = spawned(*REBALANCE, "--add-broker", "3", "--execute", "--throttle", "250k", "--parallel", "2")
+            process = spawned(*REBALANCE, "--add-broker", "3", "--execute", "--throttle", "250kB", "--parallel", "2")
             wait_until(lambda: reassignments(client) and all(throttled(client)), "a throttled copy")
             process.terminate()
             assert b"run the same command" in process.communicate(timeout=60)[1]
