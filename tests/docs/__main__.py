@@ -1,5 +1,7 @@
-"""`python -m tests.docs` writes the references and the signposts to renamed pages, and fills each paragraph of Markdown
-that has a long line. With `--output`, it runs the examples of pages instead, and writes what they print into them."""
+"""`python -m tests.docs` writes the references, and fills each paragraph of Markdown that has a long line.
+
+With `--output`, it runs the examples of pages instead, and writes what they print into them.
+"""
 
 import argparse
 import os
@@ -9,7 +11,6 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from tests.docs import output, reference
-from tests.docs.addresses import signposts
 from tests.docs.markdown import ROOT, all_pages, wrapped
 
 WITH_SEEDS = (
@@ -33,8 +34,6 @@ def main() -> None:
     if not chosen:
         for name in reference.PAGES:
             write(reference.FOLDER / f"{name}.md", reference.page(name))
-        for path, text in signposts().items():
-            write(ROOT / path, text)
     for path in chosen or all_pages():
         write(path.resolve(), wrapped(path.read_text("utf-8")))
 

@@ -8,7 +8,6 @@ import pytest
 from odradek.core.config import topic
 from odradek.core.config.broker import BROKER
 from tests.docs import reference
-from tests.docs.addresses import signposts
 from tests.docs.markdown import COLUMNS, PARSER, ROOT, all_pages, anchors, links, long_lines, plain, table, wrapped
 
 
@@ -37,7 +36,6 @@ def test_the_index_lists_every_page_and_docs_has_no_code():
     index = ROOT / "docs" / "README.md"
     files = {path for path in index.parent.rglob("*") if path.is_file() and not path.name.startswith(".")} - {index}
     listed = {index.parent / link.partition("#")[0] for link in links(index.read_text("utf-8"))}
-    listed |= {ROOT / path for path in signposts()}
 
     assert {path for path in files - listed if path.suffix != ".png"} == set()
 

@@ -9,8 +9,8 @@ from http.server import SimpleHTTPRequestHandler
 import pytest
 from playwright.sync_api import expect
 
-from odradek.io.tools.manual import MOVED, titles
-from tests.docs.addresses import PRINTED
+from odradek.io.tools.manual import titles
+from tests.docs.addresses import printed_addresses
 from tests.docs.markdown import PARSER, ROOT, all_pages, blocks
 from tests.docs.site.building import build
 from tests.docs.site.navigation import navigation
@@ -114,7 +114,7 @@ def article(site, path):
 
 def test_each_page_has_the_text_and_the_code_that_the_repository_shows(site):
     paths = [page.relative_to(ROOT).as_posix() for page in all_pages()]
-    published = [path for path in paths if path not in MOVED and (site / page_url(path.lstrip("."))).exists()]
+    published = [path for path in paths if (site / page_url(path.lstrip("."))).exists()]
 
     assert {*titles(), "README.md", "core/trash/README.md", ".github/CONTRIBUTING.md"} <= set(published)
     for path in published:
@@ -128,21 +128,18 @@ def test_the_navigation_has_every_page_once():
     assert sorted(listed) == sorted(titles())
 
 
-def test_each_printed_or_earlier_address_has_a_redirect_to_its_text(site):
-    for address in (*PRINTED, *MOVED):
+def test_each_printed_address_has_a_redirect_to_its_text(site):
+    for address in printed_addresses():
         path, _, anchor = address.partition("#")
-        present = MOVED.get(path, path)
-        for url in (path, page_url(path)) if path in MOVED else (path,):
-            target = re.search(r'location\.replace\("(.*?)"', (site / url / "index.html").read_text("utf-8"))[1]
-            assert (site / url / target).resolve() == (site / page_url(present)).resolve()
-        assert f'id="{anchor}' in article(site, present)
+        target = re.search(r'location\.replace\("(.*?)"', (site / path / "index.html").read_text("utf-8"))[1]
+        assert (site / path / target).resolve() == (site / page_url(path)).resolve()
+        assert f'id="{anchor}' in article(site, path)
 
 
 @pytest.mark.parametrize(
     ("address", "heading"),
     [
-        ("docs/operating/totals.md", "Resource limits"),
-        ("docs/reference/figures/", "Benchmarks"),
+        ("docs/operating/resource-limits.md", "Resource limits"),
         ("docs/operating/health.md#a-transaction-hangs", "A transaction hangs"),
     ],
 )

@@ -10,9 +10,8 @@ from tests.docs.markdown import ROOT
 def parts() -> Iterator[str]:
     yield "# Required actions of an upgrade"
     yield (
-        "Before [an upgrade](../operating/upgrades.md), read the section of each release after yours, and take the "
-        "actions that affect you. `odradek version -b HOST:PORT` shows the release that your nodes run. A release "
-        "without a section requires no action."
+        "Before [an upgrade](../operating/upgrades.md), take the actions that affect you. "
+        "`odradek version -b HOST:PORT` shows the release that your nodes run."
     )
     for release in re.split(r"(?m)^## ", (ROOT / "CHANGELOG.md").read_text("utf-8"))[1:]:
         if actions := re.search(r"(?ms)^### Required actions\n(.*?)(?=^### |\Z)", release):

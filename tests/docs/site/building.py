@@ -10,7 +10,7 @@ from pathlib import Path
 
 import yaml
 
-from odradek.io.tools.manual import INDEX, MOVED
+from odradek.io.tools.manual import INDEX
 from tests.docs.markdown import ROOT
 from tests.docs.site.navigation import navigation
 from tests.docs.site.pages import BuildFailed, collected, page_url
@@ -87,13 +87,11 @@ def _run_zensical(settings: Path) -> None:
 
 
 def _add_redirects(site: Path, paths: list[str]) -> None:
-    """Let the earlier URL of each renamed page lead to it.  So does each address as alerts print it, with `.md`: a web
-    server takes that for the name of a folder."""
-    redirects = {page_url(earlier): present for earlier, present in MOVED.items()}
-    redirects |= MOVED | {path: path for path in paths}
-    for url, path in redirects.items():
-        target = f"{posixpath.relpath(page_url(path), url)}/"
-        _write(site / url / "index.html", REDIRECT.format(target=target).encode())
+    """Let the address of each page as alerts print it, with `.md`, lead to that page. A web server takes such an
+    address for the name of a folder."""
+    for path in paths:
+        target = f"{posixpath.relpath(page_url(path), path)}/"
+        _write(site / path / "index.html", REDIRECT.format(target=target).encode())
 
 
 def _write(file: Path, content: bytes) -> None:

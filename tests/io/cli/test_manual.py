@@ -26,14 +26,10 @@ def test_the_list_has_the_present_pages_with_their_titles(odradek):
     listed = dict(line.split(maxsplit=1) for line in odradek.ok("manual").lines)
 
     assert listed["docs/reference/benchmarks.md"] == "Benchmarks"
-    assert listed.keys() & manual.MOVED.keys() == set()
 
 
-@pytest.mark.parametrize(
-    "name",
-    ["docs/operating/slow-brokers.md", "../operating/slow-brokers.md", "Slow-Brokers", "giving-way", "giving-way.md"],
-)
-def test_a_page_is_found_by_its_address_a_link_its_name_and_its_earlier_name(odradek, name):
+@pytest.mark.parametrize("name", ["docs/operating/slow-brokers.md", "../operating/slow-brokers.md", "Slow-Brokers"])
+def test_a_page_is_found_by_its_address_a_link_and_its_name(odradek, name):
     assert odradek.ok("manual", name).bytes == (manual.ROOT / "docs/operating/slow-brokers.md").read_bytes()
 
 
