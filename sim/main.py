@@ -350,7 +350,7 @@ def _without_unknown_durations(plan: Plan) -> Plan:
 def read_plan(file: str) -> Plan:
     """Read a plan from a file. Exit with a usage error if the file is unreadable or is not a plan."""
     try:
-        plan = _without_unknown_durations(from_json(Path(file).read_text()))
+        plan = _without_unknown_durations(from_json(Path(file).read_text("utf-8-sig")))
         known(plan.workloads)
         check_durations(plan.durations)
         check_slices(plan.slices)

@@ -84,14 +84,14 @@ class Provider:
                     self._name, "it must begin with https:, http: or file:, and contain no password"
                 )
             if is_file(url):
-                return text_of(_file_content(parts))
+                return text_of(_file_content(parts), "the file")
             headers = {"Authorization": login} if login else {}
             if form:
                 headers["Content-Type"] = "application/x-www-form-urlencoded"
             target = parts.path + f"?{parts.query}" * bool(parts.query)
             reply = self._endpoint.request("POST" if form else "GET", target, body, headers, retries=retries)
             if reply.status == 200:
-                return text_of(reply.body)
+                return text_of(reply.body, "the response")
             why = f"HTTP status {reply.status}{reply.remarks(filter(None, secrets))}"
             if reply.status in RETRIABLE_STATUSES:
                 kind = ProviderUnavailable

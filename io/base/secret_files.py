@@ -11,11 +11,9 @@ def read_secret(path: str) -> str:
     """Return the text of the file, without the line end that editors and `echo` add. Raises `Failed`."""
     try:
         data = read_file(path, SECRET_BYTES_MAX)
-        secret = text_of(data).rstrip("\r\n")
     except OSError as error:
         raise Failed(f"cannot read {path}: {error.strerror}") from None
-    except UnicodeError:
-        raise Failed(f"{path} is not text: save it as UTF-8") from None
+    secret = text_of(data, path).rstrip("\r\n")
     if not secret or len(data) > SECRET_BYTES_MAX:
         raise Failed(f"{path} must contain a secret of 1 to {SECRET_BYTES_MAX} bytes")
     return secret

@@ -51,10 +51,7 @@ def read_users(path: str) -> Users:
     data = read_file(path, FILE_BYTES_MAX)
     if len(data) > FILE_BYTES_MAX:
         raise Failed(f"{path} is larger than {FILE_BYTES_MAX} bytes: it is not a file of users")
-    try:
-        lines = re.split(r"\r\n?|\n", text_of(data))
-    except UnicodeError:
-        raise Failed(f"{path} is not in the encoding that its first bytes announce: save it as UTF-8") from None
+    lines = re.split(r"\r\n?|\n", text_of(data, path))
     secrets: dict[str, str] = {}
     for number, line in enumerate(lines, 1):
         if not line.strip() or line.lstrip().startswith("#"):

@@ -38,7 +38,7 @@ TRUST_FILES = {
     "an issuer without its root": lambda issuer, namesake: pem(issuer),
     "the second issuer of one name": lambda issuer, namesake: pem(namesake, issuer),
     "the first issuer of one name": pem,
-    "saved by Windows": lambda issuer, namesake: pem(issuer).decode().replace("\n", "\r\n").encode("utf-16"),
+    "saved by Windows": lambda issuer, namesake: pem(issuer).decode().replace("\n", "\r\n").encode("utf-8-sig"),
     "OpenSSL's own blocks": lambda issuer, namesake: pem(issuer).replace(b" CERT", b" TRUSTED CERT"),
     "DER": lambda issuer, namesake: issuer.certificate.public_bytes(Encoding.DER),
     "PKCS#12": lambda issuer, namesake: pkcs12.serialize_key_and_certificates(

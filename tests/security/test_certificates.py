@@ -34,7 +34,7 @@ def saved(ca, name, data):
     return str(ca.folder / name)
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "cp1252"])
 def test_pem_may_be_in_any_order_with_text_around_it_as_an_editor_saves_it(ca, encoding):
     text = f"Bag Attributes: ü\n{Path(ca.file).read_text()}\n{Path(ca.issue('n')).read_text()}".replace("\n", "\r\n")
     assert loaded({STORE: saved(ca, "all", text.encode(encoding)), TRUST: ca.file}).ending is None

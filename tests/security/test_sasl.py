@@ -257,7 +257,7 @@ def test_a_signed_assertion_replaces_the_secret_or_is_the_grant(provider, tmp_pa
 
     key, pem, template = Issuer().key, tmp_path / "key", tmp_path / "template"
     pem.write_bytes(key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, BestAvailableEncryption(b"pw")))
-    template.write_text('{"header": {"kid": "k"}, "payload": {"tenant": "t"}}', encoding="utf-16")
+    template.write_text('{"header": {"kid": "k"}, "payload": {"tenant": "t"}}', encoding="utf-8-sig")
     own = {"private_key_file": pem, "private_key_passphrase": "pw", "template_file": template, "algorithm": "ES256"}
     own |= {"claim_iss": "alice", "claim_aud": "idp", "claim_jti_include": "true"}
 

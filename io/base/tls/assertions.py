@@ -12,7 +12,7 @@ from uuid import uuid4
 import jwt
 
 from odradek.core.config.authentication import ASSERTION, ListenerSettings
-from odradek.io.base.encodings import text_of
+from odradek.io.base.encodings import NotUtf8, text_of
 from odradek.io.base.tls.stores import content, private_key
 
 FILE, KEY, TEMPLATE = f"{ASSERTION}file", f"{ASSERTION}private.key.file", f"{ASSERTION}template.file"
@@ -23,10 +23,7 @@ def assertion(settings: ListenerSettings) -> str:
     """Return the assertion in the configured file, or else sign a new one with the configured key. Raises
     `ConfigError`."""
     if settings[FILE]:
-        try:
-            return text_of(content(settings, FILE)).strip()
-        except UnicodeError:
-            raise settings.error(FILE, "it is not a text file") from None
+        return _text(settings, FILE).strip()
     if not settings[KEY]:
         raise settings.error(KEY, f"an assertion needs this setting, or {FILE}")
     key = private_key(settings, KEY, content(settings, KEY), f"{ASSERTION}private.key.passphrase")
@@ -49,9 +46,17 @@ def assertion(settings: ListenerSettings) -> str:
 def _template(settings: ListenerSettings) -> tuple[dict[str, Any], dict[str, Any]]:
     if not settings[TEMPLATE]:
         return {}, {}
-    data = content(settings, TEMPLATE)
+    text = _text(settings, TEMPLATE)
     try:
-        template = json.loads(text_of(data))
+        template = json.loads(text)
         return {**template.get("header", {})}, {**template.get("payload", {})}
     except (ValueError, TypeError, AttributeError, RecursionError):
         raise settings.error(TEMPLATE, 'it is not JSON of the form {"header": {...}, "payload": {...}}') from None
+
+
+def _text(settings: ListenerSettings, name: str) -> str:
+    """Return the text of the file that the setting `name` names. Raises `ConfigError`."""
+    try:
+        return text_of(content(settings, name), "the file")
+    except NotUtf8 as error:
+        raise settings.error(name, str(error)) from None

@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping
 
 from odradek.core.config.setting import ConfigError
-from odradek.io.base.encodings import text_of
+from odradek.io.base.encodings import NotUtf8, text_of
 from odradek.io.base.named_files import read_file
 from odradek.io.base.properties import BYTES_MAX, BadProperties, parse
 
@@ -149,6 +149,8 @@ def _modules(section: str) -> list[tuple[str, tuple[str, ...]]]:
 def read_named_file(variable: str, path: str) -> str:
     """Return the text of the file that a variable names. Raises `ConfigError`."""
     try:
-        return text_of(read_file(path, BYTES_MAX))
-    except (OSError, UnicodeError) as error:
-        raise ConfigError(variable, f"cannot read {path}: {getattr(error, 'strerror', 'it is not text')}") from None
+        return text_of(read_file(path, BYTES_MAX), path)
+    except OSError as error:
+        raise ConfigError(variable, f"cannot read {path}: {error.strerror}") from None
+    except NotUtf8 as error:
+        raise ConfigError(variable, str(error)) from None

@@ -45,7 +45,7 @@ def resolved(
         try:
             return _provided(parameters, path, key, environment)
         except (OSError, ValueError, BadProperties, re.error) as error:
-            why = "it is not text" if isinstance(error, UnicodeError) else getattr(error, "strerror", None) or error
+            why = getattr(error, "strerror", None) or error
             raise ConfigError(name, f"cannot resolve {shown(found[0])}: {why}") from None
 
     return {
@@ -70,7 +70,7 @@ def _provided(parameters: Mapping[str, str], path: str, key: str, environment: M
     if allowed and not any(os.path.commonpath((root, path)) == root for root in allowed):
         raise ValueError("allowed.paths does not allow this file")
     if kind == DIRECTORY:
-        return text_of(read_file(path, BYTES_MAX))
+        return text_of(read_file(path, BYTES_MAX), path)
     properties = read_properties(path)
     if key not in properties:
         raise ValueError("the file has no such key")

@@ -136,7 +136,7 @@ def _password(args: argparse.Namespace) -> str:
                 raise Failed("the two passwords differ")
         else:
             data = sys.stdin.buffer.read(PASSWORD_BYTES_MAX + 1)
-        password = text_of(data).rstrip("\r\n")
+        password = text_of(data, args.password_file or "standard input").rstrip("\r\n")
     except (EOFError, UnicodeError):
         password = ""
     if not password or "\n" in password or len(data) > PASSWORD_BYTES_MAX:

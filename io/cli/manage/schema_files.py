@@ -26,12 +26,7 @@ def read_source(path: str, kind: str | None, references: Iterable[Reference]) ->
     data = sys.stdin.buffer.read(SCHEMA_BYTES_MAX + 1) if path == "-" else read_file(path, SCHEMA_BYTES_MAX)
     if len(data) > SCHEMA_BYTES_MAX:
         raise Failed(f"{path} is larger than {SCHEMA_BYTES_MAX} bytes, the limit for a schema")
-    try:
-        text = re.sub(r"\r\n?", "\n", text_of(data))
-    except UnicodeError:
-        text = "\0"
-    if "\0" in text:
-        raise Failed(f"{path} is not text in UTF-8 or UTF-16: save the schema as UTF-8")
+    text = re.sub(r"\r\n?", "\n", text_of(data, path))
     if not text.strip():
         raise Failed(f"{path} is empty")
     return Source(kind or format_of(path, text), text, tuple(references))

@@ -14,7 +14,7 @@ from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
 from odradek.io.base.encodings import text_of
-from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown
 from odradek.io.cli.records.decoder_options import DECODERS_HELP, STRICT_HELP, format_name
 from odradek.io.cli.records.sql_csv import copied_formulas
@@ -79,7 +79,11 @@ def sql(argv: list[str]) -> int:
 
                 converse(session, lambda typed: _show(session, typed, chosen.output))
             else:
-                _show(session, _standard_input() if chosen.text is None else chosen.text, chosen.output)
+                _show(
+                    session,
+                    text_of(sys.stdin.buffer.read(), "standard input") if chosen.text is None else chosen.text,
+                    chosen.output,
+                )
     return 0
 
 
@@ -120,13 +124,6 @@ def chosen_decoder(chosen: argparse.Namespace) -> "RecordDecoder | None":
     from odradek.io.web.registry.decoding import Decoder  # noqa: PLC0415
 
     return record_decoder(Decoder(registry_client(chosen)))
-
-
-def _standard_input() -> str:
-    try:
-        return text_of(sys.stdin.buffer.read())
-    except ValueError as error:
-        raise Usage(f"standard input: {error}") from None
 
 
 def _show(session: "Session", text: str, output: str) -> None:

@@ -1,4 +1,4 @@
-"""Text comes as UTF-8, however it was saved and wherever a stream is cut."""
+"""A file is UTF-8 or is refused, and a stream becomes UTF-8 wherever it is cut."""
 
 import codecs
 
@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from odradek.io.base.encodings import MARKS, Utf8, text_of
+from odradek.io.base.encodings import MARKS, NotUtf8, Utf8, text_of
 
 TEXT = "käse:brot\r\nzwei\r\n€\r"
 marks = tuple(mark for mark, _ in MARKS)
@@ -28,20 +28,23 @@ def test_a_mark_says_what_a_stream_is_and_is_no_part_of_it(mark, encoding, size)
     assert passed(mark + TEXT.encode(encoding), size) == "käse:brot\nzwei\n€\r".encode()
 
 
-@pytest.mark.parametrize("size", [1, 2, 3])
-def test_utf_16_is_known_without_a_mark_only_where_it_may_be_guessed(size):
-    for encoding in ("utf-16-le", "utf-16-be"):
-        data = '{"ü": 1}\r\n'.encode(encoding)
-        assert passed(data, size, guess=True) == '{"ü": 1}\n'.encode()
-        assert passed(data, size) == data
-        assert text_of(data) == '{"ü": 1}\r\n'
-
-
-def test_what_is_not_as_its_mark_says_is_an_error():
+def test_a_stream_that_is_not_as_its_mark_says_is_an_error():
     with pytest.raises(UnicodeDecodeError):
         passed(codecs.BOM_UTF16_LE + b"a", 9)
-    with pytest.raises(UnicodeDecodeError):
-        text_of(codecs.BOM_UTF8 + b"\xff")
+
+
+@pytest.mark.parametrize(
+    ("data", "line"),
+    [("a\nZürich".encode("cp1252"), 2), (codecs.BOM_UTF8 + b"\n\n\xff", 3), ("a\nb".encode("utf-16"), 1)],
+)
+def test_a_file_that_is_not_utf_8_is_refused_with_its_name_and_the_line(data, line):
+    with pytest.raises(NotUtf8, match=rf"^a\.txt is not UTF-8 \(line {line}\): save it as UTF-8$"):
+        text_of(data, "a.txt")
+
+
+def test_utf_16_without_a_mark_is_refused():
+    with pytest.raises(NotUtf8, match="zero bytes"):
+        text_of("log.dirs=/data".encode("utf-16-le"), "a.txt")
 
 
 def test_what_was_typed_is_there_at_once():

@@ -129,7 +129,7 @@ def test_a_file_that_is_no_reassignment_is_refused_by_name(odradek, tmp_path, te
 def test_a_file_of_moves_is_read_however_an_editor_saves_it(odradek, tmp_path):
     odradek.ok("topic", "create", "saved", "-r", "1")
     path = tmp_path / "plan.json"
-    path.write_text(json.dumps({"partitions": [{"topic": "saved", "partition": 0, "replicas": [3]}]}), "utf-16")
+    path.write_text(json.dumps({"partitions": [{"topic": "saved", "partition": 0, "replicas": [3]}]}), "utf-8-sig")
     odradek.ok("partition", "reassign", "--file", path, "--wait")
     assert listed(odradek, "saved")[0]["replicas"] == [3]
 

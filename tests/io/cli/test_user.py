@@ -41,7 +41,7 @@ def test_a_user_is_created_used_changed_and_deleted(odradek, admin, monkeypatch)
             patch.setenv("ODRADEK_SASL_PASSWORD", password)
             return odradek(*argv, "-X", "sasl.username=carol", **more)
 
-    odradek.ok("user", "create", "carol", stdin="pä ss\r\n".encode("utf-16"))
+    odradek.ok("user", "create", "carol", stdin="pä ss\r\n".encode("utf-8-sig"))
     assert "exists already" in odradek("user", "create", "carol", stdin=b"x").err
     assert as_carol("pä ss", "produce", "t", stdin=b"x" * 600_000 + b"\n").code == 0
     odradek.ok("user", "alter", "carol", "--iterations", 5000, stdin=b"second")

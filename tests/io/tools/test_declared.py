@@ -9,7 +9,7 @@ from odradek.io.base.errors import Failed
 from odradek.io.tools.apply.declared import VARIABLE, read_declared
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 def test_a_file_is_read_as_editors_save_it_and_wins_over_the_variable(tmp_path, encoding):
     text = '# é\r\n{"create": "a", "configs": {"x": true}}\r\n\r\n{"topic": "b", "value": "é"}'
     (tmp_path / "init").write_bytes(text.encode(encoding))

@@ -45,7 +45,7 @@ def test_text_without_quotes_stays_as_it_was_typed(read, text):
     assert [(group.name, settings.configs) for group, settings in declared.settings.items()] == [(text, {"a": text})]
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-le"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 @pytest.mark.parametrize("line_end", ["\r\n", "\r", " \t\n"])
 def test_a_file_is_read_as_editors_save_it(read, encoding, line_end):
     assert read(COMPLETE.replace("\n", line_end), encoding) == read(COMPLETE)

@@ -13,7 +13,7 @@ from odradek.io.tools.groups.offset_files import offsets_file
         b"t,0,5\nt,1,7\n  \n",
         b"t;0;5\r\n;;\r\nt;1;7",
         b'Topic,Partition,Offset\n"t", "0", 5,\nt ,1,7,\n',
-        "t\t0\t5\r\nt\t1\t7\r\n".encode("utf-16"),
+        "t\t0\t5\r\nt\t1\t7\r\n".encode("utf-8-sig"),
     ],
 )
 def test_offsets_are_read_as_spreadsheets_save_them(tmp_path, data):

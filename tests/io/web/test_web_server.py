@@ -88,7 +88,7 @@ def test_a_connection_beyond_the_bound_is_closed(port, monkeypatch):
 
 def test_only_users_of_the_file_are_admitted(tmp_path):
     hashed = bcrypt.hashpw(b"two", bcrypt.gensalt(4)).decode().replace("$2b$", "$2y$")
-    (tmp_path / "users").write_text(f"# users\r\napp: ö:ne\r\nci:{hashed}\r\n", "utf-16")
+    (tmp_path / "users").write_text(f"# users\r\napp: ö:ne\r\nci:{hashed}\r\n", "utf-8-sig")
     with running("--users", str(tmp_path / "users")) as port:
 
         def login(pair):

@@ -8,7 +8,7 @@ from argparse import Namespace
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from odradek.sim.testing.command.setup.samples import read_file, samples_in
+from odradek.sim.testing.command.setup.samples import read_text, samples_in
 from odradek.sim.testing.judging.model import Step, Topic
 from odradek.sim.testing.reporting.redaction import Redact, redaction
 
@@ -101,7 +101,7 @@ def sources_of(options: Namespace) -> list[Source]:
 
 
 def _read_samples(path: str) -> list[bytes]:
-    data = read_file(path)
+    data = read_text(path).encode()
     try:
         samples = samples_in(data)
     except ValueError as error:

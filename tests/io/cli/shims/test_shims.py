@@ -121,7 +121,7 @@ def test_consumer_groups(kafka, at_broker, name):
 
     assert [name, "Empty"] in [line.split() for line in kafka("consumer-groups --list --state empty").lines]
     assert name in kafka("consumer-groups --list").lines
-    Path("offsets.csv").write_text(kafka(f"{reset} --shift-by -1 --export").out, "utf-16")
+    Path("offsets.csv").write_text(kafka(f"{reset} --shift-by -1 --export").out, "utf-8-sig")
     assert lag() == "2"
     kafka(f"{group} --reset-offsets --from-file offsets.csv --execute")
     assert lag() == "3"

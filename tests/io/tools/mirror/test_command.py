@@ -28,11 +28,11 @@ RIGHTS = {
 
 @pytest.fixture(scope="module")
 def sides(tmp_path_factory):
-    """Each side has passwords of its own.  The source's file is UTF-16 with CRLF, as PowerShell writes it."""
+    """Each side has passwords of its own.  The source's file has a byte-order mark and CRLF."""
     home = tmp_path_factory.mktemp("mirror")
     ca, found = Authority(home), {}
     with ExitStack() as stack:
-        for side, encoding in (("old", "utf-16"), ("new", "utf-8-sig")):
+        for side, encoding in (("old", "utf-8-sig"), ("new", "utf-8")):
             config = {
                 "listeners": "SASL_SSL://127.0.0.1:0",
                 "sasl.enabled.mechanisms": "PLAIN",

@@ -189,11 +189,10 @@ def test_the_journey_of_the_manual_is_read(monkeypatch):
     assert test.inputs[0].topic == "POST shop:8080/carts/{cart}/checkout"
 
 
-@pytest.mark.parametrize("mark", [codecs.BOM_UTF8, codecs.BOM_UTF16_LE])
-def test_a_file_from_windows_is_read(mark):
+def test_a_file_from_windows_is_read():
     text = (SERVICE + INPUT).replace("\n", "\r\n")
 
-    assert from_file(mark + text.encode("utf-8" if mark == codecs.BOM_UTF8 else "utf-16-le")) == from_file(text)
+    assert from_file(codecs.BOM_UTF8 + text.encode()) == from_file(text)
 
 
 @pytest.mark.parametrize(

@@ -33,7 +33,7 @@ def test_what_was_approved_is_read_back_and_a_second_approval_changes_nothing(us
 
     approve(path, usual, allowed, set())
 
-    assert read_approvals(path)[:-1] == (path, usual, allowed - usual, set(), set())
+    assert read_approvals(path) == (path, usual, allowed - usual, set(), set())
     assert approve(path, usual, allowed, set()) == []
 
 
@@ -47,7 +47,7 @@ def test_any_typo_leaves_a_readable_file_or_an_error_that_names_it(position, rem
     assert result.startswith(("ours, line ", "ours has zero bytes")) or f"allowed: {CANCELLED}\n" in result
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 @pytest.mark.parametrize("line_end", ["\n", "\r\n"])
 def test_an_approval_keeps_the_lines_that_the_team_has_edited(encoding, line_end, tmp_path):
     file = tmp_path / "shop.outcomes"
@@ -77,7 +77,7 @@ def test_an_approval_replaces_a_usual_outcome_that_has_vanished():
         (b"[topic a]\nusual: topic b, topic c", "';' separates two"),
         (b"[topic a]\nusual: row b {status: }", "a name and a value"),
         (b"[topic a]\nusual: 201", "the word 'nothing'"),
-        (EDITED.encode("latin-1"), "not text in UTF-8"),
+        (EDITED.encode("latin-1"), "is not UTF-8"),
         ("[topic a]".encode("utf-16-le"), "UTF-16"),
     ],
 )

@@ -10,7 +10,7 @@ from odradek.sim.testing.command.setup.samples import numbered, read_file, sampl
 from odradek.sim.testing.judging.fields import flattened
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-32"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 @pytest.mark.parametrize("form", ["%s\r\n\r\n%s\r\n", "[\r\n  %s,\r\n  %s\r\n]"])
 def test_lines_and_arrays_give_their_samples_unchanged(form, encoding, tmp_path):
     (tmp_path / "samples").write_bytes((form % ('{"é": {n}}', '{"a": 1.10, "b": "{n%5}"}')).encode(encoding))
