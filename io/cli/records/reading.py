@@ -12,7 +12,7 @@ from typing import Any
 
 from odradek.core.records.read import RecordHeader
 from odradek.io.cli.records.formats import BadFormat, Field, Part, parse
-from odradek.io.tools.formats.jsonlines import BadLine, Unfinished, Wanted, parsed, record_of
+from odradek.io.tools.formats.jsonlines import BadLine, Unfinished, Wanted, parsed, parsed_record, record_of
 
 RECORD_BYTES_MAX = 128 * 1024 * 1024
 READABLE = "ktpTvhKV"
@@ -258,7 +258,7 @@ def json_records(source: Source, convert: Callable[[Any], Wanted] = record_of) -
         if len(pending) > 1 and not line.rstrip().endswith(b"}") and not source.is_empty():
             continue  # An object over several lines can only end with a brace.
         try:
-            record = convert(parsed(b"".join(pending), digits=True))
+            record = convert(parsed_record(b"".join(pending)))
         except BadLine as error:
             if isinstance(error, Unfinished) and not source.is_empty():
                 continue

@@ -144,10 +144,15 @@ some_records = st.builds(
 @given(rows=st.lists(st.tuples(st.integers(0, 2), some_records), min_size=1, max_size=20))
 def test_what_consume_prints_as_json_produce_writes_again_exactly(odradek, rows):
     one, two = created(odradek, "-p", 3), created(odradek, "-p", 3)
-    odradek.ok("produce", "--json", stdin=b"".join(record_line(TopicPartition(one, p), record) for p, record in rows))
+    odradek.ok(
+        "produce",
+        "--json",
+        "--allow-expired",
+        stdin=b"".join(record_line(TopicPartition(one, p), record) for p, record in rows),
+    )
 
     first = odradek.ok("consume", one, "-e", "-o", "json")
-    odradek.ok("produce", two, "--json", stdin=first.bytes)
+    odradek.ok("produce", two, "--json", "--allow-expired", stdin=first.bytes)
     second = odradek.ok("consume", two, "-e", "-o", "json")
 
     def by_place(outcome):

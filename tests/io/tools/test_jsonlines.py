@@ -26,7 +26,8 @@ any_record = st.builds(
 def test_a_record_is_read_back_as_it_was(record, partition):
     line = record_line(TopicPartition("t", partition), record)
 
-    assert record_from(line) == Wanted("t", partition, record.timestamp, record.key, record.value, record.headers)
+    content = record.key, record.value, record.headers
+    assert record_from(line) == Wanted("t", partition, record.timestamp, *content, is_copy=True)
 
 
 @given(record=any_record)
@@ -89,7 +90,7 @@ def test_other_json_than_a_string_is_its_compact_text_with_all_digits():
 def test_a_line_of_kcat_is_read(headers):
     line = '{"topic":"t","partition":1,"offset":4,"tstype":"create","ts":9,"broker":1,"key":null,"payload":"v",'
     wanted = record_from(f'{line}"headers":{headers}}}'.encode())
-    assert wanted == Wanted("t", 1, 9, None, b"v", ((b"a", b"b"), (b"c", None)))
+    assert wanted == Wanted("t", 1, 9, None, b"v", ((b"a", b"b"), (b"c", None)), is_copy=True)
 
 
 def test_a_row_is_one_object():
