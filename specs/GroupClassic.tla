@@ -354,6 +354,15 @@ Marker(pid, commit) ==
 
 OffsetIn(f, p) == IF p \in DOMAIN f THEN f[p] ELSE 0
 
+(* A topic in which the group has an offset has grown.  The coordinator commits offset 0 in an added partition, and
+   writes the older offsets again with the new number of partitions.  It never moves an offset. *)
+CoordinatorCommit(p) ==
+    /\ serving     \* defensive: no offset is known before the log is read
+    /\ DOMAIN stored.offsets # {}     \* defensive: nothing would move the offset of a group that never commits
+    /\ p \notin DOMAIN stored.pending     \* defensive: only NextInTxns has pending offsets, which the record would cancel
+    /\ Write(<<OffsetRecord(p, OffsetIn(stored.offsets, p), NoOne, -1)>>)
+    /\ UNCHANGED <<serving, state, gen, leader, members, base, outbox, ghosts>>
+
 FetchOffset(p) ==
     /\ serving
     /\ reads' = reads \union {[part |-> p, offset |-> OffsetIn(stored.offsets, p), atLeast |-> OffsetIn(ackedOffset, p), upto |-> Len(tail)]}
@@ -510,7 +519,7 @@ NextGo      == \E l \in Anyone : \/ \E m \in Ids : Leave(m, l) \/ SessionTimeout
                                \/ \E S \in SUBSET Ids : SyncTimeout(S, l)
 NextOffsets == Commits /\
                (\/ \E m \in Ids, g \in Gens, p \in Partitions : CommitOffset(m, g, p, nextOffset)
-                \/ \E p \in Partitions : FetchOffset(p) \/ Expire({p})
+                \/ \E p \in Partitions : FetchOffset(p) \/ Expire({p}) \/ CoordinatorCommit(p)
                 \/ ExpireGroup \/ Drop)
 NextLog     == \/ \E n \in 1 .. MaxTail : CommitTail(n)
                \/ \E n \in 1 .. MaxTail : Refused(n)

@@ -76,6 +76,7 @@ TraceAllows(k) ==
         \/ name = "CommitOffset"   /\ CommitOffset(w(1), w(2), w(3), w(4))
         \/ name = "TxnCommit"      /\ TxnCommit(w(1), w(2), w(3), w(4), w(5))
         \/ name = "Marker"         /\ Marker(w(1), w(2))
+        \/ name = "CoordinatorCommit" /\ CoordinatorCommit(w(1))
         \/ name = "FetchOffset"    /\ FetchOffset(w(1))
         \/ name = "Expire"         /\ Expire(w(1))
         \/ name = "ExpireGroup"    /\ ExpireGroup

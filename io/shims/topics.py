@@ -94,9 +94,8 @@ def _alter(client: Client, args: argparse.Namespace, topics: dict[str, Topic]) -
 
     outcomes = together(topics, grow)
     vanished = vanished_among(client, topics)
-    for name in outcomes.succeeded:
-        if name not in vanished:
-            announce(client, steps.adding_partitions(name))
+    if grown := [name for name in outcomes.succeeded if name not in vanished]:
+        announce(client, steps.adding_partitions(client, grown))
     outcomes.checked()
 
 

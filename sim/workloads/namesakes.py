@@ -4,6 +4,9 @@ during the faults.
 `OffsetsBelongToTheirTopic`: the new topic has no committed offset, and an acknowledged offset stays while its topic
 exists. The client reads offsets by the topic's name, as most clients do. It commits and deletes by the topic's id, so
 that a late request cannot affect the next topic.
+
+In every other round the topic also grows. `AddedPartitionsBeginAtZero`: the group then has offset 0 in the new
+partition, whichever coordinator responds.
 """
 
 from collections.abc import Generator
@@ -17,9 +20,11 @@ from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.coordinator.routing import shard_of
 from odradek.core.types import NO_OFFSET, TopicId
 from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
+from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import messages
 from odradek.sim.clients.admins import creation
 from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Program
+from odradek.sim.clients.scripted.requests import topic_growth
 from odradek.sim.operating.acts import Operator
 from odradek.sim.plans.plan import ClientPlan, Plan, TopicPlan
 from odradek.sim.simulation import Simulation
@@ -29,9 +34,12 @@ KIND: Final = "recreator"
 GROUP: Final = "namesakes"
 TOPIC: Final = TopicPlan(name="namesake", partitions=1, config={})
 PARTITION: Final = (TOPIC.name, 0)
+ADDED: Final = (TOPIC.name, 1)
 ROUNDS: Final = 6
 RULE: Final = "OffsetsBelongToTheirTopic"
 CHECKED: Final = "offsets of recreated topics checked"
+GROWTH_RULE: Final = "AddedPartitionsBeginAtZero"
+GROWTH_CHECKED: Final = "offsets of added partitions checked"
 
 BY_NAME: Final = 9
 BY_ID: Final = 10
@@ -50,7 +58,8 @@ def fits(plan: Plan) -> bool:
 
 def extend(plan: Plan, rng: Random) -> Plan:
     """Add the client."""
-    client = ClientPlan(name=KIND, kind=KIND, start_ms=0, ops=ROUNDS, gap_ms=plan.safety_ms // ROUNDS // 2, options={})
+    gap_ms = plan.safety_ms // ROUNDS // 2
+    client = ClientPlan(name=KIND, kind=KIND, start_ms=0, ops=ROUNDS, gap_ms=gap_ms, options={"grows": 1})
     return attrs.evolve(plan, clients=(*plan.clients, client))
 
 
@@ -77,6 +86,8 @@ def _recreate(client: Client, operator: Operator, may_expire: bool) -> Program:
         kept = yield from _fetch(client, operator, topic_id)
         if kept != offset and (kept != NO_OFFSET or (is_acknowledged and not may_expire)):
             raise Violation(RULE, f"the offset {offset} was committed for {TOPIC.name}, but it has {kept}")
+        if offset % 2 and is_acknowledged and client.plan.options.get("grows"):
+            yield from _grow(client, operator, topic_id, may_expire)
 
         yield client.gap()
         topics = (DeleteTopicState(name=None, topic_id=topic_id),)
@@ -91,6 +102,19 @@ def _create(client: Client, operator: Operator) -> Generator[ClientOperation, An
     while TOPIC.name not in operator.evidence.image.topics:
         yield from _send_to_any_node(client, request)
     return operator.evidence.image.topics[TOPIC.name].topic_id
+
+
+def _grow(client: Client, operator: Operator, topic_id: TopicId, may_expire: bool) -> Program:
+    """Try once to add a partition, which the limits of a plan may forbid, and check the group's offset there."""
+    request = topic_growth(TOPIC.name, 2)
+    request.timeout_ms = PROPAGATION_MS
+    yield from _send_to_any_node(client, request)
+    if len(operator.evidence.image.topics_by_id[topic_id].partitions) == 1:
+        return
+    first = yield from _fetch(client, operator, topic_id, ADDED)
+    if first != 0 and not (first == NO_OFFSET and may_expire):
+        raise Violation(GROWTH_RULE, f"{GROUP} has the offset {first} in the partition that was added to {TOPIC.name}")
+    client.world.count(GROWTH_CHECKED)
 
 
 def _send_to_any_node(client: Client, request: Any) -> Program:
@@ -113,20 +137,26 @@ def _commit(client: Client, topic_id: TopicId, offset: int) -> Generator[ClientO
         yield client.pause()
 
 
-def _fetch(client: Client, operator: Operator, topic_id: TopicId) -> Generator[ClientOperation, Any, int]:
+def _fetch(
+    client: Client, operator: Operator, topic_id: TopicId, partition: NamedPartition = PARTITION
+) -> Generator[ClientOperation, Any, int]:
     """Return the committed offset. A response counts only if the coordinator or one of its in-sync replicas knew of the
-    topic before the request, which one bad machine cannot prevent."""
+    partition before the request, which one bad machine cannot prevent."""
     while True:
         coordinator = yield from client.coordinator(GROUP)
         informed = _in_sync_replicas(operator, coordinator) & {
-            host.name for host in operator.hosts if host.node is not None and topic_id in host.node.broker.topics_by_id
+            host.name
+            for host in operator.hosts
+            if host.node is not None
+            and (topic := host.node.broker.topics_by_id.get(topic_id)) is not None
+            and partition[1] < len(topic.leaders)
         }
-        request = messages.fetch_offsets(GROUP, [PARTITION])
+        request = messages.fetch_offsets(GROUP, [partition])
         response = yield from client.request(request, REQUEST_MS, BY_NAME, coordinator)
         if response is not None and informed & _in_sync_replicas(operator, coordinator):
             code, offsets = messages.offsets_fetched(response)
-            if not code and not offsets[PARTITION][0]:
-                return offsets[PARTITION][1]
+            if not code and not offsets[partition][0]:
+                return offsets[partition][1]
         client.coordinators.pop(GROUP, None)
         yield client.pause()
 

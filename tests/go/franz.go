@@ -206,6 +206,9 @@ func (f *Franz) membership(c Command) []kgo.Opt {
 		kgo.ConsumerGroup(c.Group), kgo.ConsumeTopics(c.Topic), kgo.HeartbeatInterval(300 * time.Millisecond),
 		kgo.SessionTimeout(time.Duration(c.SessionMs) * time.Millisecond),
 	}
+	if c.Latest {
+		options = append(options, kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
+	}
 	if c.Isolation == "read_committed" {
 		options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}

@@ -23,7 +23,7 @@ type Command struct {
 	Before, Offset, Timestamp                                   int64
 	Since                                                       *int64
 	Count                                                       int
-	Commit                                                      bool
+	Commit, Latest                                              bool
 	SessionMs                                                   int     `json:"session_ms"`
 	TimeoutMs                                                   int     `json:"timeout_ms"`
 	PauseS                                                      float64 `json:"pause_s"`

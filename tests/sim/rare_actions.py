@@ -6,6 +6,7 @@ are, because it arranges the faults that they need.
 
 from odradek.sim.canaries.scene_builder import Scene
 from odradek.sim.plans.draw import with_changing_voters
+from odradek.sim.workloads import namesakes
 from odradek.sim.workloads.controllers import dedicated
 from odradek.sim.workloads.table import extended
 
@@ -146,7 +147,16 @@ def late_commits_and_expiry(seed):
     return scene
 
 
+def growing_topic(seed):
+    """A topic in which a group has an offset gets another partition."""
+    scene = Scene(seed, 1, 4000, 1)
+    scene.client(namesakes.KIND, 500, ops=2, grows=1)
+    scene.change(tied=True, workloads=(*scene.plan.workloads, "namesakes"), short_ending=True)
+    return scene
+
+
 TARGETS = {
+    growing_topic: {"GroupClassic.CoordinatorCommit", namesakes.GROWTH_CHECKED},
     stops_and_a_lost_disk: {"Controller.Leave", "Controller.Go", "KRaft.Wipe"},
     stop_before_joining_the_isr: {"PartitionReplication.RefuseAlter"},
     full_disks_of_followers: {"PartitionReplication.GiveUp"},

@@ -14,7 +14,7 @@ from odradek.sim.fleets.reached import unreached
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.report.box import box
 from odradek.sim.run import OK
-from tests.sim.rare_actions import TARGETS
+from tests.sim.rare_actions import TARGETS, growing_topic
 
 SINGLE_NODES = ("1", "2", "3", "4", "25", "29")
 """Seeds of one node that always run.  25 replaces a static member, and in 29 a member never syncs."""
@@ -80,7 +80,10 @@ def test_a_seed_breaks_no_rule(seed):
 
 
 def test_the_seeds_take_every_action_and_branch_of_the_specifications():
-    assert never_taken([tallies_of(seed, 1) for seed in SINGLE_NODES], RESERVE) == []
+    tallies = [tallies_of(seed, 1) for seed in SINGLE_NODES]
+    tallies.append(quickly(growing_topic("0").plan).tallies)
+
+    assert never_taken(tallies, RESERVE) == []
 
 
 @pytest.mark.parametrize(("seed", "nodes"), CLUSTERS)

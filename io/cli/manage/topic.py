@@ -338,7 +338,7 @@ def alter(argv: list[str]) -> int:
             error = grow_topic(connected, args.name, args.partitions)
             if error is not None:
                 raise error
-            announce(connected, steps.adding_partitions(args.name))
+            announce(connected, steps.adding_partitions(connected, [args.name]))
             text = f"Topic {name} has {args.partitions} partitions now."
             show_result(args.output, text, topic=args.name, result="grown", partitions=args.partitions)
         if args.replicas is not None:

@@ -5,10 +5,12 @@ from contextlib import AbstractContextManager, suppress
 from itertools import islice
 from typing import NamedTuple
 
+from odradek.core.controller.state import level
 from odradek.core.wire.trash import DescribeTrashRequest
 from odradek.core.wire.versions import QUORUM_FEATURE
 from odradek.io.base.text import lasting, shown
 from odradek.io.client import Client, TopicPartition
+from odradek.io.client.admin.cluster import features_at
 from odradek.io.client.admin.configs import BROKER, describe_configs
 from odradek.io.client.errors import ClientError
 
@@ -68,13 +70,25 @@ def deleting_records(partitions: Collection[TopicPartition], which: str = "the o
     return DestructiveStep(what_goes, f"{FOR_GOOD} The records do not go to the trash.")
 
 
-def adding_partitions(topic: str) -> DestructiveStep:
-    return DestructiveStep(
-        f"This adds partitions to topic {shown(topic)}, so new records of a key may go to another partition than its "
-        "old ones. A Kafka Streams application with state that reads the topic fails until it is reset. Groups with "
-        "auto.offset.reset=latest may skip the records that reach the new partitions before their members notice them.",
-        "Partitions cannot be removed again.",
+def adding_partitions(client: Client, topics: Collection[str]) -> DestructiveStep:
+    effect = (
+        f"This adds partitions to {named('topic', topics)}, so new records of a key may go to another partition than "
+        "its old ones. A Kafka Streams application with state that reads such a topic fails until it is reset."
     )
+    if not _groups_begin_at_zero(client):
+        effect += (
+            " Groups with auto.offset.reset=latest may skip the records that reach the new partitions before their "
+            "members notice them."
+        )
+    return DestructiveStep(effect, "Partitions cannot be removed again.")
+
+
+def _groups_begin_at_zero(client: Client) -> bool:
+    """Return whether every group coordinator is known to commit offset 0 in added partitions."""
+    with suppress(ClientError), briefly(client):
+        features = features_at(client.controller())[0]
+        return any(feature.name == level.FEATURE and feature.level >= level.FIRST_OFFSETS for feature in features)
+    return False
 
 
 def electing_uncleanly(partitions: Collection[TopicPartition]) -> DestructiveStep:

@@ -49,7 +49,16 @@ STATES: Final = {
     GroupState.STABLE: "Stable",
 }
 
-WRITES: Final = ("Assign", "CompleteEmpty", "StaticReplace", "CommitOffset", "TxnCommit", "Expire", "ExpireGroup")
+WRITES: Final = (
+    "Assign",
+    "CompleteEmpty",
+    "StaticReplace",
+    "CommitOffset",
+    "TxnCommit",
+    "CoordinatorCommit",
+    "Expire",
+    "ExpireGroup",
+)
 """Actions that write one record of one group."""
 
 NOT_MODELLED: Final = ("TopicDeleted", "Row", "Consumer")

@@ -223,29 +223,6 @@ def offsets_expired(stage):
     stopped_at(stage, 7, 10)
 
 
-def partitions_added(stage):
-    stage.create()
-    stage.write(3)
-    consumer = stage.consumer()
-    stage.read(consumer, 3)
-    consumer.close()
-    assert "auto.offset.reset=latest may skip" in stage.odradek(f"topic alter {stage.name} -p 2").stderr
-    stage.write(43, partition=1)
-    consumer = stage.joined(auto_offset_reset="latest")
-
-    def gets_a_record():
-        stage.write(1, partition=1)
-        return consumer.poll(POLL_S)
-
-    record = wait_until(gets_a_record, "a record of the new partition", 0)
-    assert record.offset() >= 43
-    consumer.commit(record)
-    stage.keep_working(consumer)
-
-
-# Members --------------------------------------------------------------------------------------------------------------
-
-
 def poison_record(stage):
     stopped_at(stage, 3, 8)
     for _ in range(RETURNS_MIN):
@@ -524,12 +501,6 @@ INCIDENTS = [
         dict.fromkeys(
             (TOPIC_DESCRIBE, HEALTH), "client NAME .* is throttled on NAME by the quota producer_byte_rate of 2.0 kB"
         ),
-    ),
-    Row(
-        "partitions-added",
-        partitions_added,
-        QUIET,
-        not_named="a first commit does not show whether earlier records were read; `topic alter` warns beforehand",
     ),
     Row("pending-offsets", pending_offsets, {GROUP_STATUS: PENDING}, BLAME),
     Row(

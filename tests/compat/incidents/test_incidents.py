@@ -128,7 +128,7 @@ def test_the_list_of_groups_has_the_reasons_too(problems, cluster):
     assert re.search("OK +-$", rows["loss-ambiguous-other"])
 
 
-def test_all_but_two_of_the_22_incidents_are_named():
-    assert len(INCIDENTS) == 22
+def test_all_but_one_of_the_21_incidents_are_named():
+    assert len(INCIDENTS) == 21
     assert [row.name for row in INCIDENTS if not any(row.says.values())] == [r.name for r in INCIDENTS if r.not_named]
-    assert sum(bool(row.not_named) for row in INCIDENTS) == 2
+    assert sum(bool(row.not_named) for row in INCIDENTS) == 1

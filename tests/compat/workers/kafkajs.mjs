@@ -153,7 +153,7 @@ const client = {
     return reading.records
   },
 
-  async join ({ group, topic, session_ms }) {
+  async join ({ group, topic, session_ms, latest }) {
     const member = { assigned: [], seen: [], positions: new Map(), failed: null }
     const consumer = kafka.consumer({
       groupId: group, sessionTimeout: session_ms, rebalanceTimeout: 10000, heartbeatInterval: 500, maxWaitTimeInMs: 100
@@ -161,7 +161,7 @@ const client = {
     consumer.on(consumer.events.GROUP_JOIN, ({ payload }) => { member.assigned = payload.memberAssignment[topic] ?? [] })
     consumer.on(consumer.events.CRASH, ({ payload }) => { if (!payload.restart) member.failed = payload.error.message })
     await consumer.connect()
-    await consumer.subscribe({ topics: [topic], fromBeginning: true })
+    await consumer.subscribe({ topics: [topic], fromBeginning: !latest })
     await consumer.run({
       autoCommit: false,
       eachMessage: async ({ partition, message }) => {

@@ -146,12 +146,12 @@ class Librdkafka:
 
     # -- one group member
 
-    def join(self, group, topic, session_ms):
+    def join(self, group, topic, session_ms, latest=False):
         consumer = self.reader(
             **{
                 "group.id": group,
                 **membership(session_ms, 500),
-                "auto.offset.reset": "earliest",
+                "auto.offset.reset": "latest" if latest else "earliest",
                 "enable.auto.commit": False,
                 "fetch.wait.max.ms": 100,
             }

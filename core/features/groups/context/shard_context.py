@@ -43,7 +43,7 @@ SYNC: Final = "sync"
 EXPIRY: Final = "expiry"
 """The shard looks for expired offsets and groups."""
 ERASE: Final = "erase"
-"""The shard goes on removing the offsets of deleted topics, or giving old offsets the ids of their topics."""
+"""The shard goes on making offsets follow their topics: into the trash, out of it, and into added partitions."""
 DELETE: Final = "delete"
 """The deletion of a large group goes on."""
 
@@ -217,11 +217,11 @@ class ShardContext:
                 self.out.reply(ticket, body, after_commit=True, confirm_leadership=True)
 
     def _label_change(self, change: StoredChange) -> None:
-        """Report a change that `write_in_batches` makes. Its offsets are always tombstones, which the specification
-        calls Expire. Its action Row is a change of a record about members or assignments."""
+        """Report a change that `write_in_batches` makes. Its offsets are never those of a client's commit. The action
+        Row is a change of a record about members or assignments."""
         key = change.key
         if isinstance(key, OffsetKey):
-            self.label(key.group, "Expire", (key.topic, key.partition))
+            self.label(key.group, "Expire" if change.value is None else "CoordinatorCommit", (key.topic, key.partition))
         else:
             self.label(key.group, "Row" if isinstance(key, RecordKey) else "ExpireGroup")
 

@@ -144,6 +144,7 @@ def _commit_partition(
         commit_timestamp=ctx.now.wall,
         expire_timestamp=expires,
         topic_id=topic_id,
+        partition_count=ctx.cluster.partition_count(topic),
     )
     key = OffsetKey(request.group_id, *topic_partition)
     extra_bytes = weight_of(key, value) - weight_of(key, committed.get(topic_partition) if growth.replaces else None)

@@ -26,6 +26,8 @@ from odradek.core.wire.structs import decode_struct, encode_struct
 
 T = TypeVar("T")
 
+NO_PARTITION_COUNT = 0
+
 
 class OffsetKey(NamedTuple):
     """Identifies one committed offset."""
@@ -80,6 +82,9 @@ class OffsetCommitValue:
     tagged_expire_timestamp: int = int64(since=4, tag=1000, tagged=4, default=NO_TIMESTAMP, ignorable=True)
     """Odradek's own field, which holds `expire_timestamp` in version 4: none of Kafka's versions has both that time and
     a topic id. It is set only while a value is encoded or decoded."""
+    partition_count: int = int32(since=4, tag=1001, tagged=4, default=NO_PARTITION_COUNT, ignorable=True)
+    """Odradek's own field: the partitions that the topic had when the record was written (see `added_partitions`). It
+    needs no feature level, because earlier releases skip it."""
 
 
 @struct

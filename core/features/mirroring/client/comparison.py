@@ -302,6 +302,8 @@ def _compare_group(
         group_offset, end = at_source.get(partition), ends[partition]
         wanted = None if group_offset is None else next_offset(group_offset, end)
         actual = at_target[partition].offset if partition in at_target else None
+        if wanted is None and actual == 0 and at_source:
+            continue  # The target commits 0 in an added partition by itself, and Kafka does not.
         if wanted != actual:
             waits = partition in writable or (wanted is not None and wanted > end)
             offset_texts = ["no offset" if offset is None else f"offset {offset}" for offset in (actual, wanted)]

@@ -124,7 +124,9 @@ def grow(visit: Visit) -> Response:
         notice, target = f"Topic {name} has {count} partitions now.", url("partitions", topic=name)
         return visit.done(notice, target, lambda new: name in new.topics and new.topics[name].width >= count)
 
-    return visit.form("add_partitions", act, step=steps.adding_partitions(name), topic=topic)
+    with visit.client() as client:
+        step = steps.adding_partitions(client, [name])
+    return visit.form("add_partitions", act, step=step, topic=topic)
 
 
 def delete(visit: Visit) -> Response:

@@ -184,7 +184,8 @@ class Application implements AutoCloseable {
 
     void join(JsonNode command) {
         int sessionMs = command.get("session_ms").asInt();
-        member = new Member(clients.member(groupId(command), topic(command), sessionMs, Map.of()));
+        String reset = command.path("latest").asBoolean() ? "latest" : "earliest";
+        member = new Member(clients.member(groupId(command), topic(command), sessionMs, Map.of("auto.offset.reset", reset)));
     }
 
     Map<String, Object> poll(JsonNode command) throws Exception {

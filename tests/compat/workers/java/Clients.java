@@ -47,7 +47,8 @@ class Clients implements AutoCloseable {
 
     KafkaConsumer<byte[], byte[]> member(String group, String topic, int sessionMs, Map<String, Object> more) {
         var settings = new HashMap<>(more);
-        settings.putAll(Map.of("group.id", group, "auto.offset.reset", "earliest", "enable.auto.commit", false));
+        settings.putIfAbsent("auto.offset.reset", "earliest");
+        settings.putAll(Map.of("group.id", group, "enable.auto.commit", false));
         if (!"consumer".equals(ofMembers.get("group.protocol"))) { // There the broker has these two settings.
             settings.putAll(Map.of("session.timeout.ms", sessionMs, "heartbeat.interval.ms", 300));
         }

@@ -6,7 +6,10 @@ from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.mirroring.client.comparison import DifferenceKind, Verification
 from odradek.core.features.mirroring.client.groups import GroupOffset, next_offset
 from odradek.core.features.mirroring.client.state import NameFilter
+from odradek.core.wire.commits import OffsetDeleteRequest
 from odradek.core.wire.membership import LeaveGroupRequest
+from odradek.sim.clients.contents import filled
+from odradek.sim.clients.scripted.requests import topic_growth
 from tests.support import exchanges
 from tests.support.exchanges import TOPIC, batch, create, produce
 from tests.support.two_clusters import TwoClusters, contents, ready_cluster
@@ -82,6 +85,20 @@ def test_the_retention_of_copied_offsets_begins_with_the_promotion(force):
     two.target.run(30_000)
 
     assert exchanges.committed(two.new, "g", "t").committed_offset == 1
+
+
+def test_offset_0_in_an_added_partition_is_no_difference_from_a_source_that_commits_none():
+    two = mirrored()
+    exchanges.commit(two.old, "g", "t", 1)
+    two.run(1500)
+    two.old.request(topic_growth("t", 2))
+    two.old.request(filled(OffsetDeleteRequest, 0, group_id="g", name="t", partition_index=1))  # As in Kafka.
+
+    assert two.run(60_000, lambda: exchanges.committed(two.new, "g", "t", 1).committed_offset == 0)
+    two.run(5_000)
+
+    assert exchanges.committed(two.old, "g", "t", 1).committed_offset == -1
+    assert verified(two) == {}
 
 
 def test_a_share_group_without_lag_goes_on_at_the_end():
