@@ -108,7 +108,7 @@ _SASL = (
             f"{UNVERIFIED}{claim}",
             _BOOLEAN,
             "false",
-            f"Without an expected {claim}: true accepts every {claim}, and false, if it is set, stops the start.",
+            f"Whether a node starts without an expected {claim}, and then accepts signed tokens of every {claim}.",
         )
         for claim in ("audience", "issuer")
     ),

@@ -2,8 +2,7 @@
 
 It does not open the files that the settings name.
 
-Invariant: a missing setting stops the start; it never switches a check off (CVE-2026-110985).  The exception is the
-issuer and the audience of tokens, without which earlier releases started: see `unverified`.
+Invariant: a missing setting stops the start; it never switches a check off (CVE-2026-110985).
 """
 
 from __future__ import annotations
@@ -130,19 +129,18 @@ def check(config: NetworkSettings) -> None:
                 f"in tests {UNSIGNED}=true",
             )
         for claim in unverified(bearer) if OAUTHBEARER in enabled else ():
-            if bearer.source(UNVERIFIED + claim) and not bearer[UNVERIFIED + claim]:
-                why = f"{UNVERIFIED}{claim} is false, so listener {settings.listener} needs this setting"
+            if not bearer[UNVERIFIED + claim]:
+                why = (
+                    f"listener {settings.listener} needs the {claim} that tokens must name, because one set of keys "
+                    f"often signs for many tenants and services: set it, or {UNVERIFIED}{claim}=true to accept any"
+                )
                 raise bearer.error(EXPECTED + claim, why)
     own_logins(config)
 
 
 def unverified(settings: ListenerSettings) -> list[str]:
     """Return those of the OAuth token claims "issuer" and "audience" for which the listener has no expected value,
-    although it verifies signed tokens.
-
-    Kafka 4.4 does not start in that case. This node only warns, unless `sasl.oauthbearer.allow.unverified.*` is set to
-    false.
-    """
+    although it verifies signed tokens."""
     return [claim for claim in ("issuer", "audience") if settings[KEYS_URL] and not settings[EXPECTED + claim]]
 
 

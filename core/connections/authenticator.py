@@ -20,6 +20,7 @@ from odradek.core.config.principal_rules import RULES, rules_of, user_of
 from odradek.core.config.secured import accepting, mechanisms, own_logins
 from odradek.core.connections.login import Login
 from odradek.core.connections.ports import LoginServices
+from odradek.core.connections.revocations import Revocations
 from odradek.core.connections.scram_keys import ScramKeyLookup
 from odradek.core.connections.session import Session
 from odradek.core.controller.access.tokens import SECRET, TokenRules
@@ -93,6 +94,7 @@ class Authenticator:
         }
         self.overdue: dict[Session, Login] = {}
         """The first logins that have taken longer than `limits.login_ms_max`, oldest first."""
+        self.revocations = Revocations(broker)
         self._rules = {ssl.listener: rules_of(ssl) for ssl in accepting(config, "SSL")}
         self._scram_keys = ScramKeyLookup(broker, self.tokens)
         self.on_failure: Callable[[FailedLogin, Now, Out], None] | None = None

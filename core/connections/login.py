@@ -179,6 +179,7 @@ class Login:
         session.principal, session.by_token, session.pending_login = identity.principal, identity.by_token, None
         self.stage, self._verifier, self._raw, self._frames = LoginStage.LOGGED_IN, None, False, 0
         self._logins += 1
+        self._owner.revocations.watch(session, identity.credential)
         about = {"conn": session.conn, "principal": identity.principal, "peer": session.peer[0]}
         out.note(LOGGED_IN if self._logins == 1 else LOGGED_IN_AGAIN, level="debug", **about)
         return lifetime_ms
@@ -222,6 +223,7 @@ class Login:
     def closed(self) -> None:
         """Cancel the timer and detach from the session, because the connection has closed."""
         self._stop_waiting()
+        self._owner.revocations.forget(self._session)
         self._session.login = self._session.pending_login = None
 
     def _stop_waiting(self) -> None:

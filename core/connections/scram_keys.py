@@ -15,7 +15,7 @@ import attrs
 from odradek.core.connections.ports import LoginServices
 from odradek.core.controller.access.tokens import TokenRules
 from odradek.core.controller.state.records import RegisterBrokerRecord
-from odradek.core.security.sasl.exchange import AuthenticatedIdentity
+from odradek.core.security.sasl.exchange import AuthenticatedIdentity, StoredCredential
 from odradek.core.security.sasl.records import UserRecord, UserScramCredentialRecord
 from odradek.core.security.sasl.scram import ITERATIONS_MIN, SCRAMS, ChangedKeys, KeysAndIdentity, Scram, ScramKeys
 
@@ -43,9 +43,9 @@ class ScramKeyLookup:
         if is_token:
             token = known.tokens.get(name)
             if self._tokens is not None and token is not None and wall < token.expiration_timestamp:
-                return self._token_keys(scram, name, salt), AuthenticatedIdentity(
-                    token.owner, token.expiration_timestamp, by_token=True
-                )
+                credential = StoredCredential(name, is_token=True)
+                identity = AuthenticatedIdentity(token.owner, token.expiration_timestamp, credential)
+                return self._token_keys(scram, name, salt), identity
         elif name in self.own_passwords:
             keys = self._own_keys(scram, self.own_passwords[name], salt)
             if self.previous_password and serves_nodes:
@@ -54,9 +54,8 @@ class ScramKeyLookup:
         elif (
             user := self._newest((name, scram.code)) if is_controller_listener else known.users.get((name, scram.code))
         ):
-            return ScramKeys(user.salt, user.stored_key, user.server_key, user.iterations), AuthenticatedIdentity(
-                f"User:{name}"
-            )
+            identity = AuthenticatedIdentity(f"User:{name}", credential=StoredCredential(name, is_token=False))
+            return ScramKeys(user.salt, user.stored_key, user.server_key, user.iterations), identity
         return ScramKeys(salt, bytes(scram.size), bytes(scram.size), ITERATIONS_MIN), None
 
     def _newest(self, key: tuple[str, int]) -> UserScramCredentialRecord | None:

@@ -138,6 +138,7 @@ class Session:
         "forwarding_id",
         "handlers",
         "has_input_ended",
+        "has_sent_node_traffic",
         "held",
         "in_flight_max",
         "is_draining",
@@ -199,6 +200,7 @@ class Session:
         """While it is set, it sees each request first, to find out which limits apply to the connection."""
         self.may_be_node = False
         """Whether the connection claims to be a node's, and has sent nothing but its greeting and its login so far."""
+        self.has_sent_node_traffic = False
         self.handlers: Handlers = {}
         """The APIs that are served on that listener."""
         self.expected_produce: object = None

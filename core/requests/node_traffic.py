@@ -49,7 +49,7 @@ class NodeForm(NamedTuple):
 def classify(broker: Broker, call: Call[Body], has_node_form: Callable[[Broker, Call[Body]], bool]) -> None:
     """Mark a request that has just arrived if it is node traffic. Its bytes then count apart from those of clients."""
     if has_node_form(broker, call) and has_node_right(broker, call.session):
-        call.is_node_traffic = True
+        call.is_node_traffic = call.session.has_sent_node_traffic = True
         call.pool = broker.backlog.nodes
 
 

@@ -31,6 +31,9 @@ def create(broker: Broker, call: Call[w.CreateDelegationTokenRequest], now: Now,
         rules, admits = _rules(broker, call.session), broker.authorizer.admits
         if owner != requester and not admits(call, Operation.CREATE_TOKENS, ResourceType.USER, owner, out):
             raise Refused(ErrorCode.DELEGATION_TOKEN_AUTHORIZATION_FAILED)
+        assert broker.authenticator is not None, "`_rules` has checked it"
+        if broker.authenticator.revocations.is_being_deleted(requester, view.image, now):
+            raise Refused(ErrorCode.DELEGATION_TOKEN_AUTHORIZATION_FAILED)  # The token would outlive the user.
         renewers = _principals(body.renewers)
         records, token = rules.create(
             view.image, owner, requester, renewers, body.max_lifetime_ms, now.wall, now.may_expire

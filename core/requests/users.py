@@ -12,6 +12,8 @@ from collections import Counter
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.controller.access import users
+from odradek.core.controller.controller import Controller
+from odradek.core.controller.state.view import Decision
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
 from odradek.core.requests.decisions import decide_and_respond
@@ -45,9 +47,11 @@ def alter(broker: Broker, call: Call[w.AlterUserScramCredentialsRequest], now: N
     """Handle an AlterUserScramCredentials request (key 51)."""
     body = call.body
     placeholder = tuple(w.AlterUserScramCredentialsResult(user=name) for name in users.by_user(body))
-    decide_and_respond(
-        broker, call, lambda controller: controller.decide(users.alter, body), placeholder, _altered, now, out
-    )
+
+    def decide(controller: Controller) -> Decision[tuple[w.AlterUserScramCredentialsResult, ...]]:
+        return controller.decide(lambda view, request: users.alter(view, request, now.wall), body)
+
+    decide_and_respond(broker, call, decide, placeholder, _altered, now, out)
 
 
 def _altered(

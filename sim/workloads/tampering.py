@@ -2,6 +2,7 @@
 
 Invariant: no forged login is accepted (`ForgedLoginIsRefused`), and nothing is served after a forged login or after the
 end of a session (`NoServiceWithoutLogin`). A token serves only its owner, and only until it expires (`TokensAsIssued`).
+The sessions and tokens of a deleted user end (`LoginEndsWithUser`).
 """
 
 from base64 import b64encode
@@ -13,6 +14,8 @@ from typing import Any, Final
 import attrs
 
 from odradek.core.config.authentication import PLAIN, SCRAM_256, SCRAM_512
+from odradek.core.controller.access.tokens import DELETION_GRACE_MS
+from odradek.core.errors import ErrorCode
 from odradek.core.wire import tokens
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
@@ -28,8 +31,10 @@ from odradek.sim.world.disturbances import PAUSED, Part
 from odradek.sim.world.randomness import chosen
 
 OWN: Final = ScramLogin("forger", PASSWORD)
+ADMIN: Final = ScramLogin("first", PASSWORD)
 REFUSED: Final = "forged logins refused"
 ENDED: Final = "sessions and tokens that were refused after their end"
+LEFT: Final = "sessions and tokens that ended with their user"
 TOKEN_MS: Final = 1500
 PROPAGATION_MS: Final = 2000
 """Without faults, every node has applied a decision of the controller within this time."""
@@ -235,16 +240,45 @@ class Forger:
         The check is left out if the run has faults that may destroy data, because a revocation may then be lost."""
         if self.run.plan.beyond:
             return
-        request = AlterUserScramCredentialsRequest(deletions=(ScramCredentialDeletion(name=OWN.user, mechanism=1),))
-        response = yield from client.request(request)
-        yield Sleep(PROPAGATION_MS)
+        is_deleted = yield from self._delete_user(client)
         for node in client.nodes:
-            if response is not None and _accepted(response.results[0]) and (yield Connect(node)):
+            if is_deleted and (yield Connect(node)):
                 yield from self._forged("a user that was deleted", OWN, client, node)
             for login in self.revoked:
                 if (yield from self._logged_in(client, node, login)):
                     raise Violation("TokensAsIssued", f"{node} accepted a token that was revoked")
                 client.world.count(ENDED)
+
+    def _delete_user(self, client: Client) -> Generator[ClientOperation, Any, bool]:
+        """Delete the user while it has a token and a session at each node, and check that they end. Returns whether
+        the deletion has succeeded."""
+        nodes = []
+        for node in client.nodes:
+            if (yield from self._logged_in(client, node)):
+                nodes.append(node)
+        if not nodes:
+            return False
+        token = yield from client.request(tokens.CreateDelegationTokenRequest(), at=nodes[0])
+        request = AlterUserScramCredentialsRequest(deletions=(ScramCredentialDeletion(name=OWN.user, mechanism=1),))
+        response = yield from client.request(request, at=nodes[0])
+        if response is not None and response.results[0].error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+            node = nodes.pop(0)  # A client has one connection to each node, which the administrator needs now.
+            yield from self._logged_in(client, node, ADMIN)
+            response = yield from client.request(request, at=node)
+        if response is None or response.results[0].error_code:
+            yield Sleep(PROPAGATION_MS)
+            return False
+        end_ms = max(host.now.wall for host in self.run.hosts.values()) + DELETION_GRACE_MS
+        yield Sleep(DELETION_GRACE_MS + PROPAGATION_MS)
+        for node in nodes:
+            if (yield from client.request(MetadataRequest(topics=()), at=node)) is not None:
+                raise Violation("LoginEndsWithUser", f"{node} served a session of a deleted user")
+            if _accepted(token) and self.run.hosts[node].now.wall > end_ms:
+                login = ScramLogin(token.token_id, b64encode(token.hmac).decode(), extension=AS_TOKEN)
+                if (yield from self._logged_in(client, node, login)):
+                    raise Violation("LoginEndsWithUser", f"{node} accepted a token of a deleted user")
+            client.world.count(LEFT)
+        return True
 
 
 def _accepted(response: Any) -> bool:

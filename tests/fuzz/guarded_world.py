@@ -13,9 +13,10 @@ from odradek.core.wire.frames import encode_request, payload
 from odradek.core.wire.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
 from tests.fuzz.drawn import Draw, frames_from, spoiled
 from tests.fuzz.world import BYSTANDER, FRAMES_PER_VISIT, World
-from tests.support.logins import SASL, USERS, Issuer, credentials
+from tests.support.logins import CLAIMS, SASL, USERS, Issuer, credentials
 
 CONFIG = SASL | {
+    **CLAIMS,
     UNSIGNED: "false",
     KEYS_URL: "file:/keys",
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",

@@ -20,6 +20,7 @@ from odradek.core.config.authentication import (
     MECHANISMS,
     RETRIEVER,
     TOKEN_URL,
+    UNVERIFIED,
     URLENCODE,
     ListenerSettings,
 )
@@ -38,7 +39,7 @@ from odradek.io.client.security import ClientSecurity
 from odradek.io.testing import SERVE, Broker, BrokerFailed, Cluster
 from tests.security.outside import PATIENCE_S, Peer, resident
 from tests.support.exchanges import batch, creation, produced, production
-from tests.support.logins import ADD_SCRAM, PLAIN_USERS, SCRAM, Issuer
+from tests.support.logins import ADD_SCRAM, CLAIMS, PLAIN_USERS, SCRAM, Issuer
 from tests.support.pki import Authority
 from tests.support.waiting import wait_until
 
@@ -92,6 +93,8 @@ def broker(provider):
         "connection.failed.authentication.delay.ms": "1",
         "sasl.oauthbearer.jwks.endpoint.refresh.ms": "1",
         KEYS_URL: f"{provider.url}/keys",
+        f"{UNVERIFIED}issuer": "true",
+        f"{UNVERIFIED}audience": "true",
     }
     with Broker(config=config, command=(*SERVE, "--add-scram", " ".join(ADD_SCRAM)), log_level="debug") as running:
         yield running
@@ -224,6 +227,7 @@ def test_nodes_log_in_to_one_another_with_tokens_of_the_provider(provider):
         "sasl.enabled.mechanisms": "OAUTHBEARER",
         "delegation.token.secret.key": "token-secret",
         KEYS_URL: f"{provider.url}/keys",
+        **CLAIMS,
     }
     with Cluster(2, config=config) as cluster:
         for node in cluster.nodes:  # One of them forwards the request, with its principal.

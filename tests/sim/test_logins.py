@@ -4,9 +4,11 @@ import attrs
 import pytest
 
 from odradek.core.connections.login import Login
+from odradek.core.connections.revocations import Revocations
 from odradek.core.controller.access import users
 from odradek.core.security.sasl import plain
 from odradek.sim.plans.draw import draw_plan
+from odradek.sim.plans.plan import configured
 from odradek.sim.run import OK, perform
 from odradek.sim.workloads.logins import KEPT, REFUSED
 
@@ -34,3 +36,11 @@ def test_a_planted_bug_is_found(rule, bug, monkeypatch):
     plan = plan_of(1)
     monkeypatch.setattr(*bug)
     assert perform(attrs.evolve(plan, clients=plan.clients[-2:], faults=(), tied=False)).rule == rule
+
+
+@pytest.mark.parametrize("bug", [(Revocations, "publish", lambda *_: None), (users, "follow_owners", lambda *_: [])])
+def test_a_session_or_a_token_that_outlives_its_user_is_found(bug, monkeypatch):
+    plan = draw_plan("1", safety_ms=2_000, within=True, nodes=1, workloads=("logins", "tampering"))
+    plan = configured(plan, {"connections.max.reauth.ms": "0"}, {})
+    monkeypatch.setattr(*bug)
+    assert perform(attrs.evolve(plan, clients=plan.clients[-2:], faults=(), tied=False)).rule == "LoginEndsWithUser"

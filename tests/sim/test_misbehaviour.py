@@ -43,7 +43,7 @@ def test_every_served_api_is_refused_to_each_principal_that_lacks_one_of_its_rig
 @pytest.mark.parametrize(
     ("names", "tallies"),
     [
-        (("logins", "tampering"), (tampering.REFUSED, tampering.ENDED)),
+        (("logins", "tampering"), (tampering.REFUSED, tampering.ENDED, tampering.LEFT)),
         (("logins", "oauth"), (oauth.ACCEPTED, oauth.REFUSED)),
         (("logins", "quotas"), (quotas.DELAYS, quotas.ENDED)),
         (("transactions", "zombies"), (zombies.REFUSED, interleaved_commits.JUDGED)),

@@ -7,7 +7,7 @@ from functools import cache
 import jwt
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
-from odradek.core.config.authentication import MECHANISMS, UNSIGNED, ListenerSettings
+from odradek.core.config.authentication import EXPECTED, MECHANISMS, UNSIGNED, ListenerSettings
 from odradek.core.security.sasl.entropy import Entropy
 from odradek.core.security.sasl.proving import OwnCredentials
 from odradek.core.wire.metadata import MetadataRequest
@@ -27,6 +27,8 @@ SASL = {
     "delegation.token.secret.key": "token-secret",
     UNSIGNED: "true",
 }
+CLAIMS = {f"{EXPECTED}issuer": "idp", f"{EXPECTED}audience": "kafka"}
+"""The settings with which a node accepts the tokens of `Issuer`."""
 
 
 def guarded(config=None, identity=None, **more):
@@ -76,6 +78,6 @@ class Issuer:
 
     def token(self, **claims):
         """Return a signed token with these claims. A claim that is None is left out."""
-        claims = {"sub": "alice", "exp": int(time.time()) + 3600} | claims
+        claims = {"iss": "idp", "aud": "kafka", "sub": "alice", "exp": int(time.time()) + 3600} | claims
         given = {name: value for name, value in claims.items() if value is not None}
         return jwt.encode(given, self._bound_key, self.algorithm, {"kid": self.kid})

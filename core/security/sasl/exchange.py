@@ -26,14 +26,27 @@ class MechanismDisabled(LoginFailed):
     """The server has responded that it does not offer the client's mechanism."""
 
 
+class StoredCredential(NamedTuple):
+    """A SCRAM user or a delegation token in the cluster's metadata."""
+
+    name: str
+    """The name of the user, or the id of the token."""
+    is_token: bool
+
+
 class AuthenticatedIdentity(NamedTuple):
     """This is the identity of an authenticated client."""
 
     principal: str
     until: int | None = None
     """When the credential expires, in milliseconds since 1970, or None for never."""
-    by_token: bool = False
-    """Whether the client authenticated with a delegation token."""
+    credential: StoredCredential | None = None
+    """What the client authenticated with, if that can be deleted while the node runs."""
+
+    @property
+    def by_token(self) -> bool:
+        """Whether the client authenticated with a delegation token."""
+        return self.credential is not None and self.credential.is_token
 
 
 class Verifier(Protocol):

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import attrs
 
+from odradek.core.security.sasl.scram import BY_CODE
 from odradek.core.wire.schema import array, bytes_, int8, int32, int64, record, string
 
 
@@ -43,6 +44,8 @@ class DelegationTokenRecord:
     max_timestamp: int = int64()
     expiration_timestamp: int = int64()
     token_id: str = string()
+    expiration_before_deletion: int = int64(default=-1, tag=1000)
+    """If the owner's SCRAM user was deleted, the `expiration_timestamp` that the token had. Kafka has no such field."""
 
 
 @record(versions=(0, 0), flexible=0)
@@ -80,6 +83,10 @@ class Credentials:
             self.tokens[change.token_id] = change
         else:
             del self.tokens[change.token_id]
+
+    def has_user(self, name: str) -> bool:
+        """Whether a user has a credential for any mechanism."""
+        return any((name, mechanism) in self.users for mechanism in BY_CODE)
 
     def records(self) -> Iterator[CredentialRecord]:
         """Yield all SCRAM credentials and delegation tokens as metadata records, in an order that depends only on their

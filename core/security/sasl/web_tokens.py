@@ -74,8 +74,8 @@ class WebTokens:
         self._unsigned: bool = settings[UNSIGNED]
         self._audience: tuple[str, ...] | None = settings["sasl.oauthbearer.expected.audience"] or None
         self._checks_audience = bool(self._audience) or not settings[f"{UNVERIFIED}audience"]
-        """Whether a token's audience claim is checked. If it is checked while the settings name no expected audience,
-        every token that has an audience is refused."""
+        """Whether a token's audience claim is checked. Only a listener for unsigned tokens can check it without an
+        expected audience, and then refuses every token that has an audience."""
         self._issuer: str | None = settings["sasl.oauthbearer.expected.issuer"]
         self._claim: str = settings["sasl.oauthbearer.sub.claim.name"]
         self._skew_ms: int = settings["sasl.oauthbearer.clock.skew.seconds"] * 1000

@@ -84,7 +84,7 @@ def listing(argv: list[str]) -> int:
 
 def delete(argv: list[str]) -> int:
     """Run `odradek user delete`, which deletes the credentials of users."""
-    summary = "Delete users.  Their ACLs and tokens stay, and their connections until they must log in again."
+    summary = "Delete users.  Their connections and tokens end after five seconds; their ACLs stay."
     parser = Parser(f"{PROG} delete", summary, f"examples:\n  {PROG} delete alice")
     parser.add_argument("names", nargs="+", metavar="NAME")
     _mechanisms(parser, "all")

@@ -5,15 +5,20 @@ from typing import Final
 
 from odradek.core.events import Provided
 from odradek.core.wire.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
-from odradek.sim.clients.issuer import AUDIENCE, NEXT, TRUSTED, Issuer, message
+from odradek.sim.clients.issuer import AUDIENCE, ISSUER, NEXT, TRUSTED, Issuer, message
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.peer import Peer, nearby_node
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.security.admin_requests import SASL_PORT, SECURED
 
-SETTINGS: Final = {"sasl.enabled.mechanisms": "OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url": "file:///keys"}
+SETTINGS: Final = {
+    "sasl.enabled.mechanisms": "OAUTHBEARER",
+    "sasl.oauthbearer.jwks.endpoint.url": "file:///keys",
+    "sasl.oauthbearer.expected.issuer": ISSUER,
+    "sasl.oauthbearer.expected.audience": AUDIENCE,
+}
 AUDIENCES: Final = (None, AUDIENCE, "another-service")
-ACCEPTED: Final = ((None, None, (None,)), (None, "true", AUDIENCES), (AUDIENCE, "true", (AUDIENCE,)))
+ACCEPTED: Final = ((AUDIENCE, None, (AUDIENCE,)), (None, "true", AUDIENCES), (AUDIENCE, "true", (AUDIENCE,)))
 """Values of `expected.audience` and `allow.unverified.audience`, and the audiences of the tokens that they accept."""
 
 

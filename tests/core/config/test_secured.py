@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.config.authentication import KEYS_URL, UNSIGNED
+from odradek.core.config.authentication import EXPECTED, KEYS_URL, UNSIGNED
 from odradek.core.config.node import first_beside_secured
 from odradek.core.config.setting import ConfigError
 from odradek.core.config.values import parse_broker
@@ -29,10 +29,13 @@ def test_the_option_listen_keeps_the_name_of_a_listener_with_security():
 
 
 @pytest.mark.parametrize("claim", ["issuer", "audience"])
-def test_only_a_setting_forbids_to_start_without_an_expected_issuer_or_audience(claim):
-    bearer = ONE | {"sasl.enabled.mechanisms": "OAUTHBEARER", KEYS_URL: "file:/k"}
+def test_a_node_needs_an_expected_issuer_and_audience_unless_that_is_waived(claim):
+    (other,) = {"issuer", "audience"} - {claim}
+    bearer = ONE | {"sasl.enabled.mechanisms": "OAUTHBEARER", KEYS_URL: "file:/k", EXPECTED + other: "x"}
     allowed, expected = f"sasl.oauthbearer.allow.unverified.{claim}", f"sasl.oauthbearer.expected.{claim}"
-    for more in ({}, {allowed: "true"}, {allowed: "false", expected: "x"}):
+    for more in ({allowed: "true"}, {expected: "x"}, {f"listener.name.sasl_ssl.{expected}": "x"}):
         assert parse_broker(bearer | more).secured
-    with pytest.raises(ConfigError, match=f"{allowed} is false"):
-        parse_broker(bearer | {f"listener.name.sasl_ssl.{allowed}": "false"})
+    for more in ({}, {expected: ""}, {allowed: "true", f"listener.name.sasl_ssl.{allowed}": "false"}):
+        with pytest.raises(ConfigError, match=f"or {allowed}=true") as refused:
+            parse_broker(bearer | more)
+        assert refused.value.name == expected

@@ -218,9 +218,10 @@ with sasl.enabled.mechanisms=OAUTHBEARER
 sasl.oauthbearer.unsigned.tokens.for.tests=true & sasl.oauthbearer.allow.unverified.issuer=false => accepts
 with sasl.oauthbearer.jwks.endpoint.url=file:///keys
 sasl.oauthbearer.unsigned.tokens.for.tests=true => refuses either
-sasl.oauthbearer.allow.unverified.issuer=true => accepts
-sasl.oauthbearer.allow.unverified.audience=false => refuses expected.audience:
-sasl.oauthbearer.allow.unverified.issuer=false & sasl.oauthbearer.expected.issuer=i => accepts
+=> refuses expected.issuer:
+sasl.oauthbearer.allow.unverified.issuer=true => refuses expected.audience:
+sasl.oauthbearer.allow.unverified.issuer=true & sasl.oauthbearer.allow.unverified.audience=true => accepts
+sasl.oauthbearer.expected.audience=a & sasl.oauthbearer.expected.issuer=i => accepts
 
 with listeners=A://a:1,C://a:2 & controller.listener.names=C & listener.security.protocol.map=A:SASL_SSL,C:SASL_SSL
 => accepts

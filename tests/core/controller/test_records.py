@@ -66,6 +66,7 @@ EXAMPLES = [
     sasl.UserScramCredentialRecord(name="a", mechanism=1, salt=b"s", stored_key=b"k", server_key=b"v", iterations=1),
     sasl.RemoveUserScramCredentialRecord(name="a", mechanism=1),
     sasl.DelegationTokenRecord(owner="User:a", renewers=("User:b",), max_timestamp=9, token_id="t"),
+    sasl.DelegationTokenRecord(owner="User:a", token_id="t", expiration_before_deletion=7),
     sasl.RemoveDelegationTokenRecord(token_id="t"),
     mirror.MirroringRecord(generation=2, low_ids=1000, id_range=7),
     mirror.MirrorRecord(topic_id=TOPIC_ID, state=1, generation=2, source_cluster_id="old"),
