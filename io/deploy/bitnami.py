@@ -33,19 +33,20 @@ TYPICAL_VARIABLES = ("ALLOW_PLAINTEXT_LISTENER", "KAFKA_ENABLE_KRAFT", "KAFKA_KR
 """Each of these shows that the container was configured for Bitnami's image, also without a `KAFKA_CFG_*` variable."""
 
 MECHANISMS = "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512"
-DEFAULT_PASSWORD = "bitnami"
+PUBLIC_PASSWORD = "bitnami"
+"""The password that Bitnami's image uses for each one that is not set. Here it applies only if a variable names it."""
 OWN_VARIABLES = {
     "KAFKA_CERTIFICATE_PASSWORD": "",
     "KAFKA_CLIENT_LISTENER_NAME": "CLIENT",
-    "KAFKA_CLIENT_PASSWORDS": DEFAULT_PASSWORD,
+    "KAFKA_CLIENT_PASSWORDS": "",
     "KAFKA_CLIENT_SASL_MECHANISM": "",
     "KAFKA_CLIENT_USERS": "user",
     "KAFKA_CLUSTER_ID": "",
-    "KAFKA_CONTROLLER_PASSWORD": DEFAULT_PASSWORD,
+    "KAFKA_CONTROLLER_PASSWORD": "",
     "KAFKA_CONTROLLER_USER": "controller_user",
     "KAFKA_ENABLE_KRAFT": "",
     "KAFKA_INITIAL_CONTROLLERS": "",
-    "KAFKA_INTER_BROKER_PASSWORD": DEFAULT_PASSWORD,
+    "KAFKA_INTER_BROKER_PASSWORD": "",
     "KAFKA_INTER_BROKER_USER": "user",
     "KAFKA_KRAFT_CLUSTER_ID": "",
     "KAFKA_MOUNTED_CONF_DIR": "",
@@ -129,7 +130,8 @@ class Translation:
         if "SASL" in protocol:
             enabled = _split(self._settings.get("sasl.enabled.mechanisms", "")) or ["SCRAM-SHA-512"]
             properties["sasl.mechanism"] = self.own["KAFKA_CLIENT_SASL_MECHANISM"] or enabled[0]
-            properties["sasl.username"], properties["sasl.password"] = self._client_logins()[0]
+            if self.own["KAFKA_CLIENT_PASSWORDS"]:
+                properties["sasl.username"], properties["sasl.password"] = self._client_logins()[0]
         for name in ("producer.properties", "consumer.properties"):
             path = self._root / CONFIG / name
             if not path.exists() and os.access(path.parent, os.W_OK):
@@ -188,7 +190,7 @@ class Translation:
                 continue
             prefix = f"listener.name.{listener.lower()}"
             node_login, users = self._logins_of(listener)
-            if DEFAULT_PASSWORD in users.values():
+            if PUBLIC_PASSWORD in users.values():
                 print(f"odradek: warning: the listener {listener} accepts Bitnami's default password", file=sys.stderr)
             enabled = self._settings.get(f"{prefix}.sasl.enabled.mechanisms", self._settings["sasl.enabled.mechanisms"])
             for mechanism in _split(enabled.upper()):
@@ -204,8 +206,8 @@ class Translation:
         ).strip()
 
     def _needs_default_users(self) -> bool:
-        """Return whether Bitnami's default users apply.  Their password is public, so they apply only if
-        KAFKA_CFG_LISTENERS is set, and the container has no other source of users."""
+        """Return whether Bitnami's default users apply.  They do only if KAFKA_CFG_LISTENERS is set, and the
+        container has no other source of users."""
         return (
             f"{PREFIX}LISTENERS" in self._original
             and "ODRADEK_ADD_SCRAM" not in self._original
@@ -219,23 +221,29 @@ class Translation:
     def _logins_of(self, listener: str) -> tuple[Login | None, dict[str, str]]:
         """Return the login with which nodes connect to a listener, if they do, and the passwords of all its users."""
         if listener in _split(self._settings.get("controller.listener.names", "").upper()):
-            login = self.own["KAFKA_CONTROLLER_USER"], self.own["KAFKA_CONTROLLER_PASSWORD"]
+            login = self.own["KAFKA_CONTROLLER_USER"], self._password("KAFKA_CONTROLLER_PASSWORD")
             return login, dict([login])
         users = dict(self._client_logins())
         by_protocol = self._settings.get("security.inter.broker.protocol", "INTERNAL")
         if listener != self._settings.get("inter.broker.listener.name", by_protocol).upper():
             return None, users
         node_user = self.own["KAFKA_INTER_BROKER_USER"]
-        node_password = self.own["KAFKA_INTER_BROKER_PASSWORD"]
-        users.setdefault(node_user, node_password)
-        if node_password not in (users[node_user], DEFAULT_PASSWORD):
+        if node_user not in users:
+            users[node_user] = self._password("KAFKA_INTER_BROKER_PASSWORD")
+        elif self.own["KAFKA_INTER_BROKER_PASSWORD"] not in ("", users[node_user]):
             why = f"{node_user} is a client's user too, and has that password; set another KAFKA_INTER_BROKER_USER"
             print(f"odradek: warning: KAFKA_INTER_BROKER_PASSWORD is not used, because {why}", file=sys.stderr)
         return (node_user, users[node_user]), users
 
+    def _password(self, variable: str) -> str:
+        if not self.own[variable]:
+            why = "a SASL listener needs it, and the password that Bitnami's image would use is public"
+            raise ConfigError(variable, f"{why}: set this variable, or {variable}_FILE")
+        return self.own[variable]
+
     def _client_logins(self) -> list[Login]:
         users = _split(self.own["KAFKA_CLIENT_USERS"])
-        passwords = _split(self.own["KAFKA_CLIENT_PASSWORDS"])
+        passwords = _split(self._password("KAFKA_CLIENT_PASSWORDS"))
         if not users or len(users) != len(passwords):
             problem = f"it has {len(passwords)} passwords for the {len(users)} users of KAFKA_CLIENT_USERS"
             raise ConfigError("KAFKA_CLIENT_PASSWORDS", f"{problem}: give one for each, separated by commas")

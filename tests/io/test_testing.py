@@ -6,6 +6,7 @@ import signal
 import socket
 import subprocess
 import sys
+from contextlib import closing
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -219,16 +220,28 @@ def test_settings_in_config_win_over_the_defaults_of_a_test_broker(tmp_path):
     with held_port() as held:
         address = f"127.0.0.1:{held.getsockname()[1]}"
         config = {
-            "durability": "sync",
+            "durability": "interval",
             "logger.level": "info",
             "log.dirs": str(tmp_path),
             "listeners": f"PLAINTEXT://{address}",
         }
         with Broker(config=config) as broker:
             assert broker.bootstrap_servers == address
-            assert f"data in {tmp_path}, durability sync" in broker.ready_line
+            assert f"data in {tmp_path}, durability interval" in broker.ready_line
             assert "joining the quorum" in broker.log()
     assert list(tmp_path.iterdir())
+
+
+def test_data_that_is_kept_is_synced_unless_the_user_chooses_otherwise(tmp_path):
+    configured_later = Broker()
+    assert configured_later.durability == "replicated"
+    configured_later.config["log.dirs"] = str(tmp_path)
+    with configured_later:
+        assert "durability sync" in configured_later.ready_line
+    assert Broker(home=str(tmp_path)).durability == "sync"
+    assert Broker(home=str(tmp_path), durability="replicated").durability == "replicated"
+    with closing(Cluster(home=str(tmp_path))) as cluster:
+        assert {node.durability for node in cluster.nodes} == {"sync"}
 
 
 def test_a_listener_that_a_test_broker_does_not_open_is_named():

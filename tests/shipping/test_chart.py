@@ -18,6 +18,7 @@ from tests.support.releases import PREVIOUS_FORMAT, unpack
 
 MANUAL = blocks((ROOT / "docs/operating/kubernetes.md").read_text("utf-8"))
 EXAMPLES = {block.file: yaml.safe_load(block.text) for block in MANUAL if block.file}
+NODE_PORTS = {"enabled": True, "type": "NodePort"}
 
 
 def render(values, release="odradek", chart=CHART, options=()):
@@ -78,6 +79,18 @@ def test_old_and_new_releases_of_external_dns_find_the_host_of_a_node():
 
     for prefix in ("external-dns.alpha.kubernetes.io", "external-dns.kubernetes.io"):
         assert annotations[f"{prefix}/hostname"] == "kafka-2.example.com"
+
+
+@pytest.mark.parametrize(
+    "values",
+    [
+        {"external": NODE_PORTS | {"allowWithoutLogin": True}},
+        {"sasl": {"existingSecret": "users"}},
+        {"tls": {"existingSecret": "tls"}, "config": {"listener.name.external.ssl.client.auth": "required"}},
+    ],
+)
+def test_nodes_are_exposed_with_a_login_or_on_request(values):
+    assert "Service/odradek-0-external" in render({"external": NODE_PORTS} | values)
 
 
 def test_another_chart_can_depend_on_it(tmp_path):
@@ -158,9 +171,7 @@ def test_text_stays_text_in_the_script_of_the_job(tmp_path):
     (job,) = (item for item in objects.values() if item["kind"] == "Job")
     script = expand(pod_of(job)["containers"][0]["command"][2], {})
 
-    applied = output_of(
-        "bash", "-c", 'odradek() { [[ $2 == --help ]] || cat "$2"; }\n' + script.replace("/tmp/", f"{tmp_path}/")
-    )
+    applied = output_of("bash", "-c", 'odradek() { cat "$2"; }\n' + script.replace("/tmp/", f"{tmp_path}/"))
 
     assert json.loads(applied) == {"create": "-x", "configs": {"name": text}}
     assert applied.strip() == objects["ConfigMap/odradek-declared"]["data"]["cluster.jsonl"]
@@ -172,16 +183,15 @@ def job_of(values):
 
 
 @pytest.mark.parametrize(
-    ("setup", "help_text", "options"),
+    ("setup", "options"),
     [
-        ({}, "--remember --allow-if-changed", "--allow-if-changed --execute"),
-        ({"allowDataRemoval": False}, "--remember --allow-if-changed", "--remember --execute"),
-        ({}, "the help of an earlier image", "--execute"),
+        ({}, "--allow-if-changed --execute"),
+        ({"allowDataRemoval": False}, "--remember --execute"),
     ],
 )
-def test_the_job_removes_data_only_for_a_changed_value(tmp_path, setup, help_text, options):
+def test_the_job_removes_data_only_for_a_changed_value(tmp_path, setup, options):
     script = expand(pod_of(job_of({"topics": [{"name": "a"}], "setup": setup}))["containers"][0]["command"][2], {})
-    stand_in = f'odradek() {{ if [[ $2 == --help ]]; then echo {help_text}; else echo "${{@:3}}"; fi; }}\n'
+    stand_in = 'odradek() { echo "${@:3}"; }\n'
 
     assert output_of("bash", "-c", stand_in + script.replace("/tmp/", f"{tmp_path}/")).strip() == options
 
@@ -262,6 +272,9 @@ def test_every_alert_is_limited_to_its_cluster():
         ({"commonLabels": {"app.kubernetes.io/name": "a"}}, "sets app.kubernetes.io/name itself"),
         ({"replicas": 3, "persistence": {"enabled": False}}, "need persistence"),
         ({"external": {"enabled": True}}, "external.hosts has 0 names"),
+        ({"external": NODE_PORTS}, "require a login"),
+        ({"external": NODE_PORTS, "tls": {"existingSecret": "tls"}}, "require a login"),
+        ({"external": NODE_PORTS, "config": {"ssl.client.auth": "required"}}, "require a login"),
         ({"sasl": {"users": [{"name": "shop"}]}}, "need sasl.existingSecret"),
         ({"sasl": {"existingSecret": "users", "users": [{"name": "shop", "produce": ["a"]}]}}, "without sasl.acls"),
         ({"bucket": {"region": "eu-west-1"}}, "needs bucket.url"),

@@ -211,7 +211,7 @@ def main() -> int:
     wanted = made.parse_args()
     level = "info" if wanted.log else "warning"
     config = TUNED_BROKER if wanted.tuned else None
-    with Cluster(3, config=config, log_level=level, home=wanted.log) as cluster:
+    with Cluster(3, config=config, durability="replicated", log_level=level, home=wanted.log) as cluster:
         waits = measured(cluster, wanted.client, wanted.kills, wanted.tuned, lambda line: print(line, flush=True))
     print(table(waits))
     return 0

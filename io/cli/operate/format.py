@@ -26,7 +26,7 @@ from odradek.io.base.errors import Failed, Usage
 from odradek.io.broker.startup.addresses import controller_endpoints
 from odradek.io.broker.startup.environment import CLUSTER_ID
 from odradek.io.broker.startup.first_users import first_users
-from odradek.io.broker.storage.datadir import DataDir, Unusable
+from odradek.io.broker.storage.datadir import MARKER, DataDir, Unusable
 from odradek.io.cli.operate import kafka_releases
 from odradek.io.cli.shared.configured import NodeFile
 from odradek.io.cli.shared.terminal import Parser, run
@@ -203,11 +203,13 @@ def _voters(args: argparse.Namespace, config: BrokerConfig, identity: Identity) 
             raise Usage("--standalone needs a controller whose listener is in controller.listener.names")
         key = ReplicaKey(NodeId(config.node_id), identity.directory_id)
         return voter_set(Voter(key, controller_endpoints(config)))
-    named = config.alone or config.controller_quorum_voters or args.no_initial_controllers
-    if controls and not named:
+    # Also if the bootstrap servers name only this node: on a replaced disk, it would found a second cluster.
+    has_dynamic_quorum = controls and config.controller_quorum_bootstrap_servers and not config.controller_quorum_voters
+    is_left_alone = args.ignore_formatted and os.path.exists(os.path.join(config.log_dirs[0], MARKER))
+    if has_dynamic_quorum and not args.no_initial_controllers and not is_left_alone:
         raise Usage(
             "controller.quorum.voters is not set, so name the first voters: --standalone, --initial-controllers, or "
-            "--no-initial-controllers"
+            "--no-initial-controllers. Only the last one joins an existing cluster"
         )
     return None
 

@@ -29,7 +29,7 @@ def add_options(parser: argparse.ArgumentParser, *, nodes: int, port: int, port_
     """Add `--nodes` and the options of all commands that start brokers. `nodes` and `port` are the defaults."""
     add = parser.add_argument
     add("-n", "--nodes", type=int_range(1, NODES_MAX), default=nodes, metavar="N", help=f"how many brokers ({nodes})")
-    defaults = Defaults(str(port), "a temporary directory", "replicated; with --data-dir, sync", port_aliases)
+    defaults = Defaults(str(port), "a temporary directory", "sync if the data is kept, else replicated", port_aliases)
     add_start_options(parser, defaults, add)
     parser.set_defaults(default_port=port)
 
@@ -96,7 +96,7 @@ def _checked_settings(args: argparse.Namespace, defaults: Mapping[str, str], por
         in_file = properties_in(args.config)
     except OSError as error:
         raise Usage(f"--config is neither NAME=VALUE nor a readable file: {args.config}: {reason(error)}") from None
-    config = {"durability": "sync" if args.data_dir else "replicated", **defaults, **in_file, **settings_of(args)}
+    config = {**defaults, **in_file, **settings_of(args)}
     if args.data_dir or args.ephemeral:  # As in `serve`, the option wins over the settings.
         for name in in_file.keys() & {"log.dirs", "log.dir"} - settings_of(args).keys():
             del config[name]

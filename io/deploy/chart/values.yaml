@@ -62,6 +62,8 @@ sasl:
 # A service for each node, for clients outside of Kubernetes.
 external:
   enabled: false
+  # Without sasl.existingSecret or client certificates, everyone who reaches these services may do everything.
+  allowWithoutLogin: false
   type: LoadBalancer # or NodePort
   # The host name or address at which clients reach each node.  For NodePort, the default is the address of its machine.
   hosts: []

@@ -404,3 +404,10 @@ def test_a_limit_on_connections_is_in_force_as_far_as_the_files_allow(monkeypatc
 def test_a_node_logs_at_its_start_that_a_setting_has_another_value() -> None:
     with Broker(config={"log.cleaner.io.buffer.load.factor": "0.99"}) as broker:
         assert f"{command.SETTING_ADJUSTED} name=log.cleaner.io.buffer.load.factor value=0.95" in broker.log()
+
+
+def test_first_users_are_refused_if_no_listener_requires_a_login():
+    code, _, stderr = ended("--ephemeral", "--port=0", "--add-scram=SCRAM-SHA-512=[name=admin,password=secret]")
+
+    assert code == 2
+    assert "no listener requires a login" in stderr

@@ -88,7 +88,15 @@ def test_a_controller_can_begin_as_the_whole_quorum(format_node):
     assert voter.endpoints == (Endpoint("CONTROLLER", "a", 9093),)
 
 
-@pytest.mark.parametrize(("settings", "options"), [(DYNAMIC, ["--no-initial-controllers"]), (BROKER, []), ("", [])])
+@pytest.mark.parametrize(
+    ("settings", "options"),
+    [
+        (DYNAMIC, ["--no-initial-controllers"]),
+        (BROKER, []),
+        ("", []),
+        (f"{CONTROLLER}controller.quorum.voters=1@localhost:9093", []),
+    ],
+)
 def test_who_joins_a_quorum_or_is_alone_needs_no_voters(format_node, settings, options):
     assert format_node(settings, *options).code == 0
     assert not format_node.snapshot.exists()
@@ -101,7 +109,6 @@ def test_who_joins_a_quorum_or_is_alone_needs_no_voters(format_node, settings, o
         (STATIC, ["--no-initial-controllers"], False, False),
         (ONLY_ITSELF, ["--no-initial-controllers"], False, True),
         (ONLY_ITSELF, ["--standalone"], True, False),
-        (ONLY_ITSELF, [], True, False),
     ],
 )
 def test_the_directory_says_whether_its_node_may_found_a_quorum(format_node, settings, options, may_found, warns):
@@ -112,7 +119,8 @@ def test_the_directory_says_whether_its_node_may_found_a_quorum(format_node, set
 
 
 def test_a_formatted_directory_keeps_its_right_to_found_a_quorum(format_node):
-    assert format_node(ONLY_ITSELF).code == 0
+    assert format_node(ONLY_ITSELF, "--standalone").code == 0
+    assert format_node(ONLY_ITSELF, "--ignore-formatted").code == 0
 
     done = format_node(ONLY_ITSELF, "--no-initial-controllers", "--ignore-formatted")
 
@@ -135,6 +143,8 @@ def test_a_formatted_directory_is_never_changed(format_node):
     ("settings", "options", "message"),
     [
         (DYNAMIC, [], "name the first voters: --standalone, --initial-controllers, or --no-initial-controllers"),
+        (ONLY_ITSELF, [], "name the first voters: --standalone"),
+        (ONLY_ITSELF, ["--ignore-formatted"], "name the first voters: --standalone"),
         (STATIC, ["--standalone"], "controller.quorum.voters names the voters already"),
         (BROKER, ["--standalone"], "--standalone needs a controller"),
         (DYNAMIC, ["--initial-controllers", "1@a:9093"], "'1@a:9093' is not ID@HOST:PORT:DIRECTORY"),

@@ -17,6 +17,7 @@ from tests.io.deploy.test_deploy import ready
 from tests.support.pki import Authority
 
 SASL = {"KAFKA_CFG_LISTENERS": "SASL_PLAINTEXT://:9092"}
+SHOP = {"KAFKA_CLIENT_USERS": "shop", "KAFKA_CLIENT_PASSWORDS": "secret"}
 PLAIN_LOGINS = "listener.name.sasl_plaintext.plain.sasl.jaas.config"
 
 
@@ -52,13 +53,36 @@ def test_any_password_for_plain_survives(tmp_path):
 
 def test_a_second_password_for_one_user_gets_a_warning(tmp_path, capsys):
     nodes = {"KAFKA_CFG_INTER_BROKER_LISTENER_NAME": "SASL_PLAINTEXT", "KAFKA_INTER_BROKER_PASSWORD": "other"}
-    settings_of(tmp_path, SASL | nodes)
+    settings_of(tmp_path, SASL | SHOP | nodes | {"KAFKA_INTER_BROKER_USER": "shop"})
     assert "KAFKA_INTER_BROKER_PASSWORD is not used" in capsys.readouterr().err
 
 
-def test_the_default_password_gets_a_warning(tmp_path, capsys):
-    assert jaas.parse(settings_of(tmp_path, SASL)[PLAIN_LOGINS])[1] == {"user_user": "bitnami"}
+@pytest.mark.parametrize(
+    ("environment", "variable"),
+    [
+        ({}, "KAFKA_CLIENT_PASSWORDS"),
+        ({"KAFKA_CLIENT_USERS": "shop", "KAFKA_CLIENT_PASSWORDS": ""}, "KAFKA_CLIENT_PASSWORDS"),
+        (SHOP | {"KAFKA_CFG_INTER_BROKER_LISTENER_NAME": "SASL_PLAINTEXT"}, "KAFKA_INTER_BROKER_PASSWORD"),
+        (
+            {
+                "KAFKA_CFG_LISTENERS": "PLAINTEXT://:9092,CONTROLLER://:9093",
+                "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP": "PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
+            },
+            "KAFKA_CONTROLLER_PASSWORD",
+        ),
+    ],
+)
+def test_a_password_that_a_listener_needs_must_be_set(tmp_path, environment, variable, capsys):
+    with pytest.raises(ConfigError, match="is public") as refused:
+        settings_of(tmp_path, SASL | environment)
+    assert refused.value.name == variable
+
+    assert '="bitnami"' in str(settings_of(tmp_path, SASL | environment | {variable: "bitnami"}))
     assert "default password" in capsys.readouterr().err
+
+
+def test_passwords_that_no_listener_needs_may_be_missing(tmp_path):
+    assert jaas.parse(settings_of(tmp_path, SASL | SHOP)[PLAIN_LOGINS])[1] == {"user_shop": "secret"}
 
 
 @pytest.mark.parametrize(

@@ -52,6 +52,13 @@ def test_the_nodes_of_the_compose_file_form_a_cluster(odradek, container, addres
     wait_until(lambda: odradek("consume", "t", "-e", "-b", moved["kafka-3:9092"]).out == "x\n", "the record")
 
 
+def test_two_empty_volumes_of_the_compose_file_found_no_cluster():
+    services = yaml.safe_load((DEPLOY / "compose.yaml").read_text("utf-8"))["services"]
+    for name in ("kafka-1", "kafka-2", "kafka-3"):
+        settings = variables({key: str(value) for key, value in services[name]["environment"].items()})
+        assert parse_broker(settings).controller_quorum_founding_requires_all_voters
+
+
 def test_a_node_as_testcontainers_starts_it_keeps_its_cluster_id(odradek, container, address, tmp_path):
     clients, brokers, quorum = address(), address(), address()
     given = {

@@ -21,12 +21,6 @@ replicate_internal_topics() {
     done
 }
 
-# Applies a file with an option that came in release 0.6.0.  An earlier image applies it without, and removes no data.
-apply_with() {
-    [[ $(odradek apply --help) == *"$2"* ]] || set -- "$1"
-    odradek apply "$@" --execute
-}
-
 # Runs a function that ends with `exec`, and starts it anew when a password or the trusted authorities have changed.
 restart_on_change() {
     local version server

@@ -10,12 +10,6 @@ if [[ -n ${EXTERNAL_ADDRESSES:-} ]]; then
     export EXTERNAL_ADDRESS=$host:${address##*:}
 fi
 
-# A node accepts the password in the secret by itself.  An image before 0.5.0 needs it stored on a new volume.
-if [[ -n ${ODRADEK_SASL_USERNAME:-} && $ODRADEK_SASL_PASSWORD != *\"* ]]; then
-    admin="[name=$ODRADEK_SASL_USERNAME,password=\"$ODRADEK_SASL_PASSWORD\"]"
-    export ODRADEK_ADD_SCRAM="SCRAM-SHA-256=$admin SCRAM-SHA-512=$admin"
-fi
-
 # Stores the admin's password, so that no earlier one becomes valid again when another user becomes the admin.
 store_admin() {
     [[ -n ${ODRADEK_SASL_USERNAME:-} ]] || return 0

@@ -102,7 +102,6 @@ ssl.truststore.location: /etc/odradek/tls/ca.crt
 {{- if .Values.sasl.existingSecret }}
 sasl.username: {{ quote .Values.sasl.admin }}
 sasl.password.file: /etc/odradek/sasl/{{ .Values.sasl.admin }}
-sasl.password: ${env:ODRADEK_SASL_PASSWORD} # For an image before 0.5.0.
 {{- end }}
 {{- end }}
 

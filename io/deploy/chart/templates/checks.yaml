@@ -1,12 +1,13 @@
 {{- /* This template makes no object.  It refuses values that are valid each, but do not work together. */}}
 {{- $replicas := int .Values.replicas }}
-{{- $hasAuthorizer := include "odradek.settingsByName" . | fromJson | dig "authorizer.class.name" "" }}
+{{- $settings := include "odradek.settingsByName" . | fromJson }}
+{{- $hasAuthorizer := dig "authorizer.class.name" "" $settings }}
 
 {{- if and (gt $replicas 1) (not .Values.persistence.enabled) }}
 {{- fail "three nodes need persistence.enabled, because a voter must keep its log when its pod is replaced" }}
 {{- end }}
 
-{{- if and (hasPrefix "az:" .Values.bucket.url) (not (include "odradek.settingsByName" . | fromJson | dig "remote.storage.key.id" "")) }}
+{{- if and (hasPrefix "az:" .Values.bucket.url) (not (dig "remote.storage.key.id" "" $settings)) }}
 {{- fail "a bucket in az:// needs bucket.existingSecret, or for workload identity the storage account's name in config, as remote.storage.key.id" }}
 {{- end }}
 
@@ -14,6 +15,13 @@
 {{- if and .enabled (or .hosts (eq .type "LoadBalancer")) (ne (len .hosts) $replicas) }}
 {{- fail (printf "external.hosts has %d names: give one for each of the %d nodes" (len .hosts) $replicas) }}
 {{- end }}
+{{- end }}
+
+{{- $hasExternalTls := or .Values.tls.existingSecret (.Values.external.tls).existingSecret }}
+{{- $clientAuth := dig "listener.name.external.ssl.client.auth" (dig "ssl.client.auth" "" $settings) $settings }}
+{{- $hasExternalLogin := or .Values.sasl.existingSecret (and $hasExternalTls (eq $clientAuth "required")) }}
+{{- if and .Values.external.enabled (not $hasExternalLogin) (not .Values.external.allowWithoutLogin) }}
+{{- fail "external.enabled would let everyone outside of Kubernetes read and delete all data: require a login with sasl.existingSecret, or set external.allowWithoutLogin=true" }}
 {{- end }}
 
 {{- if and (not .Values.sasl.existingSecret) (or .Values.sasl.users .Values.sasl.acls .Values.registry.users .Values.console.users) }}

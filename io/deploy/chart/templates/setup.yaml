@@ -3,7 +3,7 @@ printf '%s\n' {{ include "odradek.shellWord" (include "odradek.declarations" . |
 {{- if include "odradek.hasGrown" . }}
 retry replicate_internal_topics
 {{- end }}
-retry apply_with /tmp/cluster.jsonl {{ dig "allowDataRemoval" true .Values.setup | ternary "--allow-if-changed" "--remember" }}
+retry odradek apply /tmp/cluster.jsonl {{ dig "allowDataRemoval" true .Values.setup | ternary "--allow-if-changed" "--remember" }} --execute
 {{- end }}
 
 {{- $declarations := include "odradek.declarations" . | trim }}
