@@ -224,6 +224,7 @@ class BrokerConfig(NamedTuple):
     offsets_commit_timeout_ms: int
     offsets_retention_check_interval_ms: int
     offsets_retention_minutes: int
+    offsets_retention_overdue_groups: int | None
     offsets_topic_num_partitions: int
     offsets_topic_replication_factor: int
     offsets_topic_segment_bytes: int

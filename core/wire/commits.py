@@ -74,6 +74,8 @@ class OffsetFetchRequestGroup:
     member_id: str | None = string(since=9, default=None, nullable=True, ignorable=True)
     member_epoch: int = int32(since=9, default=-1, ignorable=True)
     topics: tuple[OffsetFetchRequestTopics, ...] | None = array(OffsetFetchRequestTopics, nullable=True)
+    mark_overdue: bool = boolean(tag=1000, ignorable=True)
+    """Odradek's own field: it requests `is_overdue`. That is not sent unasked: a client may fail on unknown tags."""
 
 
 @body_of(ApiKey.OFFSET_FETCH)
@@ -115,6 +117,8 @@ class OffsetFetchResponseTopics:
     name: str = string(until=9, ignorable=True)
     topic_id: bytes = uuid(since=10, ignorable=True)
     partitions: tuple[OffsetFetchResponsePartitions, ...] = array(OffsetFetchResponsePartitions)
+    is_overdue: bool = boolean(tag=1000, ignorable=True)
+    """Odradek's own field: `offsets.retention.minutes` has passed for all of the group's offsets in this topic."""
 
 
 @struct

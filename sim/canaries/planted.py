@@ -242,14 +242,14 @@ def _short_sessions() -> list[Patch]:
 
 
 def _forgotten_early() -> list[Patch]:
-    original = expiry._has_expired
+    original = expiry._is_due
 
-    def is_over(t: Any, group: Any, value: Any) -> bool:
+    def is_over(config: Any, group: Any, value: Any, now: int) -> bool:
         kept_ms = value.expire_timestamp - value.commit_timestamp
-        early = value.expire_timestamp >= 0 and t.now.wall >= value.commit_timestamp + kept_ms // 4
-        return early or original(t, group, value)
+        early = value.expire_timestamp >= 0 and now >= value.commit_timestamp + kept_ms // 4
+        return early or original(config, group, value, now)
 
-    return [Patch(expiry, "_has_expired", is_over)]
+    return [Patch(expiry, "_is_due", is_over)]
 
 
 def _served_while_loading() -> list[Patch]:

@@ -103,8 +103,10 @@ class OffsetCommitter:
         self.steady = bool(options["steady"])
         """True if no node's clock jumps in this run. If one does, an offset with a retention time may expire at any
         time."""
-        self.retention_ms = int(options["keeps_ms"])
-        """The brokers' `offsets.retention.minutes` in milliseconds, or 0 if the run is too short for it to pass."""
+        self.retention_ms = 0 if options.get("keeps_overdue") else int(options["keeps_ms"])
+        """The milliseconds after which the brokers expire an offset, or 0 if they do not within the run."""
+        self.overdue_after_ms = int(options["keeps_ms"]) - self.retention_ms
+        """The brokers' `offsets.retention.minutes` in milliseconds if they keep overdue offsets, otherwise 0."""
         self.slack_ms = 10 if model.alone else CLOCKS_MS
         self.last = dict.fromkeys(self.partitions, OffsetState(NO_OFFSET))
         self.in_doubt: dict[NamedPartition, list[OffsetState]] = {partition: [] for partition in self.partitions}
@@ -282,6 +284,16 @@ class OffsetCommitter:
                 "CommittedOffsetKept", f"{offset} of {partition} in {self.group}, {last.offset} was committed"
             )
 
+    def outlast_retention(self) -> Generator[ClientOperation, Any, None]:
+        """Commit an offset, and check that it is still there when it is overdue."""
+        client = self.client
+        client.activity = f"waiting until what {self.group} has committed is overdue"
+        while (yield from self.commit(self.partitions[0], 0)) != 0:
+            yield client.pause()
+        yield Sleep(self.overdue_after_ms + SWEPT_MS)
+        yield from self.fetch()
+        client.world.count("overdue offsets checked")
+
     def await_expiry(self) -> Generator[ClientOperation, Any, None]:
         """Wait until all offsets have expired, and check that they do.  A late commit may restore some."""
         client = self.client
@@ -322,4 +334,6 @@ def commit_offsets(client: Client, model: Model, owners: Owners) -> Program:
             yield from consumer.fetch()
         client.world.count("client operations")
     if consumer.steady and model.alone and not model.beyond:
+        if consumer.overdue_after_ms:
+            yield from consumer.outlast_retention()
         yield from consumer.await_expiry()

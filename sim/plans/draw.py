@@ -108,16 +108,17 @@ def draw_fixed(seed: str, safety_ms: int = SAFETY_MS, within: bool = False, node
     topics = _topics(stream(seed, "topics"), large)
     steady = "skew" in off
     retention_ms = OFFSETS_RETENTION_MS if steady and nodes == 1 and stream(seed, "retention").random() < 0.5 else 0
+    keeps_overdue = bool(retention_ms) and stream(seed, "overdue").random() < 0.4
     return Plan(
         seed=seed,
         beyond=beyond,
         safety_ms=safety_ms,
         liveness_ms=LIVENESS_MS,
         off=tuple(sorted(off)),
-        nodes=_nodes(seed, names, retention_ms),
+        nodes=_nodes(seed, names, retention_ms, keeps_overdue),
         topics=topics,
         clients=tuple(
-            _with_behaviours(client, stream(seed, "habits", client.name), steady, retention_ms)
+            _with_behaviours(client, stream(seed, "habits", client.name), steady, retention_ms, keeps_overdue)
             for client in _clients(stream(seed, "clients"), topics, off, safety_ms, large)
         ),
         faults=_faults(seed, off, safety_ms, names),
@@ -234,10 +235,12 @@ def _dead(rng: Random, names: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(sorted((names + names)[first : first + count]))
 
 
-def _nodes(seed: str, names: tuple[str, ...], retention_ms: int) -> tuple[NodePlan, ...]:
+def _nodes(seed: str, names: tuple[str, ...], retention_ms: int, keeps_overdue: bool) -> tuple[NodePlan, ...]:
     shared = _cluster(stream(seed, "cluster"), names) | {"offsets.retention.check.interval.ms": "2000"}
     if retention_ms:
         shared["offsets.retention.minutes"] = str(retention_ms // 60_000)
+    if keeps_overdue:
+        shared["offsets.retention.overdue.groups"] = "1000"  # No run has so many.
     nodes: list[NodePlan] = []
     for number, name in enumerate(names, 1):
         rng = stream(seed, "nodes", name)
@@ -404,9 +407,12 @@ def _clients(
     return tuple(plans)
 
 
-def _with_behaviours(client: ClientPlan, rng: Random, steady: bool, retention_ms: int) -> ClientPlan:
+def _with_behaviours(
+    client: ClientPlan, rng: Random, steady: bool, retention_ms: int, keeps_overdue: bool
+) -> ClientPlan:
     """Return the client with randomly drawn optional behaviours. `steady` means that no clock jumps. `retention_ms` is
-    how long brokers keep committed offsets, or 0 for longer than any run."""
+    how long brokers keep committed offsets, or 0 for longer than any run. With `keeps_overdue`, they keep them beyond
+    that time."""
     behaviours: Options = {}
     if client.kind in ("plain", "idempotent"):
         behaviours["spread_ms"] = chosen(rng, (0, 40, 3000))
@@ -416,6 +422,7 @@ def _with_behaviours(client: ClientPlan, rng: Random, steady: bool, retention_ms
         behaviours["late_commits"] = chosen(rng, (0.0, 0.5))
     if client.kind == "committer":
         behaviours |= {"steady": steady, "keeps_ms": retention_ms, "visited": rng.random() < 0.5}
+        behaviours |= {"keeps_overdue": True} if keeps_overdue else {}
     return attrs.evolve(client, options={**client.options, **behaviours})
 
 

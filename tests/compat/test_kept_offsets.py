@@ -2,13 +2,17 @@
 
 import pytest
 
-from tests.compat.harness import CLIENTS, Rec
+from odradek.io.client import Client
+from odradek.io.testing import Broker
+from odradek.io.tools.lag.reading import read
+from tests.compat.harness import CLIENTS, REFERENCE, Rec
 from tests.compat.test_consumer_protocol import NEW
 from tests.compat.test_groups import SESSION_MS
 from tests.support.waiting import wait_until
 
+LIBRARIES = ("java", "librdkafka", "franz-go", "kafkajs")
 PROTOCOLS = [
-    *[(library, "classic") for library in ("java", "librdkafka", "franz-go", "kafkajs")],
+    *[(library, "classic") for library in LIBRARIES],
     *[(library, "consumer") for library in ("java", "librdkafka", "franz-go")],
 ]
 
@@ -20,9 +24,9 @@ def write(helper, *partitions):
     )
 
 
-def read_with_latest(member, expected):
-    """Join the group `g`, and wait until the member has read these partitions and offsets."""
-    member.join(group="g", topic="t", session_ms=SESSION_MS, latest=True)
+def read_with_latest(member, expected, group="g"):
+    """Join a group, and wait until the member has read these partitions and offsets."""
+    member.join(group=group, topic="t", session_ms=SESSION_MS, latest=True)
     seen = set()
 
     def poll():
@@ -46,3 +50,20 @@ def test_a_group_reads_an_added_partition_from_its_start_and_an_older_one_from_i
     member = worker(CLIENTS[library].having(NEW) if protocol == "consumer" else CLIENTS[library])
 
     assert read_with_latest(member, {(0, 1), (2, 0)}) == {(0, 1), (2, 0)}
+
+
+def test_groups_resume_at_their_overdue_offsets(start_worker):
+    """No client can make a week pass, so the groups become overdue after the shortest retention. They wait together."""
+    settings = {"offsets.retention.minutes": "1", "offsets.retention.check.interval.ms": "500"}
+    with Broker(config=settings | {"offsets.retention.overdue.groups": "10"}) as broker:
+        helper = start_worker(REFERENCE, broker.bootstrap_servers)
+        helper.create_topic(topic="t", partitions=1, configs={})
+        write(helper, 0, 0)
+        for library in LIBRARIES:
+            helper.commit_for(group=library, topic="t", partition=0, offset=1)
+        with Client(broker.bootstrap_servers) as client:
+            wait_until(lambda: len(read(client).overdue) == len(LIBRARIES), "overdue groups")
+
+        for library in LIBRARIES:
+            member = start_worker(CLIENTS[library], broker.bootstrap_servers)
+            assert read_with_latest(member, {(0, 1)}, group=library) == {(0, 1)}

@@ -4,7 +4,7 @@ member. `member` has the membership, and `group_kinds` the description of each t
 Invariant: an unknown group is an error or empty, never a guess.
 """
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
 from typing import NamedTuple, TypeVar
 
@@ -48,6 +48,9 @@ EMPTY = "Empty"
 LISTS_TYPES = 5
 """The first version of ListGroups that reports the type of a group."""
 
+GroupOffsetsResponse = OffsetFetchResponse | OffsetFetchResponseGroup
+"""The offsets of one group: a whole response before version 8, and an entry of it from then on."""
+
 T = TypeVar("T")
 Row = TypeVar("Row", bound=tuple[str, *tuple[object, ...]])
 
@@ -79,6 +82,8 @@ class Position(NamedTuple):
 
     offset: int
     unfinished: int | None = None
+    is_overdue: bool = False
+    """Whether the group has left this topic for so long that only Odradek still has its offset."""
 
 
 class GroupState(NamedTuple):
@@ -170,12 +175,13 @@ def _or_listed(described: Group | ClientError, listed: Listed, link: Link) -> tu
 
 def _positions_at(link: Link, groups: Sequence[Listed]) -> Results[str, dict[TopicPartition, Position]]:
     positions = _share_positions_at(link, [item.name for item in groups if item.type.lower() == SHARE])
-    committed = committed_at(link, [item.name for item in groups if item.type.lower() != SHARE])
-    for name, offsets in committed.items():
-        positions[name] = (
-            offsets if isinstance(offsets, ClientError) else {at: Position(item.offset) for at, item in offsets.items()}
-        )
+    positions |= _offsets_at(link, [item.name for item in groups if item.type.lower() != SHARE], _positions)
     return positions
+
+
+def _positions(group: str, response: GroupOffsetsResponse) -> dict[TopicPartition, Position]:
+    overdue = {topic.name for topic in response.topics if getattr(topic, "is_overdue", False)}
+    return {at: Position(item.offset, is_overdue=at.topic in overdue) for at, item in _commits(group, response).items()}
 
 
 def groups_at(link: Link, only: Collection[str] | None = None) -> dict[str, Group]:
@@ -199,18 +205,23 @@ def _visible(results: Results[str, T]) -> dict[str, T]:
 
 def committed_at(link: Link, groups: Sequence[str]) -> Results[str, dict[TopicPartition, Committed]]:
     """The committed offsets of groups that one broker coordinates.  Nothing is retried."""
-    results: Results[str, dict[TopicPartition, Committed]] = Results()
+    return _offsets_at(link, groups, _commits)
 
-    def fetch(names: tuple[str, ...]) -> Mapping[str, OffsetFetchResponse | OffsetFetchResponseGroup]:
+
+def _offsets_at(link: Link, groups: Sequence[str], read: Callable[[str, GroupOffsetsResponse], T]) -> Results[str, T]:
+    """Fetch all offsets of these groups, and return what `read` makes of each group's response."""
+    results: Results[str, T] = Results()
+
+    def fetch(names: tuple[str, ...]) -> Mapping[str, GroupOffsetsResponse]:
         if link.version(OffsetFetchRequest, BY_NAME) < 8:
             return together(names, lambda name: link.ask(OffsetFetchRequest(group_id=name, topics=None))).checked()
-        wanted = tuple(OffsetFetchRequestGroup(group_id=name, topics=None) for name in names)
+        wanted = tuple(OffsetFetchRequestGroup(group_id=name, topics=None, mark_overdue=True) for name in names)
         return {entry.group_id: entry for entry in link.ask(OffsetFetchRequest(groups=wanted), highest=BY_NAME).groups}
 
     for responses in together(batched(groups, GROUPS_AT_ONCE), fetch).checked().values():
         for name, row in responses.items():
             try:
-                results[name] = _commits(name, row)
+                results[name] = read(name, row)
             except ServerError as error:
                 results[name] = error
     return results
@@ -299,9 +310,9 @@ def committed_epochs(client: Client, group: str) -> dict[TopicPartition, int]:
 
 def _fetch_offsets(
     client: Client, group: str, topics: list[tuple[str, tuple[int, ...]]] | None
-) -> OffsetFetchResponse | OffsetFetchResponseGroup:
+) -> GroupOffsetsResponse:
     link = client.coordinator(group)
-    response: OffsetFetchResponse | OffsetFetchResponseGroup
+    response: GroupOffsetsResponse
     if link.version(OffsetFetchRequest, BY_NAME) >= 8:
         newer = None if topics is None else [OffsetFetchRequestTopics(name=t, partition_indexes=p) for t, p in topics]
         wanted = OffsetFetchRequestGroup(group_id=group, topics=None if newer is None else tuple(newer))
@@ -314,7 +325,7 @@ def _fetch_offsets(
     return response
 
 
-def _commits(group: str, response: OffsetFetchResponse | OffsetFetchResponseGroup) -> dict[TopicPartition, Committed]:
+def _commits(group: str, response: GroupOffsetsResponse) -> dict[TopicPartition, Committed]:
     check(response.error_code, f"group {group}")
     commits = {}
     for topic in response.topics:

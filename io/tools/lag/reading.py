@@ -50,6 +50,8 @@ class Reading(NamedTuple):
     """The groups that were deleted during this reading."""
     is_selection: bool = False
     """Whether only some named groups were asked for."""
+    overdue: frozenset[tuple[str, str]] = frozenset()
+    """Each group with a topic in which its offsets are overdue."""
 
     def positions(self, group: str) -> dict[TopicPartition, int]:
         """The offsets from which the lag of a group counts: its committed offsets, and the start of the log for each
@@ -121,6 +123,9 @@ def read(client: Client, only: Collection[str] | None = None, stable: bool = Fal
         },
         tuple(vanished),
         is_selection=only is not None,
+        overdue=frozenset(
+            (name, at.topic) for name, state in states.items() for at, p in state.positions.items() if p.is_overdue
+        ),
     )
 
 

@@ -23,6 +23,8 @@ MORNING_MS = 6000
 """The time that the nodes get for the periodic work that has become due during the night."""
 DEFAULTS = dict.fromkeys(BASE_SETTINGS.keys() - {"process.roles", "controller.listener.names"})
 """This removes the short timeouts and the small internal topics of a sandbox."""
+FEW_OVERDUE_GROUPS = {"offsets.retention.overdue.groups": 5}
+"""A year does not have enough groups to reach the default limit."""
 RESTARTED = "w3"
 SHARD_OF = {GROUP_COORDINATOR: shard_of, TRANSACTION_COORDINATOR: txn_shard_of}
 
@@ -35,7 +37,7 @@ class AgedCluster(SandboxCluster):
         """The group or transactional id whose coordinator gets the next requests for a coordinator."""
         self._last_start = Counter()
         """What the restarted node has read from its disk since its last start."""
-        super().__init__(sandbox, DEFAULTS, nodes=3, bucket=self.bucket)
+        super().__init__(sandbox, DEFAULTS | FEW_OVERDUE_GROUPS, nodes=3, bucket=self.bucket)
 
     def leader(self, partition):
         if partition in SHARD_OF:

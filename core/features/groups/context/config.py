@@ -2,6 +2,7 @@
 
 import attrs
 
+from odradek.core.config.broker import OVERDUE_GROUPS_DEFAULT
 from odradek.core.config.values import BrokerConfig
 
 BATCH_BYTES_DEFAULT = 1_048_588
@@ -25,6 +26,9 @@ class GroupConfig:
     offsets_retention_ms: int = 10_080 * 60_000
     """`offsets.retention.minutes`: how long offsets are kept after the last member left the group (KIP-211)."""
 
+    overdue_groups_max: int = 0
+    """How many groups of a node keep their offsets beyond that time (see `overdue`)."""
+
     offsets_retention_check_interval_ms: int = 600_000
     """How often a shard looks for expired offsets and for groups that are empty and have no offsets."""
 
@@ -43,7 +47,15 @@ def group_config(config: BrokerConfig) -> GroupConfig:
         group_max_size=config.group_max_size,
         group_initial_rebalance_delay_ms=config.group_initial_rebalance_delay_ms,
         offsets_retention_ms=config.offsets_retention_minutes * 60_000,
+        overdue_groups_max=_overdue_groups_max(config),
         offsets_retention_check_interval_ms=config.offsets_retention_check_interval_ms,
         offset_metadata_max_bytes=config.offset_metadata_max_bytes,
         batch_bytes_max=config.message_max_bytes,
     )
+
+
+def _overdue_groups_max(config: BrokerConfig) -> int:
+    """An operator who sets the retention wants offsets to expire after it, unless the limit is set too."""
+    if config.offsets_retention_overdue_groups is not None:
+        return config.offsets_retention_overdue_groups
+    return 0 if "offsets.retention.minutes" in config.properties else OVERDUE_GROUPS_DEFAULT

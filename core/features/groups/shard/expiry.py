@@ -8,63 +8,121 @@ cannot be read, nor while an open transaction may replace it.
 
 from odradek.core.base.client_notes import ClientEvent, NoteKind, OffsetChange
 from odradek.core.coordinator.out import Budget
+from odradek.core.features.groups.context.config import GroupConfig
 from odradek.core.features.groups.context.kinds import AnyGroup
 from odradek.core.features.groups.context.shard_context import ShardContext
-from odradek.core.features.groups.stored.offset_deletion import TRASH_PREFIX
+from odradek.core.features.groups.stored.memory_budget import empty_weight
+from odradek.core.features.groups.stored.offset_deletion import SKIMMED_PER_WORK, TRASH_PREFIX
+from odradek.core.features.groups.stored.overdue import OverdueGroup
 from odradek.core.features.groups.stored.schema import OffsetCommitValue, OffsetKey, StoredChange, offset_change
-from odradek.core.features.groups.stored.stored_groups import TopicAndPartition
-from odradek.core.types import NO_TIMESTAMP
+from odradek.core.features.groups.stored.stored_groups import GroupOffsets, TopicAndPartition, weight_of
+from odradek.core.types import NO_TIMESTAMP, WallMs
 
 
 class ExpiryRound:
-    """One pass that checks every offset of a shard for expiry, a slice at a time."""
+    """One check of every offset of a shard for expiry, a slice at a time.
 
-    __slots__ = ("_group", "_groups", "_partitions")
+    If overdue offsets are kept, it has two passes. The first finds the groups that have such offsets, and the second
+    expires those of the groups beyond the limit (see `overdue`).
+    """
 
-    def __init__(self, groups: dict[str, AnyGroup]) -> None:
+    __slots__ = (
+        "_group",
+        "_groups",
+        "_keeps_overdue",
+        "_last_used",
+        "_overdue",
+        "_overdue_bytes",
+        "_partitions",
+        "_shard",
+    )
+
+    def __init__(self, shard: int, groups: dict[str, AnyGroup], keeps_overdue: bool) -> None:
+        self._shard = shard
         self._groups = list(groups)
         """The groups that the pass has not reached yet."""
         self._group = ""
         self._partitions: list[TopicAndPartition] = []
         """The partitions of the current group, `_group`, that are not checked yet."""
+        self._keeps_overdue = keeps_overdue
+        """Whether this is the first of two passes."""
+        self._overdue: list[OverdueGroup] = []
+        self._last_used: WallMs = 0
+        self._overdue_bytes = 0
+        """This and `_last_used` cover the partitions of the current group that are checked."""
 
     @property
     def complete(self) -> bool:
         """Whether every offset was checked."""
-        return not self._groups and not self._partitions
+        return not self._groups and not self._partitions and not self._keeps_overdue
 
     def take(self, ctx: ShardContext, groups: dict[str, AnyGroup], budget: Budget) -> list[StoredChange]:
         """Check offsets until the budget is spent, and return the tombstones of the expired ones. They must be written
         before the next call."""
-        changes = []
-        while budget.left > 0 and not self.complete:
+        changes: list[StoredChange] = []
+        while budget.left > 0 and (self._groups or self._partitions):
             if not self._partitions:
                 self._group = self._groups.pop()
                 self._partitions = list(ctx.stored_groups.offsets_of(self._group))
+                self._last_used = self._overdue_bytes = 0
             partitions = self._partitions[-budget.left :]
             del self._partitions[-budget.left :]
             budget.spend(1 + len(partitions))
             group = groups.get(self._group)
             if group is not None:
                 budget.spend(len(group.members))
-                changes += _expired(ctx, group, partitions)
+                changes += self._check(ctx, group, partitions)
+        if self._keeps_overdue and not self._groups and not self._partitions:
+            self._keeps_overdue = False
+            overdue = ctx.table.memory_budget.overdue
+            self._groups = overdue.keep_newest(self._shard, self._overdue, ctx.config.overdue_groups_max)
+            budget.spend(len(overdue) // SKIMMED_PER_WORK)
+            self._overdue = []
         return changes
+
+    def _check(self, ctx: ShardContext, group: AnyGroup, partitions: list[TopicAndPartition]) -> list[StoredChange]:
+        """Return the tombstones for the offsets among `partitions` that expire in this pass."""
+        committed, pending = ctx.stored_groups.group_offsets(group.id)
+        due = [
+            where
+            for where in _candidates(group, partitions)
+            if ctx.now.may_expire
+            and where in committed
+            and where not in pending
+            and _is_due(ctx.config, group, committed[where], ctx.now.wall)
+        ]
+        if not self._keeps_overdue:
+            return _expired(ctx, group, due)
+
+        # An offset whose client has requested an expiry time is never kept beyond it.
+        requested = [where for where in due if committed[where].expire_timestamp != NO_TIMESTAMP]
+        overdue = [where for where in due if committed[where].expire_timestamp == NO_TIMESTAMP]
+        self._overdue_bytes += sum([weight_of(OffsetKey(group.id, *where), committed[where]) for where in overdue])
+        uses = [group.retention_start(committed[where].commit_timestamp) for where in partitions if where in committed]
+        self._last_used = ctx.now.wall if group.members else max([self._last_used, *uses])
+        if self._overdue_bytes and not self._partitions:
+            self._overdue.append(OverdueGroup(self._last_used, group.id, empty_weight(group.id) + self._overdue_bytes))
+        return _expired(ctx, group, requested)
 
 
 def _expired(ctx: ShardContext, group: AnyGroup, partitions: list[TopicAndPartition]) -> list[StoredChange]:
-    """Return tombstones for the expired offsets among `partitions`. The group itself gets tombstones too if it has no
-    offset, member or pending member id left."""
+    """Return tombstones for the offsets of `partitions`. The group itself gets tombstones too if it has no offset,
+    member or pending member id left."""
     committed, pending = ctx.stored_groups.group_offsets(group.id)
-    changes = [
-        offset_change(OffsetKey(group.id, *where), None)
-        for where in _candidates(group, partitions)
-        if where in committed and where not in pending and _has_expired(ctx, group, committed[where])
-    ]
+    changes = [offset_change(OffsetKey(group.id, *where), None) for where in partitions]
     log_dropped_offsets(ctx, changes, "offsets.retention.minutes has passed")
     _note_expired(ctx, group.id, changes)
     if len(changes) == len(committed) and group.is_idle and not pending:
         return ctx.stored_groups.tombstones(group.id)
     return changes
+
+
+def overdue_topics(config: GroupConfig, group: AnyGroup, offsets: GroupOffsets, now: WallMs) -> set[str]:
+    """Return the topics in which all offsets of a group are overdue, so that Kafka would have expired them."""
+    candidates = _candidates(group, list(offsets.committed))
+    due = {where for where in candidates if _is_due(config, group, offsets.committed[where], now)}
+    in_use = (offsets.committed.keys() - due) | offsets.pending.keys()
+    return {topic for topic, _ in due} - {topic for topic, _ in in_use}
 
 
 def _note_expired(ctx: ShardContext, group_id: str, tombstones: list[StoredChange]) -> None:
@@ -109,11 +167,9 @@ def _candidates(group: AnyGroup, partitions: list[TopicAndPartition]) -> list[To
     ]
 
 
-def _has_expired(ctx: ShardContext, group: AnyGroup, value: OffsetCommitValue) -> bool:
-    """Whether an offset has expired.  An expiry time that the client requested takes precedence (OffsetCommit 2 to
-    4)."""
-    if not ctx.now.may_expire:
-        return False
+def _is_due(config: GroupConfig, group: AnyGroup, value: OffsetCommitValue, now: WallMs) -> bool:
+    """Whether the retention of an offset has passed.  An expiry time that the client requested takes precedence
+    (OffsetCommit 2 to 4)."""
     if value.expire_timestamp != NO_TIMESTAMP:
-        return ctx.now.wall >= value.expire_timestamp
-    return ctx.now.wall - group.retention_start(value.commit_timestamp) >= ctx.config.offsets_retention_ms
+        return now >= value.expire_timestamp
+    return now - group.retention_start(value.commit_timestamp) >= config.offsets_retention_ms

@@ -5,6 +5,7 @@ from typing import Final
 
 from odradek.core.coordinator.memory import CoordinatorMemory
 from odradek.core.features.groups.history.histories import GroupHistories
+from odradek.core.features.groups.stored.overdue import OverdueGroups
 
 GROUP_OVERHEAD: Final = 8_000
 """Bytes of a group without its name: its tables and its timers."""
@@ -27,11 +28,12 @@ def empty_weight(group_id: str) -> int:
 class GroupMemory(CoordinatorMemory):
     """The memory budget that all group shards of a node share, with their histories."""
 
-    __slots__ = ("histories", "rebalances")
+    __slots__ = ("histories", "overdue", "rebalances")
 
     def __init__(self, bytes_max: int, histories_bytes_max: int | None = None) -> None:
         super().__init__(bytes_max)
         self.histories = GroupHistories(bytes_max if histories_bytes_max is None else histories_bytes_max)
         """The event histories of groups.  They have a bound of their own, and are not part of `used`."""
+        self.overdue = OverdueGroups(bytes_max)
         self.rebalances: Counter[str] = Counter()
         """The number of rebalances since the node started, by type of group."""

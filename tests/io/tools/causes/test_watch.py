@@ -189,3 +189,22 @@ def test_the_way_back_to_expired_offsets_heeds_the_log_also_where_no_lag_is_read
         observe_topics(admin, admin.topics(["t"]))["t"].observations,
     ):
         assert recommended_commands(expiry.advice) == ["odradek group reset-offsets g --topic t:0 --to earliest"]
+
+
+def test_an_overdue_group_shows_its_losses_and_raises_no_alert_until_it_returns(monkeypatch):
+    cluster = LabCluster(1, offsets_retention_minutes="1", offsets_retention_overdue_groups="10")
+    admin = connect(monkeypatch, cluster)
+    topic(admin, "t", [record(b"x", ms=wall_ms(cluster))] * 10)
+    admin.commit("g", {PARTITION: 1})
+    admin.delete_records({PARTITION: 5}).checked()
+    monitor, watch = Monitor(), CauseWatch(groups_per_poll=10, seconds_per_poll=5.0)
+
+    def losses():
+        group = watch.poll(admin, monitor.poll(admin)).groups["g"]
+        return group.partitions[PARTITION].lost, group.lost
+
+    assert losses() == (4, 4)
+    cluster.run(61_000)
+    assert losses() == (4, 0)
+    admin.commit("g", {PARTITION: 1})
+    assert losses() == (4, 4)
