@@ -54,6 +54,8 @@ class NoteKind(StrEnum):
     """A client lacks a right.  The reason is the operation, such as `READ`.  Number: `api_key`."""
     REQUEST_REFUSED = "request-refused"
     """A request has exceeded a bound.  The reason is the setting for that bound.  Numbers: `api_key`, `error_code`."""
+    LOGIN_FAILED = "login-failed"
+    """A login has failed.  The client has no user; the reason is the name that it has claimed."""
     TOPIC_CREATED = "topic-created"
     """A topic was created automatically, because a client has named it."""
     TOPIC_NOT_CREATED = "topic-not-created"
@@ -62,7 +64,8 @@ class NoteKind(StrEnum):
     RECORDS_REJECTED = "records-rejected"
     """A producer's batch was refused.  The reason is the name of the error.  Numbers: `bytes`, `acks`."""
     PRODUCER_FENCED = "producer-fenced"
-    """A transaction coordinator has refused a producer, because its epoch is over."""
+    """A transaction coordinator has refused a producer, because its epoch is over.  The reason is `NOT_REPLACED` or
+    empty."""
     TRANSACTION_TIMED_OUT = "transaction-timed-out"
     """A transaction was aborted after its timeout.  Numbers: `timeout_ms`, `producer_id`."""
 
@@ -98,6 +101,8 @@ class NoteKind(StrEnum):
     The amount counts offsets."""
     SHARE_DELIVERY_FAILED = "share-delivery-failed"
     """Records have used up their deliveries.  Numbers: `last`, `delivery_limit`.  The amount counts records."""
+    SHARE_LOCKS_EXPIRED = "share-locks-expired"
+    """Locks have expired before their records were acknowledged.  Number: `lock_ms`.  The amount counts records."""
     SHARE_LIMIT_REACHED = "share-limit-reached"
     """A share partition delivers no new records.  The reason is the setting whose limit it has reached."""
 
@@ -115,6 +120,9 @@ class NoteKind(StrEnum):
 MAY_BE_COMMIT: Final = "may be a commit"
 """The reason of a reset that has only moved offsets forwards, in a group without members past or present. The first
 commit of a consumer that assigns its partitions itself looks the same."""
+
+NOT_REPLACED: Final = "not replaced"
+"""The reason of a fencing for which no other producer is to blame, as after the timeout of a transaction."""
 
 _ONE_NOTE_PER_TOPIC: Final = (NoteKind.THROTTLED, NoteKind.RECORDS_REJECTED)
 """A note of these kinds stands for all partitions of its topic, and names only the latest."""

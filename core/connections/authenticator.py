@@ -12,6 +12,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from odradek.core import events as ev
+from odradek.core.base.client_notes import ClientEvent, ClientIdentity, NoteKind
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import LOGIN_FAILED
 from odradek.core.config.authentication import OAUTHBEARER, PLAIN, ListenerSettings
@@ -132,6 +133,9 @@ class Authenticator:
         """Log a failed login with its user, address and reason."""
         about = {"user": failure.user, "peer": session.peer[0], "listener": session.listener, "why": failure.why}
         out.note(LOGIN_FAILED, level="warning", **about)
+        if failure.user:
+            client = ClientIdentity(host=session.peer[0], client_id=session.client_id)
+            self.broker.client_notes.add(ClientEvent(NoteKind.LOGIN_FAILED, client, reason=failure.user), now.mono)
         if self.on_failure is not None:
             client_id = session.calls[0].client_id if session.calls else None
             login = FailedLogin(session.peer[0], session.listener, failure.why, failure.user, client_id)

@@ -17,6 +17,7 @@ Invariant: a position is either in `FetchPositions.changed`, or its result is cu
 """
 
 from collections import deque
+from collections.abc import Iterator
 from itertools import filterfalse
 from operator import attrgetter
 from struct import Struct
@@ -340,6 +341,15 @@ class FetchPositions:
         self._entries[0] = (field, positions)
         self.by_topic[field] = positions
         self.topics[field].update(positions)
+
+    def requested_offsets(self) -> Iterator[tuple[Key, Offset]]:
+        """Yield the offsets of the last request. The positions themselves may have advanced since."""
+        layout, size = self.layout, self.layout.position_bytes
+        for field, positions in self._entries:
+            name, topic_id = layout.decode_topic(field)
+            for at in range(0, len(positions), size):
+                requested = layout.decode_position(positions[at : at + size])
+                yield (name, topic_id, requested.partition), requested.fetch_offset
 
     def clear(self) -> None:
         """Forget all positions."""

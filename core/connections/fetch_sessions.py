@@ -258,6 +258,10 @@ class FetchSessions:
     def __len__(self) -> int:
         return len(self._by_use)
 
+    def get(self, session_id: int) -> FetchSession | None:
+        """Return the session with this id, if it is still cached."""
+        return self._by_use.get(session_id)
+
     def open(
         self, request: FetchRequest, by_id: bool, now: Instant, owner: SessionOwner | None = None, existing: int = 0
     ) -> tuple[FetchSession, bool]:

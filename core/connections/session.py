@@ -20,12 +20,13 @@ from odradek.core.base.machine import Out
 from odradek.core.connections.backlog import Backlog, RequestPool
 from odradek.core.connections.served import ServedApi
 from odradek.core.connections.throttling import QuotaState
-from odradek.core.effects import Chunks, Close, Pause, Resume, Send
+from odradek.core.effects import Chunks, Close, FileSlice, Pause, Resume, Send
 from odradek.core.types import ConnId, Instant, Now, made
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.schema import Body
 
 if TYPE_CHECKING:
+    from odradek.core.connections.last_fetch import LastFetch
     from odradek.core.connections.login import Login
     from odradek.core.connections.reserve import Newcomer
 
@@ -130,7 +131,10 @@ class Session:
     __slots__ = (
         "backlog",
         "by_token",
+        "bytes_in",
+        "bytes_out",
         "calls",
+        "client_id",
         "closing",
         "conn",
         "decoded_produces",
@@ -143,6 +147,7 @@ class Session:
         "in_flight_max",
         "is_draining",
         "last_commit",
+        "last_fetch",
         "last_seen",
         "listener",
         "local",
@@ -225,15 +230,26 @@ class Session:
         self.timed: TimedCall | None = None
         """The request of this connection whose duration is being measured for the latency metrics, if any. There is at
         most one at a time."""
+        self.last_fetch: LastFetch | None = None
+        """Set once the connection has fetched as a consumer."""
+        self.bytes_in = 0
+        self.bytes_out = 0
+        """The bytes of the responses so far, and `bytes_in` those of the requests."""
+        self.forwarding_id = b""
+        """If this session serves one request that was forwarded to the controller: random bytes that are the same for
+        each attempt to forward it (`requests/forward.py`)."""
+        self._begin_anonymous()
+
+    def _begin_anonymous(self) -> None:
+        """Set what is known of the client before its first request."""
+        self.client_id = ""
+        """The start of the first client id that the connection has sent."""
         self.software = ("", "")
         """The name and the version of the client library, if it sent them (KIP-511)."""
         self.principal = ANONYMOUS
         """The authenticated identity of the client, as `User:NAME`."""
         self.by_token = False
         """Whether the client authenticated with a delegation token."""
-        self.forwarding_id = b""
-        """If this session serves one request that was forwarded to the controller: random bytes that are the same for
-        each attempt to forward it (`requests/forward.py`)."""
 
     def log_fields(self, client_id: str | None) -> dict[str, str]:
         """Return the fields with which a log line names the client of this connection."""
@@ -309,6 +325,8 @@ class Session:
             backlog.bytes -= done.size
             if ready and not self.closing:
                 out.effects.append(made(Send, (self.conn, ready)))
+                for chunk in ready:
+                    self.bytes_out += chunk.size if isinstance(chunk, FileSlice) else len(chunk)
         if self.timed is not None and self.timed.call not in calls:
             backlog.timed.append((self.timed.name, self.timed.call.received))
             self.timed = None

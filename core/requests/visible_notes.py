@@ -138,7 +138,13 @@ class NoteViewer:
             return True
         if event.is_visible_with_read:
             return self.may(Operation.READ, ResourceType.TOPIC, event.topic)
-        subject = _AclSubject(event.client.user, (event.client.host, 0))  # ACLs ignore the port.
+        return self.may_see_client(event.client)
+
+    def may_see_client(self, client: ClientIdentity) -> bool:
+        """Whether the sender may learn of a client that neither writes to a topic nor names a group."""
+        if self._is_own(client):
+            return True
+        subject = _AclSubject(client.user, (client.host, 0))  # ACLs ignore the port.
         if subject not in self._teammates:
             self._teammates[subject] = self._is_in_team(subject)
         return self._teammates[subject]
@@ -149,7 +155,7 @@ class NoteViewer:
         return client.user == session.principal and (client.user != ANONYMOUS or client.host == session.peer[0])
 
     def _is_in_team(self, client: _AclSubject) -> bool:
-        """Whether the sender may learn of a client that neither writes to a topic nor names a group.
+        """Whether a client of another user belongs to the sender's team.
 
         A Fetch names no group, and the leader of a partition does not know the members of groups.  So the ACLs decide:
         the client belongs to the sender's team if it may READ a named group that the sender may DESCRIBE.  If the

@@ -5,9 +5,18 @@ from __future__ import annotations
 
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.registry import body_of
-from odradek.core.wire.schema import array, boolean, bytes_, int16, int32, string
+from odradek.core.wire.schema import array, boolean, bytes_, int8, int16, int32, int64, string
 
 ABOUT_CLIENTS_SINCE = 1
+SUBJECT_SINCE = 2
+
+# The values of `subject`.
+NOTES = 0
+PROGRESS = 1
+FETCHES = 2
+CONNECTIONS = 3
+
+PROGRESS_GROUPS_MAX = 100
 
 
 @body_of(ApiKey.DESCRIBE_NODE_STATE)
@@ -16,12 +25,17 @@ class DescribeNodeStateRequest:
 
     With `about_clients`, the response has the node's notes about clients instead: those about `topics` (None: all),
     about `groups`, and about neither.  With `include_writers` it also has the recent writers of these topics.
+
+    Another `subject` replaces the notes: the `PROGRESS` of the `groups`, the last `FETCHES` of the consumers of the
+    `topics`, or the node's `CONNECTIONS`. The last two come in pages, each of which begins at `first_connection`.
     """
 
     about_clients: bool = boolean(since=ABOUT_CLIENTS_SINCE)
     topics: tuple[str, ...] | None = array(string, since=ABOUT_CLIENTS_SINCE, default=None, nullable=True)
     groups: tuple[str, ...] = array(string, since=ABOUT_CLIENTS_SINCE)
     include_writers: bool = boolean(since=ABOUT_CLIENTS_SINCE)
+    subject: int = int8(since=SUBJECT_SINCE)
+    first_connection: int = int64(since=SUBJECT_SINCE)
 
 
 @body_of(ApiKey.DESCRIBE_NODE_STATE)

@@ -178,7 +178,7 @@ _TABLE: Final = (
     ApiSchema(ApiKey.DESCRIBE_GROUP_HISTORY, "DescribeGroupHistory", "group_history", 0, 0, 0, BROKER),
     ApiSchema(ApiKey.DESCRIBE_SHARE_WAITS, "DescribeShareWaits", "share_waits", 0, 0, 0, BROKER),
     ApiSchema(ApiKey.DISMISS_LOSSES, "DismissLosses", "losses", 0, 0, 0, BROKER),
-    ApiSchema(ApiKey.DESCRIBE_NODE_STATE, "DescribeNodeState", "node_state", 0, 1, 0, BOTH),
+    ApiSchema(ApiKey.DESCRIBE_NODE_STATE, "DescribeNodeState", "node_state", 0, 2, 0, BOTH),
     ApiSchema(ApiKey.CHECK_PEER, "CheckPeer", "peers", 0, 0, 0, BOTH),
     ApiSchema(ApiKey.DESCRIBE_TRASH, "DescribeTrash", "trash", 0, 0, 0, BROKER),
     ApiSchema(ApiKey.RESTORE_TOPICS, "RestoreTopics", "trash", 0, 0, 0, BOTH),

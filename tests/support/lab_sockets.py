@@ -15,6 +15,7 @@ from tests.support.patches import patch_for_own_threads
 TIMED_MODULES = (
     "cli.manage.lag_status",
     "cli.operate.partition",
+    "client.admin.activity",
     "client.known_brokers",
     "client.link",
     "client.member",

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.fetch_sessions import FetchSession, SessionOwner, is_sessionless
+from odradek.core.connections.last_fetch import LastFetch
 from odradek.core.connections.refusals import report_refusal
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
@@ -44,6 +45,9 @@ def serve(broker: Broker, call: Call[FetchRequest], now: Now, out: Out) -> None:
 def _serve_consumer(broker: Broker, call: Call[FetchRequest], now: Now, out: Out) -> None:
     """Serve a consumer on the general path, and prepare the fast path for the next ones."""
     existing = broker.metadata.image.partition_count
+    last_fetch = call.session.last_fetch or LastFetch()
+    if call.body.forgotten_topics_data:
+        last_fetch.keep_forgotten(call.body, broker.fetch_sessions)
     try:
         session, incremental = broker.fetch_sessions.open(call.body, call.version >= 13, now.mono, existing=existing)
     except Refused as refused:
@@ -52,6 +56,8 @@ def _serve_consumer(broker: Broker, call: Call[FetchRequest], now: Now, out: Out
         return
     if not is_confirmation_request(call.body):  # The fast path would give the next ones the rules of a client.
         _prepare_sessionless(broker, call)
+        last_fetch.record(session, now.mono)
+        call.session.last_fetch = last_fetch
     view = view_of(broker, call)
     if incremental and view is ANY_REPLICA_VIEW and needs_tail_fetch(call, session):
         ConsumerTailFetch(broker, call, session).attach()

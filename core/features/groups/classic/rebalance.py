@@ -10,6 +10,7 @@ timer is set.  So every parked request gets its response after a bounded time.
 
 from typing import Final
 
+from odradek.core.base.client_notes import ClientIdentity
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.member import GroupMember
@@ -188,9 +189,8 @@ def remove_pending_member(ctx: ShardContext, group: Group, member_id: str) -> No
 def note_member(ctx: ShardContext, group: Group, member: GroupMember, event: str, message: str | None = None) -> None:
     """Add the removal of a member, or its replacement of another, to the node's notes about clients."""
     timeouts_ms = {"session_timeout_ms": member.session_timeout_ms, "rebalance_timeout_ms": member.rebalance_timeout_ms}
-    ctx.out.client_events.append(
-        member_event(group.id, event, member.client.id, member.client.host, member.instance_id, message, **timeouts_ms)
-    )
+    client = ClientIdentity(group.history.progress.origin_of(member.id).user, member.client.host, member.client.id)
+    ctx.out.client_events.append(member_event(group.id, event, client, member.instance_id, message, **timeouts_ms))
 
 
 def session_expired(ctx: ShardContext, group: Group, member_id: str) -> None:

@@ -8,7 +8,7 @@ it.
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Hashable, Sized
+from collections.abc import Collection, Hashable
 from enum import Enum
 from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar
 
@@ -41,7 +41,7 @@ class AnyGroup(Protocol):
     records (`StoredGroups`) is charged separately."""
 
     @property
-    def members(self) -> Sized:
+    def members(self) -> Collection[str]:
         """The members of the group, by member id."""
 
     @property

@@ -181,14 +181,20 @@ class ShardContext:
         aborts."""
         stored_groups = self.stored_groups
         undo: list[tuple[Any, Any]] = []
-        for key in stored_groups.by_producer.get(producer_id, ()):
-            undo += [
-                (PendingTxnKey(key.group, key), stored_groups.pending_txn_offsets(key)),
-                (key, stored_groups.value_of(key)),
-            ]
+        replaced = {
+            key: stored_groups.offsets_of(key.group).get((key.topic, key.partition))
+            for key in stored_groups.by_producer.get(producer_id, ())
+        }
+        for key, old in replaced.items():
+            undo += [(PendingTxnKey(key.group, key), stored_groups.pending_txn_offsets(key)), (key, old)]
         if undo:
             self._keep_until_committed(tuple(undo))
-        return stored_groups.end_txn(producer_id, commit)
+        keys = stored_groups.end_txn(producer_id, commit)
+        for key, old in replaced.items() if commit else ():
+            new, group = stored_groups.value_of(key), self.table.groups.get(key.group)
+            if group is not None and isinstance(new, OffsetCommitValue) and (old is None or old.offset != new.offset):
+                self.table.record_moves(group, {(key.topic, key.partition): new.offset}, self.now.wall)
+        return keys
 
     def _keep_until_committed(self, undo: Undo) -> Undo:
         """Keep the values that a write has replaced, so that the write can be undone unless it is committed."""

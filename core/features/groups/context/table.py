@@ -8,11 +8,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
+from odradek.core.base.client_notes import NAME_BYTES_MAX
 from odradek.core.errors import BoundExceeded, ErrorCode
 from odradek.core.features.groups.context.kinds import AnyGroup, GroupRules
 from odradek.core.features.groups.history import events
 from odradek.core.features.groups.history.histories import ShardHistories
 from odradek.core.features.groups.stored.memory_budget import GroupMemory, empty_weight
+from odradek.core.types import Offset, WallMs
 
 if TYPE_CHECKING:
     from odradek.core.features.groups.context.shard_context import ShardContext
@@ -62,6 +64,35 @@ class GroupTable:
         group = self.groups.get(group_id)
         if group is not None and group.is_idle and not ctx.stored_groups.has_group(group_id):
             self.remove(ctx, group)
+            if not group.history.events:  # It has only the progress in offsets that are gone.
+                self.memory_budget.histories.forget(self.histories, group_id)
+
+    def identify(self, group_id: str, member_id: str, user: str) -> None:
+        """Record the principal of a member. Every heartbeat does so, because a new coordinator does not know it."""
+        group = self.groups.get(group_id)
+        if group is None or member_id not in group.members:
+            return
+        progress = group.history.progress
+        origin = progress.origin_of(member_id)
+        if origin.user != user and len(user) <= NAME_BYTES_MAX:
+            progress.members[member_id] = origin._replace(user=user)
+            if len(progress.members) > 2 * len(group.members):
+                progress.keep_members(group.members)
+            self._weigh_history(group)
+
+    def record_moves(self, group: AnyGroup, offsets: dict[tuple[str, int], Offset], at: WallMs) -> None:
+        """Record the offsets that a commit has changed. While a group has members, nobody else may commit."""
+        progress, by_member = group.history.progress, bool(group.members)
+        count_before = len(progress.partitions)
+        for partition, offset in offsets.items():
+            progress.committed(partition, offset, at, by_member)
+        if len(progress.partitions) > count_before:
+            self._weigh_history(group)
+
+    def _weigh_history(self, group: AnyGroup) -> None:
+        # A group that was created again continues the history of its namesake.
+        group.history = self.histories.setdefault(group.id, group.history)
+        self.memory_budget.histories.weigh(self.histories, group.id, group.history)
 
     def resign(self, ctx: ShardContext) -> dict[str, AnyGroup]:
         """Remove all groups, and return them."""

@@ -12,6 +12,7 @@ from collections import deque
 from collections.abc import Iterator
 from typing import Any, Final, NamedTuple
 
+from odradek.core.features.groups.history.progress import GroupProgress, MemberOrigin
 from odradek.core.features.groups.history.standstills import Standstills
 from odradek.core.types import WallMs
 
@@ -73,6 +74,9 @@ frequent for the node's log."""
 
 REMOVALS: Final = (LEFT, TIMED_OUT, LATE, NEVER_SYNCED, NEVER_REVOKED)
 
+CHANGES_REPORTED: Final = 8
+"""The report of a group's progress has the times of so many of its last rebalances and replacements."""
+
 HISTORY_OVERHEAD: Final = 1_500
 EVENT_OVERHEAD: Final = 400
 PARTITION_OVERHEAD: Final = 800
@@ -92,7 +96,7 @@ class GroupEvent(NamedTuple):
 class GroupHistory:
     """The latest events of one group, oldest first.  The history is kept when the group changes its type."""
 
-    __slots__ = ("_cause", "_events_weight", "dropped", "events", "standstills")
+    __slots__ = ("_cause", "_events_weight", "dropped", "events", "progress", "standstills")
 
     def __init__(self, most: int) -> None:
         self.events: deque[GroupEvent] = deque(maxlen=most)
@@ -100,16 +104,19 @@ class GroupHistory:
         """How long each partition of the group had no reader. The events that move partitions (`MOVES`) only update
         this field. They are not kept in the history, because they are so frequent that they would push out the events
         that caused them."""
+        self.progress = GroupProgress()
         self.dropped = self._events_weight = 0
         self._cause = REBALANCE
 
     @property
     def weight(self) -> int:
         """The estimated memory of the history, in bytes."""
-        return HISTORY_OVERHEAD + self._events_weight + PARTITION_OVERHEAD * len(self.standstills.partitions)
+        standstills_weight = PARTITION_OVERHEAD * len(self.standstills.partitions)
+        return HISTORY_OVERHEAD + self._events_weight + standstills_weight + self.progress.weight
 
     def add(self, event: GroupEvent) -> None:
         """Record an event.  If the history is full, its oldest event is dropped, and counted in `dropped`."""
+        self._follow_progress(*event)  # It needs the owners from before the event.
         self._follow(*event)
         if event.text in MOVES:
             return
@@ -118,6 +125,20 @@ class GroupHistory:
             self._events_weight -= _weight(self.events[0] if self.events else event)
             self.dropped += 1
         self.events.append(event)
+
+    def _follow_progress(self, at: WallMs, text: str, fields: dict[str, Any]) -> None:
+        progress, member = self.progress, fields.get("member", "")
+        former = fields["old"] if text == REPLACED else member
+        owned = self.standstills.owned.get(former, ())
+        if text == REBALANCE:
+            progress.rebalanced_at = at
+        elif text == ASSIGNED:
+            progress.assigned(fields["partitions"], at)
+        if text in (*REMOVALS, PAUSED, REPLACED):
+            progress.abandoned(former, owned, at)
+        if text in (JOINED, REPLACED, RESUMED):
+            progress.members[member] = MemberOrigin(joined_at=at)
+            progress.assigned(owned, at)
 
     def _follow(self, at: WallMs, text: str, fields: dict[str, Any]) -> None:
         standstills, member = self.standstills, fields.get("member", "")
@@ -141,6 +162,7 @@ class GroupHistory:
         self.dropped += len(self.events)
         self.events.clear()
         self.standstills = Standstills()
+        self.progress = GroupProgress()
         self._events_weight = 0
 
     def __iter__(self) -> Iterator[GroupEvent]:

@@ -30,6 +30,10 @@ class GroupHistories:
         yet, `own`, the history of the group object, is entered for the id."""
         history = histories.setdefault(group_id, own)
         history.add(event)
+        return self.weigh(histories, group_id, history)
+
+    def weigh(self, histories: ShardHistories, group_id: str, history: GroupHistory) -> GroupHistory:
+        """Account for a history that has changed, and return it."""
         weight = history.weight + len(group_id)
         self.used += weight - self._kept.pop(history, (histories, group_id, 0))[2]
         self._kept[history] = (histories, group_id, weight)

@@ -1,7 +1,7 @@
 """This module turns the events in which a member goes or is replaced into the node's notes about clients.
 
 A group's history names members by their ids, and a busy group soon pushes an event out of it.  A note names the
-member's host and client id, and counts how often the same has happened to that client.
+member's user, host and client id, and counts how often the same has happened to that client.
 """
 
 from typing import Final
@@ -13,14 +13,14 @@ _KINDS: Final = {events.LEFT: NoteKind.MEMBER_LEFT, events.REPLACED: NoteKind.ME
 
 
 def member_event(
-    group: str, event: str, client_id: str, host: str, instance_id: str | None, message: str | None, **timeouts_ms: int
+    group: str, event: str, client: ClientIdentity, instance_id: str | None, message: str | None, **timeouts_ms: int
 ) -> ClientEvent:
-    """Return what the node notes about `event`, which is `events.REPLACED` or one of `events.REMOVALS`. `host` has the
-    form in which groups store it. Negative timeouts are not known, and are left out."""
+    """Return what the node notes about `event`, which is `events.REPLACED` or one of `events.REMOVALS`. The host has
+    the form in which groups store it. Negative timeouts are not known, and are left out."""
     kind = _KINDS.get(event, NoteKind.MEMBER_REMOVED)
     return ClientEvent(
         kind,
-        ClientIdentity(host=host.removeprefix("/"), client_id=client_id),
+        client._replace(host=client.host.removeprefix("/")),
         group=group,
         instance_id=instance_id or "",
         reason=event if kind is NoteKind.MEMBER_REMOVED else "",

@@ -19,6 +19,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any, Generic, NamedTuple, TypeVar
 
+from odradek.core.base.client_notes import ClientIdentity
 from odradek.core.coordinator.out import Ticket
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.context.shard_context import ShardContext
@@ -120,11 +121,9 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
             "session_timeout_ms": epochs.session_timeout_ms(draft.ctx, group, member),
             "rebalance_timeout_ms": getattr(metadata, "rebalance_timeout_ms", -1),  # Share groups have none.
         }
-        draft.client_events.append(
-            member_event(
-                group.id, event, metadata.client_id, metadata.client_host, member.instance_id, message, **timeouts_ms
-            )
-        )
+        user = group.history.progress.origin_of(member.id).user
+        client = ClientIdentity(user, metadata.client_host, metadata.client_id)
+        draft.client_events.append(member_event(group.id, event, client, member.instance_id, message, **timeouts_ms))
 
     def _erase(self, draft: Draft, group: Group, member_id: str) -> None:
         kinds = group.KINDS

@@ -52,7 +52,7 @@ _offset = maker(OffsetFetchResponsePartitions)
 class Growth:
     """What one commit request adds to a group, counted while its partitions are checked against the limits."""
 
-    __slots__ = ("bytes", "exceeded", "new_partitions", "replaces")
+    __slots__ = ("bytes", "exceeded", "moves", "new_partitions", "replaces")
 
     def __init__(self, initial_bytes: int, replaces: bool) -> None:
         self.replaces = replaces
@@ -62,6 +62,8 @@ class Growth:
         group itself, whose size is the constructor's argument `initial_bytes`."""
         self.new_partitions: dict[TopicAndPartition, None] = {}
         """The partitions that had no committed offset before."""
+        self.moves: dict[TopicAndPartition, int] = {}
+        """The accepted offsets that differ from the committed ones."""
         self.exceeded: BoundExceeded | None = None
         """Why the last of the partitions that exceed a limit was refused."""
 
@@ -102,6 +104,8 @@ def commit(
         else:
             ctx.label(group.id, "TxnCommit", *witnesses, producer.id)
         ctx.write(changes, [(ticket, body)], producer)
+        if growth.moves and producer is None:
+            ctx.table.record_moves(group, growth.moves, ctx.now.wall)
     else:
         ctx.report(group, "offset commit too large", partitions=len(changes))
         raise ctx.batch_exceeded(ErrorCode.INVALID_COMMIT_OFFSET_SIZE, "The commit")
@@ -130,7 +134,8 @@ def _commit_partition(
         return growth.refuse(BoundExceeded(ErrorCode.OFFSET_METADATA_TOO_LARGE, bound, "offset.metadata.max.bytes"))
     committed = ctx.stored_groups.offsets_of(request.group_id)
     topic_partition = (topic, part.partition_index)
-    is_new = topic_partition not in committed and topic_partition not in growth.new_partitions
+    old = committed.get(topic_partition)
+    is_new = old is None and topic_partition not in growth.new_partitions
     if is_new and len(committed) + len(growth.new_partitions) >= ctx.limits.offsets_per_group:
         bound = f"A group has at most {ctx.limits.offsets_per_group} offsets."
         return growth.refuse(BoundExceeded(ErrorCode.POLICY_VIOLATION, bound, "limits.group.offsets"))
@@ -147,7 +152,7 @@ def _commit_partition(
         partition_count=ctx.cluster.partition_count(topic),
     )
     key = OffsetKey(request.group_id, *topic_partition)
-    extra_bytes = weight_of(key, value) - weight_of(key, committed.get(topic_partition) if growth.replaces else None)
+    extra_bytes = weight_of(key, value) - weight_of(key, old if growth.replaces else None)
     if extra_bytes > 0:
         # A partition that is named twice counts twice here: the sum may be too high, never too low.
         stored = ctx.stored_groups
@@ -159,6 +164,8 @@ def _commit_partition(
         growth.bytes += extra_bytes
     if is_new:
         growth.new_partitions[topic_partition] = None
+    if old is None or old.offset != value.offset:
+        growth.moves[topic_partition] = value.offset
     changes.append(offset_change(key, value))
     return ErrorCode.NONE
 

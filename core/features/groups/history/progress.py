@@ -1,0 +1,75 @@
+"""This module keeps the progress of one group in its partitions, and who its members are, for the verdicts on lag.
+
+Invariant: at most `PARTITIONS_MAX` partitions are tracked. Nothing here is stored, and nothing decides a response to a
+consumer.
+"""
+
+from collections.abc import Container, Iterable
+from typing import Final, NamedTuple
+
+from odradek.core.base.commit_progress import NEVER, NO_PROGRESS, CommitProgress
+from odradek.core.features.groups.history.standstills import PARTITIONS_MAX, TOPIC_CHARS_MAX, NamedPartition
+from odradek.core.types import Offset, WallMs
+
+PARTITION_BYTES: Final = 700
+MEMBER_BYTES: Final = 500
+"""The estimated memory of one member, and `PARTITION_BYTES` that of one partition, if names have ordinary lengths."""
+
+
+class MemberOrigin(NamedTuple):
+    """What the stored state of a group does not say about a member."""
+
+    joined_at: int = NEVER
+    """`NEVER` if the member joined at an earlier coordinator."""
+    user: str = ""
+    """The member's principal; empty until it has sent a request after its join."""
+
+
+NO_ORIGIN: Final = MemberOrigin()
+
+
+class GroupProgress:
+    """The progress of one group."""
+
+    __slots__ = ("members", "partitions", "rebalanced_at")
+
+    def __init__(self) -> None:
+        self.partitions: dict[NamedPartition, CommitProgress] = {}
+        self.members: dict[str, MemberOrigin] = {}
+        """By member id. Former members stay until `keep_members`, so that the note about a departure has the user."""
+        self.rebalanced_at: int = NEVER
+
+    @property
+    def weight(self) -> int:
+        """The estimated memory, in bytes."""
+        return PARTITION_BYTES * len(self.partitions) + MEMBER_BYTES * len(self.members)
+
+    def origin_of(self, member: str) -> MemberOrigin:
+        """Return what is known of a present or recent member."""
+        return self.members.get(member, NO_ORIGIN)
+
+    def keep_members(self, present: Container[str]) -> None:
+        """Forget the members that are not `present`."""
+        self.members = {member: origin for member, origin in self.members.items() if member in present}
+
+    def assigned(self, partitions: Iterable[NamedPartition], at: WallMs) -> None:
+        """Record that a member has got these partitions."""
+        for partition in partitions:
+            if partition in self.partitions or self._has_room_for(partition):
+                self.partitions[partition] = self.partitions.get(partition, NO_PROGRESS).assigned(at)
+
+    def abandoned(self, member: str, partitions: Iterable[NamedPartition], at: WallMs) -> None:
+        """Record that the owner of these partitions has departed."""
+        joined_at = self.origin_of(member).joined_at
+        for partition in partitions:
+            if partition in self.partitions:
+                self.partitions[partition] = self.partitions[partition].abandoned(joined_at, at)
+
+    def committed(self, partition: NamedPartition, offset: Offset, at: WallMs, by_member: bool) -> None:
+        """Record a commit that has changed the offset of a partition."""
+        known = self.partitions.get(partition, NO_PROGRESS)
+        if known is not NO_PROGRESS or self._has_room_for(partition):
+            self.partitions[partition] = known.moved(offset, at, by_member, self.rebalanced_at)
+
+    def _has_room_for(self, partition: NamedPartition) -> bool:
+        return len(self.partitions) < PARTITIONS_MAX and len(partition[0]) <= TOPIC_CHARS_MAX
