@@ -71,7 +71,6 @@ class Queue:
         self.client.create_topics([DEAD_LETTERS], partitions=1, configs=enabled).checked()
         settings = {
             "share.auto.offset.reset": "earliest",
-            "share.isolation.level": "read_committed",
             "share.delivery.count.limit": str(LIMIT),
             "share.record.lock.duration.ms": str(lock_ms),
             "errors.deadletterqueue.topic.name": DEAD_LETTERS,

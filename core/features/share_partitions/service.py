@@ -11,7 +11,6 @@ from random import Random
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from odradek.core.connections.newest import NewestConnections
-from odradek.core.controller.brokers.features import SHARE_VERSION
 from odradek.core.controller.state.image import GROUP_RESOURCE
 from odradek.core.controller.state.names import SHARE_STATE_TOPIC
 from odradek.core.coordinator.host import ShardKind
@@ -124,7 +123,7 @@ class Shares:
         broker, image = self.broker, self.broker.metadata.image
         if self._settings_for is not broker.config or len(self._settings) > SETTINGS_KEPT:
             self._settings_for, self._settings = broker.config, {}
-        cache_key = (image.features.get(SHARE_VERSION), *image.settings(GROUP_RESOURCE, group).items())
+        cache_key = (*image.features.items(), *image.settings(GROUP_RESOURCE, group).items())
         settings = self._settings.get(cache_key)
         if settings is None:
             settings = self._settings[cache_key] = settings_of(ClusterView(image, lambda: broker.config), group)

@@ -6,6 +6,7 @@ from odradek.core.config import shares as names
 from odradek.core.config.setting import INT_MAX
 from odradek.core.controller.brokers.features import SHARE_VERSION
 from odradek.core.controller.state.image import GROUP_RESOURCE
+from odradek.core.controller.topics.group_settings import default_of
 from odradek.core.features.groups.context.cluster_view import ClusterView
 from odradek.core.features.groups.context.settings import (
     SHARE_DELIVERY_COUNT_LIMIT,
@@ -25,7 +26,7 @@ class ShareSettings(NamedTuple):
     """The maximum number of locked records in one share partition (`share.partition.max.record.locks`)."""
     auto_offset_reset: str = "latest"
     """Where a share partition without a start offset begins (`share.auto.offset.reset`)."""
-    read_committed: bool = False
+    read_committed: bool = True
     may_renew: bool = True
     """Whether members may renew their locks."""
     dead_letter_topic: str = ""
@@ -49,7 +50,7 @@ class ShareSettings(NamedTuple):
 def settings_of(cluster: ClusterView, group: str) -> ShareSettings:
     """Return the current settings of a group. Dead letters need level 2 of `share.version` (KIP-1191)."""
     stored = cluster.image.settings(GROUP_RESOURCE, group)
-    texts = {name: stored.get(name, definition.default or "").strip() for name, definition in names.SHARE_TEXTS.items()}
+    texts = {name: stored.get(name, default_of(cluster.image, name) or "").strip() for name in names.SHARE_TEXTS}
     return ShareSettings(
         lock_ms=cluster.setting(group, SHARE_RECORD_LOCK_DURATION_MS),
         delivery_limit=cluster.setting(group, SHARE_DELIVERY_COUNT_LIMIT),

@@ -101,9 +101,8 @@ def coordinator_loads_what_it_finds(sandbox: Sandbox) -> None:
 def _check_other_versions(client: GroupClient) -> None:
     sandbox = client.sandbox
     (node,) = client.cluster.running.values()
-    offset = encode_versioned(
-        OffsetCommitValue(offset=7, commit_timestamp=sandbox.now_ms, topic_id=node.broker.topics[TOPIC].id), 4
-    )
+    value = OffsetCommitValue(offset=7, commit_timestamp=sandbox.now_ms, topic_id=node.broker.topics[TOPIC].id)
+    offset = encode_versioned(value, 4)
     deleted, kept, replaced = sandbox.rng.sample(UNKNOWN_KEYS, 3)
     live: list[Pair] = [(OFFSET_KEY, offset), (kept, b"kept"), (replaced, b"new")]
     _restart_with(
@@ -133,6 +132,8 @@ def _check_other_versions(client: GroupClient) -> None:
         for record in client.read(GROUP_COORDINATOR, end)
         if record.key in (OFFSET_KEY, *UNKNOWN_KEYS)
     ]
+    value.partition_count = len(PARTITIONS)  # The coordinator has added that when it loaded the offset.
+    live[0] = (OFFSET_KEY, encode_versioned(value, 4))
     sandbox.expect("the records of the other broker in a checkpoint", sorted(copies), sorted(live))
 
     members = {name: Connections(client.cluster) for name in "ab"}

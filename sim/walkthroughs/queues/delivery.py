@@ -182,9 +182,9 @@ def group_begins_as_configured(sandbox: Sandbox) -> None:
 
 
 def removed_records_are_skipped(sandbox: Sandbox) -> None:
-    """A group skips deleted and compacted records and markers, and under `read_committed` aborted records too."""
+    """A group skips deleted and compacted records and markers, and by default aborted records too."""
     committed = sandbox.happens(0.7)
-    client = QueueClient(sandbox, {"share.isolation.level": "read_committed"} if committed else {})
+    client = QueueClient(sandbox, {} if committed else {"share.isolation.level": "read_uncommitted"})
     worker = client.worker("worker")
     first = client.produce(JOBS, 6)
     worker.acknowledge(dict.fromkeys(worker.fetch(2), "release"))

@@ -219,7 +219,7 @@ def _check_delay(client: QueueClient, session: SessionClient) -> None:
         check_delivery(offset, due_ms)
 
     transaction = OpenTransaction(client, JOBS, 1)
-    client.configure_group({LOCK: 30_000})
+    client.configure_group({LOCK: 30_000, "share.isolation.level": "read_uncommitted"})
     held = session.fetch(max_wait_ms=5000)  # It keeps the start offset before the marker.
     transaction.end(commit=True)
     check_delivery(produce(0), 0)

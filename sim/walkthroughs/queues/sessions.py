@@ -179,7 +179,7 @@ class SessionsModel:
         written_before = self._committed_writes()
         idle.send_fetch(*range(PARTITIONS))
         idle.expect("the records of empty partitions", {})
-        self.client.configure_group({"share.isolation.level": "read_committed"})
+        self.client.configure_group({"share.isolation.level": "read_uncommitted"})
         idle.fetch(max_wait_ms=50)
         sandbox.expect(
             "the states stored for the leader's epoch", self._committed_writes() - written_before, PARTITIONS

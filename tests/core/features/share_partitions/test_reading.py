@@ -2,7 +2,11 @@
 
 import pytest
 
+from odradek.core.config.shares import ISOLATION
+from odradek.core.controller.state.image import GROUP_RESOURCE
+from odradek.core.controller.state.level import FEATURE, SHARES_READ_COMMITTED
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
+from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource
 from tests.support.compacting import Compacted
 from tests.support.exchanges import coordinating, find
 from tests.support.sharing import ACCEPT, SMALL, Sharer, acquired, configure, delivered, positions, queue
@@ -36,6 +40,25 @@ def test_markers_are_never_acquired_and_aborted_records_only_if_uncommitted_ones
 
     assert positions(client) == {("t", 0): (7 - lag, lag)}
     assert SHARE_PARTITIONS.of(lab.node.broker).delivered == len(expected)
+
+
+def test_a_group_reads_committed_records_by_default_once_no_node_can_be_of_an_earlier_release():
+    lab, client, member = queue(config=ONE_SHARD)
+    client.request(coordinating("x", 6, 1))
+    producer = another(lab, "x")
+    resource = DescribeConfigsResource(resource_type=GROUP_RESOURCE, resource_name="g", configuration_keys=(ISOLATION,))
+
+    def described_and_delivered():
+        producer.write(b"aborted")
+        assert producer.end(commit=False) == 0
+        (result,) = client.request(DescribeConfigsRequest(resources=(resource,))).results
+        return result.configs[0].value, drained(member)
+
+    features = lab.node.broker.metadata.image.features
+    features[FEATURE] = SHARES_READ_COMMITTED - 1
+    assert described_and_delivered() == ("read_uncommitted", [b"aborted"])
+    features[FEATURE] = SHARES_READ_COMMITTED
+    assert described_and_delivered() == ("read_committed", [])
 
 
 def test_offsets_that_compaction_has_removed_are_skipped():
