@@ -33,8 +33,7 @@ Whole(p, isr, all, lost) == IF isr # {} THEN isr ELSE Eligible(p, isr, all, lost
 
 (* The possible leaders among live.  The leader of p stays if it can.  If no replica is complete, the partition waits for
    its last leader.  A live replica that has reported a longer log then takes its place; the reports are not modelled.
-   An election without an ISR may wait for a comparison of several logs.  Brokers up to release 0.4.0 report only
-   without Sync. *)
+   An election without an ISR may wait for a comparison of several logs. *)
 Leaders(p, isr, all, lost, live) ==
     LET whole == Whole(p, isr, all, lost)
         able  == whole \intersect live

@@ -1,6 +1,6 @@
 """With an introduction, a node states which process of which history it is. `admission` decides what follows from it.
 
-Both sides of a connection between nodes send one, in a tagged field of ApiVersions that earlier releases skip.
+Both sides of a connection between nodes send one, in a tagged field of ApiVersions.
 """
 
 from enum import IntEnum
@@ -45,9 +45,7 @@ class Introduction:
     verdict: int = int8()
     """In a response: the `AdmissionResult` on the sender of the request."""
     dialled_address: str = string(tag=0, default="")
-    """In a request: the address to which the sender has connected, as HOST:PORT. Releases before 0.10.0 send it only
-    in a probe."""
-    # The tags 1 and 2 must stay unused: a sole voter of release 0.9.0 halts if they describe a larger quorum.
+    """In a request: the address to which the sender has connected, as HOST:PORT."""
     fixed_voters: tuple[str, ...] = array(string, tag=3)
     """In a request, while the voters are fixed: the sender's `controller.quorum.voters`, each as ID@HOST:PORT."""
     is_broker_listener: bool = boolean(tag=4)

@@ -38,7 +38,7 @@ from odradek.core.wire.frames import API_VERSIONS, decode_response, encode_reque
 from odradek.core.wire.plain_fetch import FETCH, PLAIN_VERSION, unpack_response
 from odradek.core.wire.primitives import EncodeError, WireError
 from odradek.core.wire.registry import APIS
-from odradek.core.wire.versions import ApiVersionsRequest
+from odradek.core.wire.versions import ApiVersionsRequest, ApiVersionsResponse
 
 if TYPE_CHECKING:
     from odradek.core.security.sasl.proving import LoginAttempt, OwnCredentials
@@ -109,8 +109,8 @@ class Greeter(Protocol):
     def introduction(self, link: "LinkKey") -> bytes:
         """Return the encoded introduction for a connection of this link."""
 
-    def accepts(self, link: "LinkKey", response: bytes, out: Out) -> bool:
-        """Return whether requests may be sent to the node that has responded with this introduction."""
+    def accepts(self, link: "LinkKey", response: ApiVersionsResponse, out: Out) -> bool:
+        """Return whether requests may be sent to the node that has sent this response."""
 
 
 def versions_request(introduction: bytes) -> ApiVersionsRequest:
@@ -563,7 +563,7 @@ class Links:
             # The response may be older than this node's era, and have the provisional id of the era's founder.
             self._greet(link, now, out)
             return
-        if self.greeter is not None and not self.greeter.accepts(link.address, body.introduction, out):
+        if self.greeter is not None and not self.greeter.accepts(link.address, body, out):
             self._drop(link, None, RequestFailure.DISCONNECTED, now, out)
             return
 

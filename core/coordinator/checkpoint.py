@@ -3,7 +3,7 @@
 It is written at the end of a restatement, in which the shard appends all of its live records again (see `history`).
 
 Invariant: a reader that does not know checkpoints sees the tombstone of a key that cannot exist, and ignores it.  So
-lag monitors and earlier releases read the topic as before, and compaction keeps only the newest checkpoint.
+lag monitors read the topic as before, and compaction keeps only the newest checkpoint.
 """
 
 from struct import Struct

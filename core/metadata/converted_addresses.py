@@ -24,9 +24,6 @@ def with_tested_addresses(fixed: VoterSet, me: Voter, admission: NodeAdmission) 
     """Return the voters with the addresses to store. `fixed` has those of the settings of the leader `me`, and the id
     of each voter's directory. Raises `Refused(INVALID_UPDATE_VERSION)`, with the setting to correct."""
     peers = admission.quorum_clients()
-    for peer in peers:
-        if not peer.dialled_address:
-            _refuse(f"node {peer.node_id} does not report its addresses of the voters. Install release 0.10.0 on it.")
     tested = []
     for voter in fixed.voters:
         if voter.key == me.key:

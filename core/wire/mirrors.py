@@ -6,7 +6,7 @@ POLICY_VIOLATION.  One client at a time fills it, the one with the newest *gener
     ATTACH ──▶ MIRRORING ── PROMOTE ──▶ PROMOTING ── every leader has sealed its log ──▶ PROMOTED
 
 Settings and the number of partitions change through the APIs of Kafka (see `CLIENT_IDS`), and DeleteTopics deletes the
-topic.  Every request here may be repeated or delayed without harm.  All of it needs level 3 of `odradek.version`.
+topic.  Every request here may be repeated or delayed without harm.
 """
 
 from __future__ import annotations

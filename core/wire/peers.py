@@ -35,8 +35,7 @@ class LinkReport:
     is_full: bool = boolean(tag=0)
     """Whether a limit of the sender has recently turned away a connection that may have been a node's."""
     needs_witness: bool = boolean(tag=1)
-    """Whether the receiver, which has no metadata yet, is to report its links, because a link of the sender has failed.
-    It is set only from the level `STARTING_WITNESSES` on, which a node with a new disk cannot look up."""
+    """Always true. Without it, a voter of release 0.10 that starts with a new disk would not report its links."""
 
 
 @struct
@@ -53,16 +52,15 @@ class PeerStatus:
     silent_nodes: tuple[int, ...] = array(int32)
     """The nodes that did not respond to the sender's last check."""
     cannot_reach_receiver: bool = boolean()
-    """Whether the receiver has been among those for long, although its own requests have arrived all that time."""
+    """Always false. The field has no tag, so a node of release 0.10 expects its byte."""
     metadata_offset: int = int64()
     """The offset below which the sender has applied the metadata."""
     fenced_receiver_epoch: int = int64(default=-1)
     """The receiver's broker epoch if that metadata shows it as fenced; otherwise -1."""
     link_report: LinkReport | None = nested(LinkReport, default=None, nullable=True, tag=0)
-    """None below the feature level `LINK_JUDGEMENT`, and while the sender starts or stops. From the level
-    `STARTING_WITNESSES` on, a voter also reports while it starts."""
+    """None while the sender stops, and while it starts, unless it is a voter."""
     reached_voters: tuple[int, ...] = array(int32, tag=1)
-    """Those of `silent_nodes` that did respond at their controller listeners. Release 0.8.0 names none."""
+    """Those of `silent_nodes` that did respond at their controller listeners."""
 
 
 @body_of(ApiKey.CHECK_PEER)

@@ -21,7 +21,7 @@ class DescribeTrashRequest:
     cursor: str = string()
     readers_of: str = string(tag=0)
     """The name that a restored topic is to get. If it is set, the response has the groups that read this name, instead
-    of a page. Release 0.5 ignores it."""
+    of a page."""
     restored_id: bytes = uuid(tag=1)
     """With `readers_of`, the id of the topic that is to be restored."""
 

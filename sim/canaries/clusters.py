@@ -17,10 +17,9 @@ from typing import Any
 
 import attrs
 
-from odradek.core.cluster import registration
 from odradek.core.cluster.log_reports import LogReports
 from odradek.core.controller.brokers import brokers, in_sync
-from odradek.core.controller.partitions import partitions
+from odradek.core.controller.partitions import moves, partitions
 from odradek.core.log.segments.epochs import Epochs
 from odradek.core.raft import election_store, following, leading, voting
 from odradek.core.raft import leader as quorum_leader
@@ -144,8 +143,21 @@ def _requested_epoch_is_returned() -> list[Patch]:
         end = log.end_of_epoch(last_epoch)[1]
         return (last_epoch, end) if end < offset else None
 
-    no_hand_overs = Patch(partitions, "HANDS_OVER", "a feature that no broker has")
-    return [no_hand_overs, *(Patch(owner, "divergence", divergence) for owner in (leader, fetch))]
+    return [*_no_hand_overs(), *(Patch(owner, "divergence", divergence) for owner in (leader, fetch))]
+
+
+def _no_hand_overs() -> list[Patch]:
+    """Let the controller replace each leader at once."""
+
+    def elect(changes: Any, topic: Any, number: int, successor: int) -> None:
+        changes.elect(topic, number, successor, changes._view.image.live_brokers())
+
+    return [
+        Patch(moves, "is_awaited", always(result=False)),
+        Patch(moves, "put_off", moves.force),
+        Patch(partitions, "awaited_successors", always(())),
+        Patch(partitions.PartitionChanges, "request_hand_over", elect),
+    ]
 
 
 def _fetches_of_any_epoch() -> list[Patch]:
@@ -206,8 +218,11 @@ def _fenced_replicas_join() -> list[Patch]:
 
 def no_comparison_of_logs() -> list[Patch]:
     """Let the metadata alone decide each election. The comparison of the logs would hide a wrong eligible replica."""
+    init = partitions.PartitionChanges.__init__
     return [
-        Patch(registration, "REPORTS_LOGS", ("unknown", 1, 1)),
+        Patch(
+            partitions.PartitionChanges, "__init__", lambda changes, view, **_: init(changes, view, has_compared=True)
+        ),
         Patch(LogReports, "take", always(())),
         Patch(LogReports, "are_needed", always(result=False)),
         Patch(Follower, "_must_keep", always(result=False)),

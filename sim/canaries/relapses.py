@@ -50,7 +50,9 @@ def _unannounced(module: str, old: str, new: str, *rules: str) -> Relapse:
     return _without(module, old, new, *rules)._replace(later_fixes=(edit,))
 
 
-ELECTS_AT_ONCE: Final = Edit("odradek.core.cluster.registration", ", REPORTS_LOGS)", ")")
+ELECTS_AT_ONCE: Final = Edit(
+    "odradek.core.controller.partitions.partitions", "if not isr and must_compare:", "if False:"
+)
 """With this edit, an election without an ISR does not wait for the reports of the logs."""
 
 IGNORES_LOG_ENDS: Final = Edit(
@@ -70,12 +72,6 @@ SAVES_ONLY_UNCLEAN_CUTS: Final = Edit(
     "odradek.core.replica.follower", "and not self._kept and", "and self.unclean_epoch > 0 and not self._kept and"
 )
 """With this edit, a follower reads the records that it truncates only after an unclean election."""
-
-RECOVERY_KEEPS_THE_LEVEL: Final = (
-    Edit("odradek.core.offline.new_era", "features.bootstrap(image, Limits())", "()"),
-    Edit("odradek.core.offline.new_era", "image.features[level.FEATURE] = max(", "max("),
-)
-"""With these edits, a recovery of the quorum raises no feature level."""
 
 READ_BACKS_TAKE_TURNS: Final = (
     Edit(
@@ -127,7 +123,10 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.watchdog.watchdog", "(by_machine or offsets_ms)", "offsets_ms", "RetryIsAnswered"
     ),
     "new-disk-is-no-witness": _without(
-        "core.watchdog.watchdog", "and report.needs_witness", "and False", "HealthyNodesServe"
+        "core.watchdog.watchdog",
+        "is_witness = not broker.ready and",
+        "is_witness = not broker.ready and broker.metadata.log.end and",
+        "HealthyNodesServe",
     ),
     "closed-controller-keeps-two-voters-starting": _without(
         "core.watchdog.link_observer", " and not self._start_waits_for(target.node)", "", "HealthyNodesServe"
@@ -180,11 +179,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     )._replace(later_fixes=READ_BACKS_TAKE_TURNS),
     "move-erases-what-the-bucket-lacks": _without(
         "core.kernel.discards", "if any(hooks.holds_log(", "if any(False and hooks.holds_log(", "LastCopyKept"
-    )._replace(
-        later_fixes=(Edit("odradek.core.controller.partitions.gate", "if not state.removing or", "if True or"),)
-    ),
+    )._replace(later_fixes=(Edit("odradek.core.controller.partitions.gate", "if not state.removing:", "if True:"),)),
     "gap-of-a-repair-is-copied": _without(
-        "core.offline.repair", "marks_gaps = is_replicated and", "marks_gaps = False and", "AckedSurvives"
+        "core.offline.repair", "owner.tier, is_replicated)", "owner.tier, False)", "AckedSurvives"
     ),
     "gap-of-a-repair-is-uploaded": _without(
         "core.offline.repair",
@@ -242,7 +239,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "no-topic-while-a-broker-is-stopped": Relapse(PLACES_ON_NO_STOPPED_BROKER, ("GroupsBeginWithEnoughBrokers",)),
     "hung-controller-stays-during-a-restart": Relapse(IGNORES_STARTING_VOTERS, ("WorkingLeader",)),
     "deaf-controller-stays-during-a-restart": _without(
-        "core.watchdog.watchdog", "not broker.ready and self._is_witness_as_voter()", "False", "WorkingLeader"
+        "core.watchdog.watchdog", "is_witness = not broker.ready and", "is_witness = False and", "WorkingLeader"
     ),
     "leader-whose-reads-hang": _without(
         "core.watchdog.watchdog", "self.disk.measured = event", "pass", "WorkingLeader"
@@ -833,9 +830,6 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "damaged-journal-without-any-log": _without(
         "core.offline.survey", "if store.directory.may_lack_records and", "if False and", "ServiceReturns"
     ),
-    "repair-waits-for-an-upgrade": _without(
-        "core.offline.repair", "(patch) and name != METADATA_LOG:", "(patch):", "ServiceReturns"
-    )._replace(later_fixes=RECOVERY_KEEPS_THE_LEVEL),
     "empty-after-an-unclean-election": _without(
         "core.requests.fetch.replica_view", "return self.node not in elr", "return False", "NewRecordsReachEveryReplica"
     ),

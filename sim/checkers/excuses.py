@@ -122,9 +122,9 @@ def stalling_fault(host: Host) -> str:
     return _lasting_fault(world, waits + _disk_waits(world, host.name), STALLED_MS_MIN, CHECK_MS)
 
 
-def broken_links(host: Host, hosts: Collection[Host], machines_min: int) -> str:
-    """Return the fault that has broken the links of a node's machine with `machines_min` other machines at about the
-    same time, or "". A fault of one other machine breaks only the links with that one."""
+def broken_links(host: Host, hosts: Collection[Host]) -> str:
+    """Return the fault that has broken the links of a node's machine with two other machines at about the same time,
+    or "". A fault of one other machine breaks only the links with that one."""
     world = host.world
     own = [other for other in hosts if other.plan.machine == host.plan.machine]
     by_machine: dict[str, list[Span]] = {}
@@ -134,4 +134,4 @@ def broken_links(host: Host, hosts: Collection[Host], machines_min: int) -> str:
             by_machine.setdefault(peer.plan.machine, []).extend(span for link in links for span in link)
     broken = [spans for spans in by_machine.values() if _lasting_fault(world, spans, BROKEN_MS_MIN, CHECK_MS)]
     reported_ns = at_watchdog_pace(REPORTED_MS) * MS
-    return _lasting_fault(world, broken[0], 0) if overlaps(broken, machines_min, "", reported_ns) else ""
+    return _lasting_fault(world, broken[0], 0) if overlaps(broken, 2, "", reported_ns) else ""

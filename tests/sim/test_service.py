@@ -9,7 +9,7 @@ from odradek.sim.operating.service import IN_SERVICE, NEW_TOPIC
 from odradek.sim.plans.plan import from_json
 from odradek.sim.run import OK, perform
 
-DAMAGED = from_json((Path(__file__).parents[2] / "traces" / "repair-waits-for-an-upgrade.json").read_text())
+DAMAGED = from_json((Path(__file__).parent / "damaged-single-node.json").read_text())
 
 
 def test_a_repaired_node_counts_as_back_in_service():

@@ -11,7 +11,7 @@ from collections.abc import Container, Mapping, Sequence
 
 from odradek.core.controller.partitions.gate import has_more_records, holds_reassignment
 from odradek.core.controller.partitions.moves import LeaderMove, pending
-from odradek.core.controller.partitions.partitions import ElectionKind, PartitionChanges, hands_over
+from odradek.core.controller.partitions.partitions import ElectionKind, PartitionChanges
 from odradek.core.controller.state.gate_records import NO_EVIDENCE
 from odradek.core.controller.state.image import NO_LEADER, Image, PartitionImage, TopicImage
 from odradek.core.controller.state.view import Decision, View
@@ -63,13 +63,12 @@ def elect(view: View, request: ElectLeadersRequest, moved: Container[TopicPartit
     image = view.image
     changes = PartitionChanges(view)
     live = frozenset(image.live_brokers())
-    staying = {node for node in image.brokers if request.may_put_off and hands_over(image, node)}
     topics = []
     for name, numbers in _requested(image, request):
         results = []
         for number in numbers:
             topic = image.topics.get(name)
-            code, message = _elect_one(changes, topic, number, request.election_type, live, staying)
+            code, message = _elect_one(changes, topic, number, request.election_type, live, request.may_put_off)
             if code is ErrorCode.ELECTION_NOT_NEEDED and (image.topics[name].topic_id, number) in moved:
                 code = ErrorCode.NONE
             if code is ErrorCode.ELECTION_NOT_NEEDED and request.topic_partitions is None:
@@ -89,17 +88,17 @@ def _elect_one(
     number: int,
     kind: int,
     live: frozenset[NodeId],
-    staying: Container[NodeId],
+    may_put_off: bool,
 ) -> tuple[ErrorCode, str | None]:
-    """Run the election for one partition of an ElectLeaders request, and return its error code and message. The
-    leaders on the brokers in `staying` are not replaced."""
+    """Run the election for one partition of an ElectLeaders request, and return its error code and message. With
+    `may_put_off`, a leader that has not handed over is not replaced."""
     if topic is None or not 0 <= number < len(topic.partitions):
         return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "No such partition"
     old = changes.partition(topic, number)
     if old.leader != NO_LEADER if kind == UNCLEAN else old.leader == old.replicas[0]:
         return ErrorCode.ELECTION_NOT_NEEDED, None
     if kind == PREFERRED and old.replicas[0] in old.isr:
-        if old.leader in staying:
+        if may_put_off and old.leader != NO_LEADER:
             return ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE, "The preferred replica has not caught up with the leader."
         is_elected = changes.elect(topic, number, old.replicas[0], live).leader == old.replicas[0]
         return ErrorCode.NONE if is_elected else ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE, None
@@ -137,10 +136,8 @@ def balance(view: View, preferred: bool, first: PartitionName | None) -> Decisio
         if old.leader == NO_LEADER:
             changes.label(topic, number, "Elect")
             changes.change(topic, number, old, live)
-        elif hands_over(view.image, old.leader):
-            changes.request_hand_over(topic, number, best)
         else:
-            changes.elect(topic, number, best, live)
+            changes.request_hand_over(topic, number, best)
     return Decision(tuple(changes.records()), None)
 
 

@@ -10,7 +10,7 @@ Invariant: even a forced move elects only a member of the ISR, which has every c
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
-from odradek.core.controller.partitions.partitions import PartitionChanges, hands_over
+from odradek.core.controller.partitions.partitions import PartitionChanges
 from odradek.core.controller.state.image import Image, PartitionImage, TopicImage
 from odradek.core.controller.state.view import Decision, View
 from odradek.core.types import NodeId, TopicPartition
@@ -37,12 +37,7 @@ def is_pending(image: Image, move: LeaderMove) -> bool:
 def is_awaited(image: Image, move: LeaderMove) -> bool:
     """Return whether the move is pending, and its leader can carry it out."""
     state = image.partition(move.partition)
-    return (
-        state is not None
-        and state.leader == move.leader
-        and move.successor in state.isr
-        and hands_over(image, move.leader)
-    )
+    return state is not None and state.leader == move.leader and move.successor in state.isr
 
 
 def pending(image: Image, wanted: Sequence[LeaderMove]) -> Iterator[tuple[TopicImage, int, PartitionImage, LeaderMove]]:
@@ -73,5 +68,5 @@ def force(view: View, wanted: Sequence[LeaderMove]) -> Decision[list[NodeId]]:
 
 
 def put_off(view: View, wanted: Sequence[LeaderMove]) -> Decision[list[NodeId]]:
-    """Leave the leaders whose hand-overs have failed. Force only those of earlier releases, which never hand over."""
-    return force(view, [move for move in wanted if not hands_over(view.image, move.leader)])
+    """Leave the leaders whose hand-overs have failed."""
+    return Decision((), [])

@@ -18,7 +18,7 @@ Invariants:
 from collections.abc import Callable, Container, Mapping, Sequence
 from enum import Enum
 from functools import partial
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from odradek.core.config.values import BrokerConfig, topic_config, with_dynamic
 from odradek.core.controller.partitions.gate import holds_reassignment
@@ -31,13 +31,8 @@ from odradek.core.controller.state.image import (
     PartitionImage,
     TopicImage,
 )
-from odradek.core.controller.state.log_ends import REPORTS_LOGS
 from odradek.core.controller.state.view import View
 from odradek.core.types import NodeId, TopicId, TopicPartition
-
-HANDS_OVER: Final = ("odradek.hand.over", 1, 1)
-"""A broker registers with this feature (name, lowest and highest level) if its leaders hand over on request (see
-`replica.hand_over`). Those of releases up to 0.6.0 do not, and are replaced at once."""
 
 LongestLog = Callable[[NodeId, Sequence[NodeId]], NodeId]
 """A function that takes the preferred replica and others, and returns the one that is known to have most records."""
@@ -72,9 +67,8 @@ class PartitionChanges:
 
     __slots__ = (
         "_after",
+        "_awaits_reports",
         "_default_settings",
-        "_has_compared",
-        "_reporting",
         "_requested",
         "_settings_by_topic",
         "_view",
@@ -82,19 +76,13 @@ class PartitionChanges:
 
     def __init__(self, view: View, has_compared: bool = False) -> None:
         self._view = view
-        self._has_compared = has_compared
-        self._reporting = {node for node, broker in view.image.brokers.items() if REPORTS_LOGS in broker.features}
-        """The brokers that report their logs, so that their election can wait for a comparison."""
+        self._awaits_reports = view.log_ends is not None and not has_compared
+        """Whether an election without an ISR is left to `comparison`, which needs the brokers' reports."""
         self._after: dict[tuple[TopicId, int], PartitionImage] = {}
         self._requested: dict[tuple[TopicId, int], NodeId] = {}
         """The successor of each leader from which this decision requests a hand-over."""
         self._settings_by_topic: dict[TopicId, ElectionSettings] = {}
         self._default_settings = election_settings_of({}, view.config)
-
-    def add_registration(self, node_id: NodeId, features: Container[tuple[str, int, int]]) -> None:
-        """Take into account that this decision registers a broker with these features."""
-        if REPORTS_LOGS in features:
-            self._reporting.add(node_id)
 
     def election_settings(self, topic: TopicImage) -> ElectionSettings:
         """Return the settings of the topic that matter for elections."""
@@ -129,8 +117,7 @@ class PartitionChanges:
         metadata image. If `election` is None, the topic's settings determine whether the election may be unclean."""
         settings = self.election_settings(topic)
         old = self.partition(topic, number)
-        elects_at_once = self._has_compared or election is ElectionKind.UNCLEAN or len(wanted.replicas) == 1
-        uncompared = () if elects_at_once else self._reporting
+        must_compare = self._awaits_reports and election is not ElectionKind.UNCLEAN and len(wanted.replicas) > 1
         if election is None:
             election = ElectionKind.UNCLEAN if settings.unclean else ElectionKind.ONLINE
         longest_log = None
@@ -139,12 +126,12 @@ class PartitionChanges:
         if self._view.stalled_leaders:
             live = _without_stalled(old.leader, wanted, live, self._view.stalled_leaders)
         image = self._view.image
-        waits = bool(awaited_successors(wanted)) and wanted.leader in live and hands_over(image, wanted.leader)
+        waits = bool(awaited_successors(wanted)) and wanted.leader in live
         if wanted.removing and not waits:
             waits = holds_reassignment(image, TopicPartition(topic.topic_id, number), wanted)
             if waits:
                 live = _without_new_replicas(wanted, live, self._view.stalled_leaders)
-        new = derive_state(old, wanted, settings.min_insync, live, election, lost, longest_log, uncompared, waits)
+        new = derive_state(old, wanted, settings.min_insync, live, election, lost, longest_log, must_compare, waits)
         if new != old:
             first = topic.partitions[number]
             elected = new.leader_epoch > first.leader_epoch
@@ -215,11 +202,6 @@ class PartitionChanges:
             record.requested_leader = self._requested.get((topic_id, number), NO_LEADER)
             records.append(record)
         return records
-
-
-def hands_over(image: Image, node: NodeId) -> bool:
-    """Return whether the leaders on a broker hand over on request."""
-    return node in image.brokers and HANDS_OVER in image.brokers[node].features
 
 
 def awaited_successors(partition: PartitionImage) -> tuple[NodeId, ...]:
@@ -303,7 +285,7 @@ def derive_state(
     election: ElectionKind,
     lost: Container[NodeId],
     longest_log: LongestLog | None = None,
-    uncompared: Container[NodeId] = (),
+    must_compare: bool = False,
     must_wait: bool = False,
 ) -> PartitionImage:
     """Return the new state of the partition `old` after its ISR, replicas or leader recovery state are changed to those
@@ -312,7 +294,7 @@ def derive_state(
     A reassignment is completed if its new replicas are in sync. If the ISR falls below `min_insync`, the replicas that
     leave it become eligible leader replicas (ELR), except for those in `lost`, whose logs may lack records. The leader
     is chosen from the brokers in `live`. A change of the leader, or the removal of a replica, begins a new leader
-    epoch. If the ISR is empty and the choice falls on a broker in `uncompared`, the partition gets no leader yet.
+    epoch. With `must_compare`, a partition without an ISR gets no leader until the logs were compared.
 
     The leader of `wanted` is chosen if possible. With `must_wait`, a reassignment is not completed yet, because it
     waits for a hand-over or for the gate.
@@ -330,7 +312,7 @@ def derive_state(
     new = PartitionImage(replicas, isr, NO_LEADER, 0, 0, (), (), elr, last, catching_up=catching_up, empty=empty)
     new = new._replace(last_known_elr=_last_resort(new))
     leader, clean = _elected(wanted.leader, new, live, election, longest_log)
-    if not isr and leader in uncompared:
+    if not isr and must_compare:
         leader, clean = NO_LEADER, True
 
     returned = new.last_known_elr == (leader,) and not (isr or elr or catching_up)

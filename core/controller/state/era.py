@@ -6,7 +6,7 @@ cluster id cannot serve this purpose: copies share it, and so do clusters that w
 
 `specs/Eras.tla` specifies the rules.
 
-Invariant: an era with an id is stored only from the feature level `level.ERAS` on.
+Invariant: an era gets its id in the batch that raises the feature level to `level.OLDEST`, at the latest.
 """
 
 from enum import IntEnum
@@ -16,7 +16,7 @@ from odradek.core.controller.state.identity import id_text
 from odradek.core.wire.schema import array, boolean, int8, int32, int64, record, struct, uuid
 
 NO_ERA_ID: Final = bytes(16)
-"""The id of an era that has none yet, because the cluster is being founded or is below `level.ERAS`."""
+"""The id of an era that has none yet, because the cluster is being founded or its stored metadata predates ids."""
 
 LINEAGE_MAX: Final = 16
 """How many of its ancestors an era remembers."""
@@ -26,7 +26,7 @@ class Origin(IntEnum):
     """The ways in which an era begins."""
 
     EARLIER_RELEASE = 0
-    """The cluster was founded or recovered below `level.ERAS`. The era gets its id when the level is raised."""
+    """The cluster was founded or recovered before eras had ids. The era gets its id when the level is raised."""
     FOUNDING = 1
     RECOVERY = 2
     """`odradek log recover-quorum`. The era replaces its parent, whose nodes may join it."""

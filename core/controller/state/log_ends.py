@@ -21,10 +21,6 @@ REPORTED_LOGS_MAX: Final = 1000
 REPORTED_EPOCHS_MAX: Final = 8
 """The most leader epochs in the report of one log."""
 
-REPORTS_LOGS: Final = ("odradek.log.reports", 1, 1)
-"""A broker registers with this feature (name, lowest and highest level) if it reports the logs of all partitions that
-have no leader. Brokers up to release 0.4.0 report only some, so their election cannot wait for a report."""
-
 
 class LogEnd(NamedTuple):
     """The end of a log, or of its committed part."""

@@ -1,9 +1,8 @@
 """This module divides a large state of a share partition into pages, so that a write costs only what it changes.
 
-A state with few ranges is one snapshot record, as in Kafka. From feature level 5 on, a larger one is a snapshot without
-ranges, and one record for each page of ranges. The key of that record has the first offset of the page, so compaction
-keeps its latest version. A write appends one batch: the snapshot, the changed pages, and tombstones for those that are
-gone.
+A state with few ranges is one snapshot record, as in Kafka. A larger one is a snapshot without ranges, and one record
+for each page of ranges. The key of that record has the first offset of the page, so compaction keeps its latest
+version. A write appends one batch: the snapshot, the changed pages, and tombstones for those that are gone.
 
 Invariant: the pages of a state ascend and do not overlap. All but the last are at least a quarter full.
 """

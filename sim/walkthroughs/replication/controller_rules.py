@@ -140,7 +140,7 @@ def _snapshot_keeps_who_may_lead(sandbox: Sandbox) -> None:
     node.crash()
     sandbox.eventually("whether the controller has loaded its metadata", lambda: TOPIC in node.image.topics)
     sandbox.expect("the partitions after a crash", list(node.image.topics[TOPIC].partitions), before)
-    cluster.brokers[SECOND].heartbeat()
+    cluster.brokers[SECOND].report_empty_logs(was_in_sync=True)
     sandbox.expect("the leader when an eligible replica returns", cluster.leaders(), [SECOND])
 
 

@@ -2,13 +2,12 @@
 
 from typing import Final, NamedTuple
 
-from odradek.core.controller.state.log_ends import REPORTS_LOGS
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.brokers import BrokerHeartbeatRequest, ReportedLogEnd
 from odradek.core.wire.placement import ElectLeadersRequest
 from odradek.sim.walkthroughs.kafka_numbers import NO_LEADER, UNCLEAN_ELECTION, UNCLEAN_SHUTDOWN
 from odradek.sim.walkthroughs.replication.peers import ONLY_CONTROLLER, RealNode
-from odradek.sim.walkthroughs.replication.scripted_brokers import CAUGHT_UP, ScriptedBroker, assigned_topic
+from odradek.sim.walkthroughs.replication.scripted_brokers import CAUGHT_UP, COMMIT_MS, ScriptedBroker, assigned_topic
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
 TOPIC: Final = "orders"
@@ -20,7 +19,7 @@ RESTARTED: Final = 5
 REPLICAS: Final = (LAST_LEADER, FOLLOWER, OTHER_FOLLOWER, RESTARTED)
 SESSION_MS: Final = 4000
 HEARTBEAT_MS: Final = SESSION_MS // 4
-COMMIT_MS: Final = 20
+TIMEOUTS: Final = {"broker.session.timeout.ms": SESSION_MS, "broker.heartbeat.interval.ms": HEARTBEAT_MS}
 LONGEST_ON_FOLLOWER: Final = {LAST_LEADER: (0, 10), FOLLOWER: (0, 20), OTHER_FOLLOWER: (0, 5)}
 
 
@@ -44,10 +43,10 @@ CASES: Final = (
     # A longer log of a later epoch does, and every log extends an empty one.
     Case({LAST_LEADER: (0, 10), FOLLOWER: (0, 20), OTHER_FOLLOWER: (1, 11)}, OTHER_FOLLOWER),
     Case({LAST_LEADER: (-1, 0), OTHER_FOLLOWER: (0, 1)}, OTHER_FOLLOWER),
-    # Without current reports of both replicas, the last leader stays.
+    # Without current reports of both replicas, the last leader stays. Without its own, nobody is elected.
     Case({LAST_LEADER: (0, 10)}, LAST_LEADER),
-    Case({FOLLOWER: (0, 20), OTHER_FOLLOWER: (0, 30)}, LAST_LEADER),
-    Case({LAST_LEADER: (0, 10), FOLLOWER: (0, 20)}, LAST_LEADER, is_outdated=True),
+    Case({FOLLOWER: (0, 20), OTHER_FOLLOWER: (0, 30)}, NO_LEADER),
+    Case({LAST_LEADER: (0, 10), FOLLOWER: (0, 20)}, NO_LEADER, is_outdated=True),
     Case({LAST_LEADER: (0, 10), RESTARTED: (0, 99)}, LAST_LEADER),
 )
 
@@ -71,14 +70,13 @@ def _report(broker: ScriptedBroker, cases: list[Case]) -> None:
             broker_id=broker.node, broker_epoch=broker.epoch, current_metadata_offset=CAUGHT_UP, log_ends=ends
         )
     )
-    # An election that follows from the report is a decision of its own, which may be committed after the response.
     broker.controller.sandbox.sleep(COMMIT_MS)
 
 
 def only_current_log_ends_count(sandbox: Sandbox) -> None:
     """A partition without a complete replica waits for its last leader. Another replica is elected in its place only if
     current reports of both show that its log extends the last leader's."""
-    controller = RealNode(sandbox, {**ONLY_CONTROLLER, "durability": "interval"})
+    controller = RealNode(sandbox, {**ONLY_CONTROLLER, **TIMEOUTS, "durability": "interval"})
     brokers = {node: ScriptedBroker(controller, node).join() for node in REPLICAS}
     cases = sandbox.rng.sample(CASES, len(CASES))
     brokers[LAST_LEADER].caller.expect(assigned_topic(TOPIC, [REPLICAS] * len(cases)))
@@ -96,6 +94,8 @@ def only_current_log_ends_count(sandbox: Sandbox) -> None:
     brokers[RESTARTED].join()
     sandbox.expect("the leaders while the last one is away", leaders(), [NO_LEADER] * len(cases))
     _report(brokers[LAST_LEADER], cases)
+    sandbox.sleep(SESSION_MS // 3)  # The wait for the replicas that have not reported.
+    _report(brokers[LAST_LEADER], cases)
     sandbox.expect("the elected replicas", leaders(), [case.elected for case in cases])
 
 
@@ -103,8 +103,7 @@ def election_waits_for_starting_brokers(sandbox: Sandbox) -> None:
     """If no replica is complete, the election waits for a broker that has registered and is not ready yet, because it
     may have the longest log. It does not wait longer than a third of `broker.session.timeout.ms`, even if that broker
     keeps registering, and not at all if an operator requests an unclean election."""
-    timeouts = {"broker.session.timeout.ms": SESSION_MS, "broker.heartbeat.interval.ms": HEARTBEAT_MS}
-    controller = RealNode(sandbox, {**ONLY_CONTROLLER, **timeouts, "durability": "interval"})
+    controller = RealNode(sandbox, {**ONLY_CONTROLLER, **TIMEOUTS, "durability": "interval"})
     last_leader, slow, third = brokers = [ScriptedBroker(controller, node).join() for node in LONGEST_ON_FOLLOWER]
     cases = [Case(LONGEST_ON_FOLLOWER, slow.node)]
     last_leader.caller.expect(assigned_topic(TOPIC, [tuple(LONGEST_ON_FOLLOWER)]))
@@ -113,7 +112,6 @@ def election_waits_for_starting_brokers(sandbox: Sandbox) -> None:
         return controller.image.topics[TOPIC].partitions[0].leader
 
     for broker in reversed(brokers):
-        broker.features[REPORTS_LOGS[0]] = REPORTS_LOGS[1:]
         broker.register(previous_broker_epoch=UNCLEAN_SHUTDOWN)
     for broker in sandbox.rng.sample([last_leader, third], 2):
         _report(broker, cases)

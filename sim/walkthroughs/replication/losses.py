@@ -42,6 +42,9 @@ class LossyTopic(FollowedTopic):
     def __init__(self, sandbox: Sandbox, batches_max: int) -> None:
         settings = {"log.set.aside.bytes": batches_max * BATCH_BYTES, "log.set.aside.ms": KEPT_MS}
         super().__init__(sandbox, settings)
+        for peer in (self, *self.brokers.values()):
+            peer.report_time(lambda: self.node.host.now.wall)
+        self.node.restart()  # New connections find that the peers serve the checks.
         self.batches_max = batches_max
         self.listed: list[tuple[int, int, int, bytes]] = []
         """The partition, first offset, end offset and saved bytes of each loss."""

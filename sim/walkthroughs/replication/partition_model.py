@@ -65,20 +65,40 @@ class ModelPartition:
         self.catching_up.add(node)
         self.order_of_loss = [*(other for other in self.order_of_loss if other != node), node]
 
+    @property
+    def successors(self) -> list[int]:
+        """The replicas to which the leader may hand over, if a reassignment that removes it waits only for that."""
+        waits = self.leader in self.removing & self.isr and self._is_reassigned()
+        return self._in_order(self.isr & self.target) if waits else []
+
     def elect(
-        self, live: Set[int], *, unclean: bool | None = None, preferred: bool = False, cancel: bool = False
+        self,
+        live: Set[int],
+        *,
+        unclean: bool | None = None,
+        successor: int = NO_LEADER,
+        cancel: bool = False,
+        compared: bool = False,
     ) -> None:
-        """End a reassignment that is complete or cancelled, and choose the leader among the `live` brokers."""
+        """End a reassignment that is complete or cancelled, and choose the leader among the `live` brokers.
+
+        `successor` leads if it is in the ISR. Without an ISR, one of several replicas is elected only when their logs
+        were `compared`, or if an `unclean` election is requested.
+        """
         leader_before = self.leader
         replica_count = len(self.replicas)
-        if cancel or self._is_reassigned():
+        if successor in self.isr:
+            self.leader = successor
+        if cancel or (self._is_reassigned() and not (self.successors and self.leader in live)):
             self._keep_only(self.original if cancel else self.target)
         self._count_isr()
         self.awaited = self._most_likely_complete()
         candidates = self._in_order((self.isr or self.complete) & live)
-        if not candidates:
+        if not (self.isr or compared or unclean or len(self.replicas) == 1):
+            self.leader = NO_LEADER
+        elif not candidates:
             self._elect_incomplete(live, self.allows_unclean if unclean is None else unclean)
-        elif self.leader not in candidates or (preferred and self.replicas[0] in candidates):
+        elif self.leader not in candidates:
             self.leader = candidates[0]
         if self.leader != NO_LEADER:
             self.isr.add(self.leader)

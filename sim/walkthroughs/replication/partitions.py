@@ -23,6 +23,8 @@ UNREGISTERED: Final = 9
 ANY_BROKER: Final = BROKERS[1]
 REPLICAS: Final = 3
 MIN_ISR: Final = 2
+SESSION_MS: Final = 60_000
+TIMEOUTS: Final = {"broker.session.timeout.ms": SESSION_MS, "broker.heartbeat.interval.ms": SESSION_MS // 4}
 SNAPSHOT_BYTES: Final = 3000
 TOPICS: Final = ("replicated", "sync", "unclean")
 """Each topic is named after the setting that distinguishes it."""
@@ -40,7 +42,9 @@ class ModelledController:
         self.sandbox = sandbox
         self.rng = rng = sandbox.rng
         self.node = RealNode(
-            sandbox, {}, {"partitions_per_request": PER_REQUEST, "metadata_snapshot_bytes": SNAPSHOT_BYTES}
+            sandbox,
+            TIMEOUTS,
+            {"partitions_per_request": PER_REQUEST, "metadata_snapshot_bytes": SNAPSHOT_BYTES},
         )
         self.admin = Caller(self.node, PORT)
         self.brokers = {node: ScriptedBroker(self.node, node).join() for node in BROKERS}
@@ -181,6 +185,31 @@ class ModelledController:
                 (model.leader_epoch, epoch, model.isr, recovering),
             )
 
+    def renew_sessions(self) -> None:
+        for node in sorted(self.live):
+            self.brokers[node].heartbeat()
+
+    def report_logs(self) -> None:
+        """A partition without an ISR gets a leader when its live replicas have reported their logs, and the wait for
+        the others is over."""
+        leaderless = [model for model in self.partitions.values() if model.leader == NO_LEADER]
+        if not leaderless:
+            return
+        for pause_ms in (0, SESSION_MS // 3):
+            self.sandbox.sleep(pause_ms)
+            for node in sorted(self.live):
+                self.brokers[node].report_empty_logs()
+        for model in leaderless:
+            model.elect(self.live, compared=True)
+
+    def hand_over(self) -> None:
+        """A reassignment that removes a running leader is completed by the leader's hand-over."""
+        for (name, index), model in self.partitions.items():
+            if model.successors:
+                successor = self.rng.choice(model.successors)
+                self.brokers[model.leader].hand_over(name, index, successor)
+                model.elect(self.live, successor=successor)
+
     def report_damage(self) -> None:
         """A replica that reports its log as lost must copy it again, unless it is the only complete one."""
         (name, index), model = self.rng.choice(list(self.partitions.items()))
@@ -223,7 +252,7 @@ class ModelledController:
         self.admin.expect(_reassignment(partition, None), error)
         if not error:
             model.hand_back()
-            model.elect(self.live, cancel=True)
+            model.elect(self.live, cancel=True, unclean=None if model.isr & model.original else True)
 
     def list_reassignments(self) -> None:
         names = self.rng.choice([TOPICS, ("unknown", *TOPICS[1:])])
@@ -269,7 +298,8 @@ class ModelledController:
         self.sandbox.expect(f"the results of {request}", results, errors)
         for partition, error in errors.items():
             if error != ErrorCode.ELECTION_NOT_NEEDED:  # Even an election that fails may complete a reassignment.
-                self.partitions[partition].elect(self.live, unclean=unclean, preferred=not unclean)
+                model = self.partitions[partition]
+                model.elect(self.live, unclean=unclean, successor=NO_LEADER if unclean else model.replicas[0])
 
     def _election_error(self, model: ModelPartition, unclean: bool) -> ErrorCode:
         if unclean:
@@ -375,6 +405,8 @@ def elections_follow_the_model(sandbox: Sandbox) -> None:
         cluster.unregister: 8,
         cluster.crash_controller: 4,
         cluster.alter_isrs: 40,
+        cluster.report_logs: 30,
+        cluster.hand_over: 15,
         cluster.report_damage: 25,
         cluster.reassign: 25,
         cluster.cancel_reassignment: 20,
@@ -384,5 +416,6 @@ def elections_follow_the_model(sandbox: Sandbox) -> None:
     }
     drawn = sandbox.rng.sample(list(counts), sum(counts.values()), counts=list(counts.values()))
     for operation in (cluster.send_invalid_isr_changes, cluster.send_invalid_admin_requests, *drawn):
+        cluster.renew_sessions()
         operation()
         cluster.compare(operation.__name__)

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.frames import decode_request, encode_response, payload
+from odradek.core.wire.peers import CheckPeerRequest, CheckPeerResponse, PeerStatus
 from odradek.core.wire.registry import APIS, NAMES
 from odradek.core.wire.versions import ApiVersion, ApiVersionsRequest, ApiVersionsResponse
 from odradek.sim.clients.channel import Channel
@@ -70,9 +71,9 @@ def expect_delay(sandbox: Sandbox, what: str, since_ms: int, least_ms: int, most
     sandbox.require(is_on_time, f"{what} comes after {delay_ms} ms, not after {least_ms} to {most_ms} ms")
 
 
-def api_versions() -> ApiVersionsResponse:
-    """Build the ApiVersions response of a peer."""
-    apis = [NAMES[name] for name in PEER_APIS]
+def api_versions(*more: str) -> ApiVersionsResponse:
+    """Build the ApiVersions response of a peer that serves `PEER_APIS` and these."""
+    apis = [NAMES[name] for name in (*PEER_APIS, *more)]
     ranges = [ApiVersion(api_key=api.key, min_version=api.lowest, max_version=api.highest) for api in apis]
     return ApiVersionsResponse(api_keys=tuple(ranges))
 
@@ -207,6 +208,7 @@ class Peer:
 
     def __init__(self, sandbox: Sandbox, node: int, port: int = QUORUM_PORT) -> None:
         self.sandbox = sandbox
+        self.node_id = node
         self.name = host_of(node)
         self.is_up = True
         self.handlers: dict[type, Callable[[Incoming], None]] = {
@@ -216,6 +218,14 @@ class Peer:
         self.connections: dict[Conn, deque[Incoming]] = {}
         """The open connections, each with its unanswered requests."""
         sandbox.net.listeners[self.name, port] = self
+
+    def report_time(self, wall_ms: Callable[[], int]) -> None:
+        """Respond to the checks of the real node's watchdog. Unless most peers do, that node deletes nothing by age."""
+        status = PeerStatus(cluster_id=CLUSTER_ID, node_id=self.node_id)
+        self.handlers[ApiVersionsRequest] = lambda request: request.respond(api_versions("CheckPeer"))
+        self.handlers[CheckPeerRequest] = lambda request: request.respond(
+            CheckPeerResponse(status=status, wall_ms=wall_ms())
+        )
 
     def waiting(self, kind: type) -> list[Incoming]:
         return [request for request in self.inbox if type(request.body) is kind]

@@ -292,17 +292,27 @@ def _check_balancing(node: RealNode, preferred: ScriptedBroker, successor: Scrip
     node.restart(settings={"auto.leader.rebalance.enable": "true"})
     sandbox.sleep(BALANCE_MS - 2 * BATCH_PAUSE_MS)
     sandbox.expect("the leaders before the first check", _leaders(node), [away] * 4)
-    # That check returns the three partitions that are in sync, in two batches.
-    for leaders in ([away, back, back, away], [away, back, back, back]):
-        sandbox.eventually(
-            "the leaders after a batch of elections", lambda: _leaders(node), leaders, BATCH_PAUSE_MS * 5 // 2
-        )
+    # That check requests the hand-overs of the three partitions that are in sync, in two batches.
+    epochs = [state.partition_epoch for state in node.image.topics["orders"].partitions]
+
+    def requested() -> list[int]:
+        states = node.image.topics["orders"].partitions
+        return [index for index, state in enumerate(states) if state.partition_epoch > epochs[index]]
+
+    for indexes in ([1, 2], [1, 2, 3]):
+        sandbox.eventually("the hand-overs that are requested", requested, indexes, BATCH_PAUSE_MS * 5 // 2)
+    for index in requested():
+        successor.hand_over("orders", index, back)
+    sandbox.expect("the leaders after the hand-overs", _leaders(node), [away, back, back, back])
     # A partition that comes into sync just after a check waits for the next one, and a later check elects nothing.
     sandbox.sleep(SOON_MS)
     successor.caller.expect(successor.isr_change("orders", 0, proposed_isr, version=3))
-    sandbox.sleep(BALANCE_MS - 3 * BATCH_PAUSE_MS)
-    sandbox.expect("the leaders between two checks", _leaders(node), [away, back, back, back])
-    sandbox.sleep(BALANCE_MS + 5 * BATCH_PAUSE_MS)
+    epochs = [state.partition_epoch for state in node.image.topics["orders"].partitions]
+    sandbox.sleep(BALANCE_MS - 4 * BATCH_PAUSE_MS)
+    sandbox.expect("the requested hand-overs between two checks", requested(), [])
+    sandbox.eventually("the hand-overs that the next check requests", requested, [0], 5 * BATCH_PAUSE_MS)
+    successor.hand_over("orders", 0, back)
+    sandbox.sleep(BALANCE_MS + BATCH_PAUSE_MS)
     batches = [line["partitions"] for line in node.logged("leaders elected")]
     sandbox.expect("the logged elections", batches, [ELECTIONS_PER_BATCH, 1, 1])
 

@@ -10,11 +10,13 @@ from odradek.sim.clients.contents import filled
 from odradek.sim.clients.scripted.requests import topic_creation
 from odradek.sim.plans.plan import PORT
 from odradek.sim.walkthroughs.cluster import Settings
-from odradek.sim.walkthroughs.kafka_numbers import NO_EPOCH, USE_DEFAULT
+from odradek.sim.walkthroughs.kafka_numbers import NO_EPOCH, NO_LEADER, USE_DEFAULT
 from odradek.sim.walkthroughs.replication.peers import CLUSTER_ID, Caller, Peer, RealNode, host_of
 
 CAUGHT_UP: Final = 1 << 40
 """An offset beyond the end of every metadata log."""
+COMMIT_MS: Final = 20
+"""An election that follows from a report is a decision of its own, which may be committed after the response."""
 FeatureRanges = Mapping[str, tuple[int, int]]
 """The lowest and the highest level that a node supports of each feature."""
 
@@ -85,6 +87,32 @@ class ScriptedBroker:
             "current_metadata_offset": CAUGHT_UP,
         } | changes
         return self.caller.expect(brokers.BrokerHeartbeatRequest(**fields), error, self.rng.randint(0, 2))
+
+    def report_empty_logs(self, was_in_sync: bool = False) -> None:
+        """Send a heartbeat that reports an empty log for each of this broker's partitions without a leader."""
+        ends = tuple(
+            brokers.ReportedLogEnd(
+                topic_id=topic.topic_id,
+                partition_index=index,
+                current_leader_epoch=state.leader_epoch,
+                last_epoch=NO_EPOCH,
+                was_in_sync=was_in_sync,
+            )
+            for topic, index, state in self.controller.image.partitions()
+            if state.leader == NO_LEADER and self.node in state.replicas
+        )
+        self.caller.expect(
+            brokers.BrokerHeartbeatRequest(
+                broker_id=self.node, broker_epoch=self.epoch, current_metadata_offset=CAUGHT_UP, log_ends=ends
+            )
+        )
+        self.controller.sandbox.sleep(COMMIT_MS)
+
+    def hand_over(self, name: str, index: int, successor: int) -> None:
+        """As the leader of a partition, have another member of its ISR elected."""
+        isr = dict.fromkeys(self.controller.image.topics[name].partitions[index].isr, NO_EPOCH)
+        request = self.isr_change(name, index, isr, version=3, successor=successor)
+        self.caller.expect(request, ErrorCode.NEW_LEADER_ELECTED, version=3)
 
     def join(self) -> "ScriptedBroker":
         """Register a new process, and have it unfenced."""

@@ -24,7 +24,6 @@ del NUMERIC["node.id"]
 
 COMBINED = {
     "broker.heartbeat.interval.ms": "only the checks of the watchdog have a lowest interval",
-    "broker.session.timeout.ms": "only the watchdog has a least patience",
     "log.trash.ms": "only the interval of the checks is bounded",
     "segment.bytes": "only the batches and the history of coordinators are sized by it",
     "delete.retention.ms": "only the resulting time is bounded, far in the future",

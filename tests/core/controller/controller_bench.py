@@ -6,10 +6,11 @@ from typing import Any
 
 from odradek.core.config.values import BrokerConfig, parse_broker
 from odradek.core.controller.controller import Controller
+from odradek.core.controller.partitions.moves import LeaderMove, force
 from odradek.core.controller.state.image import NO_LEADER, Image, PartitionImage
 from odradek.core.controller.state.view import Decision
 from odradek.core.limits import Limits
-from odradek.core.types import NodeId
+from odradek.core.types import NodeId, TopicPartition
 from odradek.core.wire.brokers import (
     BrokerHeartbeatRequest,
     BrokerHeartbeatResponse,
@@ -79,6 +80,12 @@ class Cluster:
 
     def fence(self, node: int) -> None:
         self.commit(self.controller.fence(NodeId(node), self.image.brokers[NodeId(node)].epoch))
+
+    def move_leader(self, successor: int, name: str = "t", number: int = 0) -> None:
+        """Elect a member of the ISR, as the controller does when a hand-over must not be put off."""
+        topic = self.image.topics[name]
+        move = LeaderMove(TopicPartition(topic.topic_id, number), topic.partitions[number].leader, NodeId(successor))
+        self.commit(self.controller.decide(force, [move]))
 
     def ask_isr(self, leader: int, isr: Sequence[int], name: str = "t", number: int = 0, **more: Any) -> Any:
         """A leader that knows everything asks for another ISR; the answer for the partition."""

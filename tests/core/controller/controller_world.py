@@ -14,6 +14,7 @@ from typing import Any
 
 from odradek.core.config.values import parse_broker
 from odradek.core.controller.controller import Controller
+from odradek.core.controller.partitions.partitions import awaited_successors
 from odradek.core.controller.state import records as r
 from odradek.core.controller.state.image import Image, PartitionImage
 from odradek.core.controller.state.view import Decision
@@ -131,6 +132,9 @@ class World:
         for letter in self.mail:
             yield "deliver", lambda letter=letter: self.deliver(*letter)
         yield "balance", lambda: self.decide("balance", lambda: self.commit(self.controller.balance_leaders()))
+        for successor in awaited_successors(now)[:1] or now.replicas[:1]:
+            if successor in now.isr and successor != now.leader:
+                yield "move", lambda successor=successor: self.decide("move", self.cluster.move_leader, successor)
         for wanted in ([1, 2, 3], [3, 0, 1], None):
             yield "reassign", lambda wanted=wanted: self.reassign(wanted)
 

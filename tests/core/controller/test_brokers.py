@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from odradek.core.controller.state import level
 from odradek.core.controller.state.records import FeatureLevelRecord, decode, encode
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.types import NodeId
@@ -44,14 +45,16 @@ def test_a_process_that_registers_again_keeps_its_epoch_and_its_partitions(three
 )
 def test_a_registration_that_does_not_fit_is_refused(three: Any, request_: Any, code: ErrorCode, words: str) -> None:
     three.image.apply(FeatureLevelRecord(name="metadata.version", feature_level=7))
-    feature = BrokerRegistrationRequestFeature(
-        name="metadata.version", min_supported_version=1, max_supported_version=7
+    ranges = (("metadata.version", 1, 7), (level.FEATURE, level.OLDEST, level.NEWEST))
+    features = tuple(
+        BrokerRegistrationRequestFeature(name=name, min_supported_version=low, max_supported_version=high)
+        for name, low, high in ranges
     )
     with pytest.raises(Refused, match=words) as caught:
-        three.join(3, **({"features": (feature,)} | request_))
+        three.join(3, **({"features": features} | request_))
     assert caught.value.code is code
-    three.join(3, features=(feature,))
-    assert three.image.brokers[3].features == (("metadata.version", 1, 7),)
+    three.join(3, features=features)
+    assert three.image.brokers[3].features == ranges
 
 
 # Coming back -------------------------------------------------------------------------------------------------------

@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 
 from odradek.core.controller.brokers import features
+from odradek.core.controller.state import level
 from odradek.core.controller.state.image import Image
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.limits import Limits
 from odradek.core.wire.brokers import (
     BrokerRegistrationRequestFeature,
     ControllerRegistrationRequest,
@@ -22,6 +22,8 @@ from odradek.core.wire.features import FeatureUpdateKey, UpdateFeaturesRequest
 def cluster(cluster_of: Callable[..., Any], monkeypatch: pytest.MonkeyPatch) -> Any:
     """A release that knows levels 3 to 5 of a feature, and a broker that knows up to 4."""
     monkeypatch.setattr(features, "FEATURES", {"f": (3, 5), "g": (1, 1)})
+    monkeypatch.setattr(level, "FEATURE", "f")
+    monkeypatch.setattr(level, "OLDEST", 3)
     made = cluster_of(0)
     made.join(0, features=(told("f", 1, 4), told("g", 1, 1)))
     return made
@@ -32,7 +34,7 @@ def told(name: str, low: int, high: int) -> BrokerRegistrationRequestFeature:
 
 
 def update(cluster: Any, *wanted: tuple[str, int], kind: int = 1, validate_only: bool = False) -> Any:
-    keys = tuple(FeatureUpdateKey(feature=name, max_version_level=level, upgrade_type=kind) for name, level in wanted)
+    keys = tuple(FeatureUpdateKey(feature=name, max_version_level=at, upgrade_type=kind) for name, at in wanted)
     request = UpdateFeaturesRequest(feature_updates=keys, validate_only=validate_only)
     return cluster.commit(cluster.controller.update_features(request, {"quorum": 1}))
 
@@ -57,8 +59,15 @@ def test_a_cluster_of_which_only_the_levels_are_unknown_has_the_lowest(cluster: 
 
 
 def test_a_cluster_that_has_levels_gets_no_other_by_itself(cluster: Any) -> None:
-    update(cluster, ("g", 1))
+    update(cluster, ("f", 4))
     assert cluster.controller.bootstrap(cluster.registration(0)).records == ()
+
+
+def test_a_level_below_the_oldest_is_raised_although_a_stored_registration_lacks_that(cluster: Any) -> None:
+    cluster.join(1, features=(told("f", 1, 2),))
+    cluster.image.features["f"] = 2
+    cluster.commit(cluster.controller.bootstrap(cluster.registration(0, features=(told("f", 3, 5),))))
+    assert cluster.image.features == {"f": 3}
 
 
 def test_a_controller_can_say_the_levels_again(cluster: Any) -> None:
@@ -139,22 +148,3 @@ def test_a_node_that_is_down_keeps_a_level_from_being_raised(cluster: Any) -> No
         update(cluster, ("f", 5))
     cluster.commit(cluster.controller.unregister_broker(0))
     update(cluster, ("f", 5))
-
-
-@pytest.mark.parametrize(
-    ("name", "needed"), [("transaction.version", 2), ("group.version", 3), ("share.version", 3), ("streams.version", 3)]
-)
-def test_a_feature_waits_for_the_level_of_the_release_that_added_it(
-    cluster_of: Callable[..., Any], name: str, needed: int
-) -> None:
-    """Otherwise the earlier release would not start again, although nobody has run `cluster upgrade`."""
-    cluster = cluster_of(0)
-    cluster.join(0, features=tuple(told(*supported) for supported in features.supported(Limits())))
-    update(cluster, ("odradek.version", needed - 1))
-    with pytest.raises(Refused, match=f"It needs level {needed} of odradek.version"):
-        update(cluster, (name, 1))
-    update(cluster, (name, 0))
-    assert name not in cluster.image.features
-
-    update(cluster, (name, 1), ("odradek.version", needed))
-    assert cluster.image.features[name] == 1

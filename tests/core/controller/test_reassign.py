@@ -56,6 +56,7 @@ def test_a_replaced_reassignment_waits_neither_for_its_abandoned_replica_nor_for
     move(six, [3, 1, 2])
     move(six, [4, 1, 2])
     six.ask_isr(0, [0, 1, 4])
+    six.move_leader(4)
     part = six.part(0)
     assert (part.replicas, part.isr, part.adding, part.removing) == ((4, 1, 2), (1, 4), (), ())
 

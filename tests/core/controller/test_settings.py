@@ -13,7 +13,6 @@ from odradek.core.config.setting import ConfigType, Setting
 from odradek.core.config.topic import ACCEPTED, DEAD_LETTER_TARGET, TOPIC
 from odradek.core.config.values import check_broker_setting, parse_broker, topic_config
 from odradek.core.controller.state import level
-from odradek.core.controller.state.records import FeatureLevelRecord
 from odradek.core.controller.topics import describe
 from odradek.core.controller.topics.settings import APPEND, DELETE, SET, SUBTRACT
 from odradek.core.errors import ErrorCode
@@ -83,34 +82,6 @@ def test_what_stays_the_same_writes_no_record(cluster: Any) -> None:
     resource = change(TOPIC_TYPE, "t", op("retention.ms", "1"))
     assert codes(cluster, resource) == [ErrorCode.NONE]
     assert cluster.controller.incremental_alter_configs([resource]).records == ()
-
-
-def upgraded(cluster: Any) -> Any:
-    """The cluster with the newest level."""
-    cluster.image.apply(FeatureLevelRecord(name=level.FEATURE, feature_level=level.NEWEST))
-    return cluster
-
-
-@pytest.mark.parametrize(
-    ("kind", "name", "setting", "value"),
-    [
-        (TOPIC_TYPE, "t", "cleanup.policy", ""),
-        (TOPIC_TYPE, "t", "cleanup.policy", "compact"),
-        (BROKER_TYPE, "", "log.cleanup.policy", "compact"),
-        (TOPIC_TYPE, "t", "remote.storage.enable", "false"),
-        (BROKER_TYPE, "", "log.cleanup.policy", " "),
-        (BROKER_TYPE, "0", "log.cleanup.policy", ""),
-    ],
-)
-def test_what_nodes_of_the_first_release_cannot_read_waits_for_the_upgrade(
-    cluster: Any, kind: int, name: str, setting: str, value: str
-) -> None:
-    wanted = change(kind, name, op(setting, value))
-    ((code, message),) = changed(cluster, wanted)
-    assert code is ErrorCode.UNSUPPORTED_VERSION
-    assert message is not None and setting in message and "odradek cluster upgrade" in message
-
-    assert codes(upgraded(cluster), wanted) == [ErrorCode.NONE]
 
 
 def test_only_lists_grow(cluster: Any) -> None:

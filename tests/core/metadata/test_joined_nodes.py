@@ -12,6 +12,7 @@ from odradek.core.raft.voting import EPOCH_LEAP_MAX, LAST_EPOCH
 from odradek.core.wire.brokers import BrokerHeartbeatResponse, UnregisterBrokerRequest
 from odradek.core.wire.fetch import FetchRequest, ReplicaState
 from odradek.core.wire.structs import encode_struct
+from odradek.core.wire.versions import ApiVersionsResponse
 from tests.support import exchanges as x
 from tests.support.copies import CopyingCluster
 from tests.support.lab_cluster import LabCluster
@@ -68,8 +69,9 @@ def test_a_controller_whose_registration_has_gone_is_not_taken_for_a_starting_on
     refusal = Introduction(cluster_id="town", node_id=BROKER, era=EraRecord(), verdict=int(AdmissionResult.CLONE))
 
     link = LinkKey("quorum", "127.0.0.1", 1)
+    response = ApiVersionsResponse(introduction=encode_struct(refusal, 0))
 
-    act(cluster, standby, lambda now, out: metadata.admission.accepts(link, encode_struct(refusal, 0), out))
+    act(cluster, standby, lambda now, out: metadata.admission.accepts(link, response, out))
 
     assert cluster.labs[standby].halted is None
     assert (standby, "second-process") in node_of(cluster, standby).broker.observations.current

@@ -5,15 +5,12 @@ from unittest.mock import patch
 import pytest
 
 from odradek.core import events as ev
-from odradek.core.cluster.introduction import Introduction
 from odradek.core.cluster.links import versions_request
-from odradek.core.controller.state.era import EraRecord
 from odradek.core.errors import ErrorCode
 from odradek.core.metadata.address_probes import WRONG_VOTER_ADDRESS
 from odradek.core.raft.raft import Raft
 from odradek.core.wire.features import FeatureUpdateKey, UpdateFeaturesRequest
 from odradek.core.wire.quorum import AddRaftVoterRequest, AddRaftVoterRequestListener
-from odradek.core.wire.structs import encode_struct
 from tests.support.exchanges import creation
 from tests.support.lab_cluster import BROKERS, CONTROLLERS, LabCluster
 
@@ -338,11 +335,3 @@ def test_the_conversion_is_possible_as_soon_as_a_restarted_voter_is_ready():
     assert cluster.run(20_000, lambda: cluster.ready)
 
     assert convert(cluster).error_code == 0
-
-
-def test_the_conversion_waits_for_a_node_whose_release_does_not_report_its_addresses():
-    cluster = fixed_cluster({})
-    older = Introduction(cluster_id="town", node_id=5, era=EraRecord())
-    cluster.request(1, versions_request(encode_struct(older, 0)), 4, among_nodes=True)
-
-    assert "node 5 does not report its addresses" in convert(cluster).error_message

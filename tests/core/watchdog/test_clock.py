@@ -4,10 +4,8 @@ import pytest
 
 from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.errors import ErrorCode
-from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
 from odradek.core.records.build import Record, build
 from odradek.core.watchdog.clock import COMPARISON_MS
-from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.producers import InitProducerIdRequest
 from tests.support import lab as lab_module
 from tests.support.bad_machines import YEAR_MS, BadMachines, state_of
@@ -173,19 +171,6 @@ def test_small_steps_of_a_clock_add_up_to_a_jump(steps, start):
         lab.sleep(40_000)
 
     assert lab.node.broker.leader_of("t", 0).log.start == start
-
-
-def test_retention_goes_on_among_nodes_that_report_no_time(monkeypatch):
-    for apis in (CLIENT_APIS, CONTROLLER_APIS):
-        monkeypatch.delitem(apis, ApiKey.CHECK_PEER)
-    cluster = BadMachines(**OFTEN)
-    cluster.create("t", [1, 2, 3], **{"retention.ms": "1000"}, **APPEND_TIME)
-    assert cluster.write("t")
-
-    cluster.run(20_000)
-
-    assert starts(cluster, "t") == [1, 1, 1]
-    assert not cluster.faults(1, 2, 3)
 
 
 def test_a_single_node_whose_clock_jumps_warns_and_deletes_only_after_the_wait():

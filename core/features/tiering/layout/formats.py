@@ -23,8 +23,7 @@ from odradek.core.types import Buffer, Offset, WallMs
 _CRC: Final = struct.Struct(">I")
 _MANIFEST_MAGIC: Final = b"OTM1"
 _COPY_MANIFEST_MAGIC: Final = b"OTM2"
-"""The format of a manifest or page that names objects in another cluster's folder. Only a copy of a cluster writes it,
-and a copy has at least `level.ERAS`."""
+"""The format of a manifest or page that names objects in another cluster's folder. Only a copy writes it."""
 _INDEX_MAGIC: Final = b"OTI1"
 _ENTRY: Final = struct.Struct(">BqqqqqqqiqQq")
 _COPY_ENTRY: Final = struct.Struct(_ENTRY.format + "17p")
