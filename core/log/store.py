@@ -19,6 +19,7 @@ from odradek.core.effects import Append, Effect, List, Read, Remove, Replace, Sy
 from odradek.core.limits import Limits
 from odradek.core.log.commit.commit import Committer, files_of
 from odradek.core.log.commit.fullness import RESERVE
+from odradek.core.log.commit.stages import CommitterStage
 from odradek.core.log.commit.watermarks import WatermarksStored
 from odradek.core.log.config import NEVER, Durability, LogConfig
 from odradek.core.log.facts import DirectoryOpened, DirectoryReady, LogOpened
@@ -218,7 +219,7 @@ class Store:
         directory = self.directory
         assert directory is not None
         committer = self.committer
-        committer.refusal = ""
+        committer.serve()
         committer.recorder.journal_id = directory.journal_id
         for name, log in self.logs.items():
             if log.config.durability is Durability.SYNC and log.uncovered():
@@ -325,7 +326,7 @@ class Store:
     @property
     def dead(self) -> str:
         """Why nothing can be written to this directory any more; empty while it can."""
-        return self.committer.refusal if self.committer.refusal.startswith("dead") else ""
+        return self.committer.refusal if self.committer.stage is CommitterStage.FAILED else ""
 
     @property
     def deadline(self) -> Instant | None:
@@ -341,7 +342,7 @@ class Store:
         """Begin a group commit if one is due. Call this once after the node has handled an event, or a batch of
         events."""
         committer = self.committer
-        if committer.dirty or committer.closing or committer.recorder.urgent:
+        if committer.dirty or committer.is_closing or committer.recorder.urgent:
             committer.settle(now, out)
         if committer.watermarks.moved:
             committer.watermarks.schedule(now)

@@ -92,7 +92,7 @@ def drain(store: Store, disk: OfflineDisk, now: Now, out: Out) -> None:
     for _ in perform_all(store, disk, now, out):
         pass
     if store.dead:
-        raise Unusable(f"the data directory failed: {store.dead.removeprefix('dead: ')}")
+        raise Unusable(store.dead)
 
 
 def inventory(disk: OfflineDisk) -> Inventory:

@@ -16,6 +16,7 @@ from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
 from odradek.core.log.partition.log import Log
 from odradek.core.replica.context import ReplicaContext
+from odradek.core.replica.emptying import EmptyingEvent
 from odradek.core.replica.fetcher import FetchLink, NodeLink
 from odradek.core.replica.fetchers import Fetchers
 from odradek.core.replica.follower import Follower, Reads
@@ -170,7 +171,7 @@ class Replicas:
         """
         follower.electable = self.context.id in state.isr + state.elr
         if follower.electable and self.context.announces_emptying:
-            follower.emptying_announced = False  # The controller unmarks a replica that joins the ISR.
+            follower.advance_emptying(EmptyingEvent.BECAME_ELECTABLE)
         if state.leader >= 0:
             self.recopy_if_ready(follower, now, out)
 
@@ -186,7 +187,7 @@ class Replicas:
         metadata has changed."""
         follower = self.by_partition.get(partition)
         if isinstance(follower, Follower) and not follower.electable:
-            follower.emptying_announced = True
+            follower.advance_emptying(EmptyingEvent.CONTROLLER_RESPONDED)
             if not follower.log.closed:
                 self.recopy_if_ready(follower, now, out)
 

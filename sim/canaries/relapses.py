@@ -585,7 +585,8 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "emptied-for-a-lost-disk": _unannounced(
         "core.replica.follower",
         "self.log.written))\n\n",
-        "self.log.written)); self.damage_unconfirmed = not self.log.quarantined\n\n",
+        "self.log.written))\n"
+        "        if self.log.quarantined: self.advance_emptying(EmptyingEvent.LEADER_RESPONDED)\n\n",
         "CandidateCompleteness",
     ),
     "emptied-while-eligible": _unannounced(
@@ -598,7 +599,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.replica.progress", "return conn == self.conn", "return True", "CandidateCompleteness", "QuorumSuperset"
     ),
     "emptied-while-it-joined": _unannounced(
-        "core.replica.follower", " and not self.damage_unconfirmed", "", "QuorumSuperset"
+        "core.replica.follower", "self.emptying.informed is Informed.BOTH", "self.emptying_announced", "QuorumSuperset"
     ),
     "epoch-that-never-began": _without(
         "core.replica.replicas", "if log.latest_epoch > state.leader_epoch:", "if False:", "EpochMonotone"

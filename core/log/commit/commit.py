@@ -27,6 +27,7 @@ from odradek.core.log.commit.flushing import FlushTimes
 from odradek.core.log.commit.fullness import Fullness
 from odradek.core.log.commit.reindexing import Reindexing
 from odradek.core.log.commit.resume_points import ResumePoints
+from odradek.core.log.commit.stages import CLOSING_STAGES, NEXT_STAGE, WORKING_STAGES, CommitterStage
 from odradek.core.log.commit.watermarks import Watermarks
 from odradek.core.log.config import NEVER, SYNC
 from odradek.core.log.facts import DirectoryClosed, DirectoryFailed, LogMoved, StartDurable
@@ -69,11 +70,11 @@ class Committer:
     """The committer runs the commit rounds, the background syncs and the clean shutdown of one data directory."""
 
     __slots__ = (
+        "_is_frozen",
         "batches",
         "before_reset",
         "bytes_to_journal",
         "checkpoint",
-        "closing",
         "closing_frame",
         "deleted_log_removals",
         "dirty",
@@ -83,6 +84,7 @@ class Committer:
         "generations",
         "has_large_append",
         "indexes",
+        "is_closing",
         "journal_overdue",
         "limits",
         "logs",
@@ -98,6 +100,7 @@ class Committer:
         "round",
         "rounds",
         "since_checkpoint",
+        "stage",
         "stalled",
         "unfinished",
         "unscanned",
@@ -110,8 +113,13 @@ class Committer:
         self.rng = rng
         self.generations: Iterator[int] = count()
         self.logs: dict[str, Log] = {}
+        self.stage = CommitterStage.RECOVERING
+        # The next three fields follow from `stage` (see `_enter`). They are stored because each step reads them.
         self.refusal = "the logs are not recovered yet"
         """Why appends are refused; empty while they are accepted."""
+        self.is_closing = False
+        self._is_frozen = True
+        """Whether no removal or other timed work may begin."""
         self.recorder = Recorder(limits, rng, self.logs)
         self.fullness = Fullness(limits)
         self.watermarks = Watermarks()
@@ -153,13 +161,24 @@ class Committer:
         """Bytes that rounds have covered since the current journal began."""
         self.unscanned = 0
         """Bytes appended since the journal began, under any durability: recovery would have to scan them."""
-        self.closing: str = ""
-        """The stage of the clean shutdown: writing, syncing, recording or marking. Empty outside of a shutdown."""
         self.writes_marker = True
         """While closing: whether to write the clean-shutdown marker."""
         self.closing_frame = 0
         self.unfinished: list[Log] = []
         """During shutdown, the logs that may still delay the closing of the directory."""
+
+    # Stages ----------------------------------------------------------------------------------------------------------
+
+    def _enter(self, stage: CommitterStage, refusal: str = "the node is stopping") -> None:
+        assert stage is CommitterStage.FAILED or stage is NEXT_STAGE.get(self.stage), (self.stage, stage)
+        self.stage = stage
+        self.refusal = refusal
+        self.is_closing = stage in CLOSING_STAGES
+        self._is_frozen = stage not in WORKING_STAGES
+
+    def serve(self) -> None:
+        """Accept appends, now that all logs are recovered."""
+        self._enter(CommitterStage.SERVING, refusal="")
 
     # Calls from the logs ---------------------------------------------------------------------------------------------
 
@@ -174,7 +193,7 @@ class Committer:
         self.recorder.describe_again(log, now)
         if self.checkpoint is not None:
             self.checkpoint.resume_with(log.name, out)
-        if self.closing:
+        if self.is_closing:
             self._close_further(now, out)
 
     def drop(self, name: str, files: tuple[FileName, ...], now: Now, out: Out) -> None:
@@ -302,13 +321,13 @@ class Committer:
     def settle(self, now: Now, out: Out) -> None:
         """Begin a commit round if one is due. Call this once at the end of each step; it is cheap when there is nothing
         to do."""
-        if not self.refusal or self.closing:
+        if not self.refusal or self.is_closing:
             if self.dirty and self.round is None and not (self.has_large_append and self._postpones(now)):
                 self._begin_round(now, out)
             # Frames that always overlapped would put off an overdue journal for ever.
             if self.recorder.urgent and not (self.journal_overdue and (self.round is not None or self.recorder.busy)):
                 self._put_frame([], 0, out)
-        if self.closing:
+        if self.is_closing:
             self._close_further(now, out)
 
     def _postpones(self, now: Now) -> bool:
@@ -465,12 +484,6 @@ class Committer:
     # Time ----------------------------------------------------------------------------------------------------------
 
     @property
-    def _is_frozen(self) -> bool:
-        """Whether no removal or other timed work may begin: the directory is not recovered yet or has failed, or its
-        shutdown has reached the marker. A removal that began then could stay half done."""
-        return bool(self.refusal) and self.closing in ("", "marking")
-
-    @property
     def deadline(self) -> Instant | None:
         """When `wake` must be called next, None for never.  O(1)."""
         if self._is_frozen:
@@ -534,10 +547,9 @@ class Committer:
 
     def die(self, why: str, out: Out) -> None:
         """Mark the directory as failed after a write or sync error. It is never written again (KAFKA-10778)."""
-        if self.refusal.startswith("dead"):
+        if self.stage is CommitterStage.FAILED:
             return
-        self.refusal = f"dead: {why}"
-        self.closing = ""
+        self._enter(CommitterStage.FAILED, refusal=f"the data directory failed: {why}")
         self.round = None
         self.dirty.clear()
         out.emit(DirectoryFailed(why))
@@ -588,38 +600,37 @@ class Committer:
 
     def close(self, now: Now, out: Out, has_all_acknowledged: bool) -> None:
         """Reject further appends, make everything durable, and emit `DirectoryClosed`. The clean-shutdown marker is
-        written only with `has_all_acknowledged`, that is, if the logs lack no records. Does nothing after a failure of
-        the directory."""
-        if self.refusal.startswith("dead") or self.closing:
+        written only with `has_all_acknowledged`, that is, if the logs lack no records. Does nothing unless the
+        directory serves."""
+        if self.stage is not CommitterStage.SERVING:
             return
-        self.refusal = "the node is stopping"
-        self.closing = "writing"
+        self._enter(CommitterStage.FINISHING_WRITES)
         self.writes_marker = has_all_acknowledged
         self.unfinished = list(self.logs.values())
         self._close_further(now, out)
 
     def _close_further(self, now: Now, out: Out) -> None:
-        if self.closing == "writing":
+        if self.stage is CommitterStage.FINISHING_WRITES:
             if self.round is not None or self.watermarks.is_writing or self._is_delayed(_is_writing):
                 return
-            self.closing = "syncing"
+            self._enter(CommitterStage.SYNCING)
             self.dirty.clear()
             self._flush_all(out)
             self.watermarks.write(out)
-        if self.closing == "syncing":
+        if self.stage is CommitterStage.SYNCING:
             if self.watermarks.is_writing or self._is_delayed(_is_unsynced):
                 return
-            self.closing = "recording"
+            self._enter(CommitterStage.RECORDING)
             self.resume_points.write_last(out)
             # The next run must know at least the log starts that this one knows, even if the marker is lost.
             self.closing_frame = self._put_frame([], 0, out)
-        if self.closing == "recording" and not self.resume_points.writing:
+        if self.stage is CommitterStage.RECORDING and not self.resume_points.writing:
             set_aside = any(log.quarantined for log in self.logs.values())
             if self.recorder.settled < self.closing_frame or (set_aside and not self.recorder.all_durable):
                 return
             if self.removing:
                 return  # With the marker, the next start skips the journal, from which it would finish these removals.
-            self.closing = "marking"
+            self._enter(CommitterStage.MARKING)
             # A marker must not name compacted files that the journal lacks, because the disk was full.
             if set_aside or not self.writes_marker or self.recorder.swapping:
                 self.marked(out)
@@ -643,7 +654,7 @@ class Committer:
     def marked(self, out: Out) -> None:
         """End the shutdown, now that the marker is durable or is not to be written. None is written when a log is
         quarantined or records may be lost, because the next run must then recover from the journal as after a crash."""
-        self.closing = ""
+        self._enter(CommitterStage.CLOSED)
         out.emit(DirectoryClosed())
 
 

@@ -105,7 +105,7 @@ def _recovered(logs: StoredLogs) -> Iterator[Row]:
             why = why or _missing_metadata(logs, log) or impossible_epoch(log, stored_election(disk))
         yield row | ({"damage": why} if why else {"start_offset": log.start, "end_offset": log.end})
     if store.dead:
-        yield {"kind": "file", "file": str(logs.root), "damage": store.dead.removeprefix("dead: ")}
+        yield {"kind": "file", "file": str(logs.root), "damage": store.dead}
 
 
 def _missing_metadata(logs: StoredLogs, log: Log) -> str:

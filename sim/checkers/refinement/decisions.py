@@ -23,6 +23,7 @@ from odradek.core.controller.state import records as r
 from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image, PartitionImage, TopicImage
 from odradek.core.controller.state.jumps import EPOCH_JUMP, OFFSET_JUMP
 from odradek.core.controller.state.view import DecisionAction
+from odradek.core.log.commit.stages import CommitterStage
 from odradek.core.log.partition.log import Log
 from odradek.core.metadata.metadata_log import MetadataLog
 from odradek.core.metadata.waiting import WrittenDecision
@@ -449,7 +450,7 @@ def _has(log: Log, decision_id: DecisionId) -> bool:
 
 
 def _end_of(host: Host, power: bool) -> End:
-    if host.node is not None and host.node.broker.store.committer.closing == "marking":
+    if host.node is not None and host.node.broker.store.committer.stage is CommitterStage.MARKING:
         return End.STOPPED  # All is durable, and the disk may say so.
     if power and not host.hides_cache_loss:
         return End.DARK

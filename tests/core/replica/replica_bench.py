@@ -59,7 +59,7 @@ class Bench:
     ) -> None:
         self.ms = 0
         self.store = Store(Limits(), Random(1))
-        self.store.committer.refusal = ""
+        self.store.committer.serve()
         self.log = self.store.create("x-3", LogConfig(durability=durability), self.now)
         self.brokers = {ME: Registered(epoch=5), SECOND: Registered(), THIRD: Registered()}
         self.member = ReplicaContext(ME, self.brokers, CONFIG)

@@ -8,6 +8,7 @@ from odradek.core import events as ev
 from odradek.core.controller.state.image import Image
 from odradek.core.controller.state.records import FeatureLevelRecord, ProducerIdsRecord
 from odradek.core.kernel.lifecycle import Stage
+from odradek.core.log.commit.stages import CommitterStage
 from odradek.core.log.segments.epochs import Epochs
 from odradek.core.metadata.waiting import WrittenDecision
 from odradek.sim.checkers.refinement.decisions import Decisions, End
@@ -38,7 +39,7 @@ class Deciding:
         for record in first:
             self.metadata.image.apply(record)
         broker = SimpleNamespace(metadata=self.metadata, config=SimpleNamespace(node_id=1))
-        broker.store = SimpleNamespace(committer=SimpleNamespace(closing=""))
+        broker.store = SimpleNamespace(committer=SimpleNamespace(stage=CommitterStage.SERVING))
         node = SimpleNamespace(broker=broker, stage=Stage.SERVING, life=SimpleNamespace(incarnation=b"one"))
         self.host = SimpleNamespace(name="n1", node=node, halted=None, hides_cache_loss=False)
         self.decisions = Decisions(World("a seed"), [1])
@@ -126,10 +127,10 @@ def test_a_power_cut_takes_nothing_from_a_stopped_node_before_its_next_process_h
     assert node.decisions.brokers[1].end is end
 
 
-@pytest.mark.parametrize(("closing", "end"), [("syncing", End.DARK), ("marking", End.STOPPED)])
-def test_a_power_cut_takes_nothing_from_a_node_that_writes_the_mark_of_its_stop(closing, end):
+@pytest.mark.parametrize(("stage", "end"), [(CommitterStage.SYNCING, End.DARK), (CommitterStage.MARKING, End.STOPPED)])
+def test_a_power_cut_takes_nothing_from_a_node_that_writes_the_mark_of_its_stop(stage, end):
     node = Deciding()
-    node.host.node.broker.store.committer.closing = closing
+    node.host.node.broker.store.committer.stage = stage
 
     node.decisions.dies(node.host, power=True)
 
