@@ -34,7 +34,8 @@ ACL_WORK: Final = 5
 
 DISABLED: Final = (
     "No Authorizer is configured: start all nodes with "
-    "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer."
+    "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer, and name the nodes and an "
+    "administrator in super.users."
 )
 
 

@@ -16,6 +16,7 @@ from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import put
 from odradek.io.client import Client
 from odradek.io.client.admin.cluster import Node, brokers, describe_cluster, unregister_controller
+from odradek.io.client.admin.fenced import note_fenced
 from odradek.io.client.errors import Unreachable
 from odradek.io.client.link import Link
 from odradek.io.client.tasks import await_earlier_tasks, together
@@ -50,7 +51,9 @@ def _api_versions(client: Client) -> None:
         await_earlier_tasks()
         print(f"{node.address} (id: {node.id} rack: {node.rack or 'null'}) -> {text}")
 
-    together(brokers(client), show).checked()
+    live = brokers(client)
+    note_fenced(client, [node.id for node in live], "the APIs of broker {}")
+    together(live, show).checked()
 
 
 def _api(link: Link, key: int) -> str:

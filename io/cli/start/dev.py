@@ -6,6 +6,7 @@ Invariant: it leaves no process behind, and without --data-dir no file, however 
 import argparse
 import signal
 import socket
+from collections.abc import Sequence
 from contextlib import ExitStack
 from functools import partial
 from typing import TYPE_CHECKING
@@ -13,11 +14,12 @@ from typing import TYPE_CHECKING
 from odradek.core.config.schemas import REGISTRY_URL
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.broker.startup.start_options import PORT_MAX
-from odradek.io.cli.shared.terminal import Parser, int_range, run
+from odradek.io.cli.shared.terminal import Parser, int_range, run, warn
 from odradek.io.cli.start.cluster_dev import watch
 from odradek.io.cli.start.local_brokers import add_options, new_brokers, nodes_of, owning, showing_warnings
 from odradek.io.cli.start.starting import prepare, print_ready, provide, ready_json
 from odradek.io.client import Client
+from odradek.io.client.link import ANONYMOUS
 from odradek.io.testing import Broker, BrokerFailed
 from odradek.io.web.extras import require
 from odradek.io.web.site import Site, bound
@@ -59,6 +61,7 @@ def _serve(args: argparse.Namespace, stack: ExitStack) -> None:
     console_site = Site(stack.enter_context(_listening(args.console_port, "--console-port")))
     registry_site = Site(stack.enter_context(_listening(args.registry_port, "--registry-port")))
     brokers = new_brokers(args, {REGISTRY_URL: registry_site.url})
+    _admit_own_services(nodes_of(brokers))
     stack.enter_context(owning(brokers, args))
     if isinstance(brokers, Broker):
         with showing_warnings():
@@ -94,6 +97,15 @@ def _serve(args: argparse.Namespace, stack: ExitStack) -> None:
             f"Ready. ^C stops all three; {kept}.",
         )
     watch(nodes_of(brokers))
+
+
+def _admit_own_services(nodes: Sequence[Broker]) -> None:
+    """The registry, the console and the nodes do not log in. So an authorizer that admits nobody would stop them."""
+    config = nodes[0].config
+    if config.get("authorizer.class.name") and not config.keys() & {"super.users", "allow.everyone.if.no.acl.found"}:
+        warn([f"super.users is not set, so it is {ANONYMOUS}: ACLs restrict only clients that log in."])
+        for node in nodes:
+            node.config["super.users"] = ANONYMOUS
 
 
 def _connect_client(url: str) -> "ConnectClient":

@@ -27,6 +27,10 @@ class DestructiveStep(NamedTuple):
     ended_protections: tuple[str, ...] = ()
 
     @property
+    def can_be_undone(self) -> bool:
+        return not self.way_back.startswith(FOR_GOOD)
+
+    @property
     def text(self) -> str:
         return " ".join((self.what_goes, self.way_back, *self.ended_protections))
 

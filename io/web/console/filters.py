@@ -13,6 +13,9 @@ The grammar is:
 A path without a root is the name of a column: a field of the value or, in a message without that field, one of
 `TABLE_COLUMNS`. A filter that begins with such a name, as `level=error` does, may also be a piece of a log line. So it
 matches both the messages that fulfil its conditions and those that contain it as text.
+
+A filter outside the grammar is rejected if it is clearly meant as a condition. If it only contains a comparison, as the
+log line `level=error msg=full` does, it is searched as text, with advice.
 """
 
 import json
@@ -40,8 +43,25 @@ from odradek.io.web.console.sieve import (
 )
 
 LENGTH_MAX = 500
+SYNTAX = (
+    "A condition looks like total > 100, with one of = != < <= > >= ~. Join conditions with “and” or “or”, without "
+    "parentheses, and put a value with blanks in double quotes."
+)
 QUOTED = r""""(?:[^"\\]|\\.)*"|'[^']*\'"""
 BEGINS = re.compile(r"\$[.\[]|(key|value|headers?)([.\[]|\s*(!=|[=<>~]))")
+_FIELD = r"[\w@$][\w@$.*\[\]-]*+"
+MEANT_AS_CONDITION = re.compile(
+    rf"""(?:not\s|[(!\s])*+{_FIELD}(?:
+        \s++[=<>!~]{{1,3}}(?:\s|$)           # an operator between blanks
+        | \s*+(?:<>|!=|>=|<=)                # one that is rare in log lines
+        | \s*+[=<>~].*\s(?:and|or|&&|\|\|)\s++(?:not\s|[(!\s])*+{_FIELD}\s*+(?:!=|[=<>~])  # two comparisons
+    )""",
+    re.IGNORECASE | re.VERBOSE,
+)
+HAS_COMPARISON = re.compile(
+    r"""\w\s*+(?:!=|[=<>~])|\w\s++(?:(?:not\s)?(?:in\s*+\(|like\s++["']|between\s)|is\s(?:not\s)?null\b)""",
+    re.IGNORECASE,
+)
 ROOT = re.compile(r"(?:\$|key|value|headers?)(?![\w@$-])")
 NAME = re.compile(r"[\w@$-]+")
 STEP = re.compile(rf"\.\*|\[\*\]|\.(?P<name>[\w@$-]+)|\[(?P<index>-?[0-9]{{1,9}})\]|\[(?P<quoted>{QUOTED})\]")
@@ -88,6 +108,8 @@ class Condition(NamedTuple):
     """The literal as a JSON value."""
     column: "Condition | None" = None
     """The same comparison on one of `TABLE_COLUMNS`, for messages whose value lacks the field."""
+    misread_column: str = ""
+    """The one of `TABLE_COLUMNS` that the path names, if the literal is not a value of that column."""
 
     def __str__(self) -> str:
         """The condition with its root, as a user could write it."""
@@ -169,8 +191,10 @@ class Filter:
         notes = [
             f"In a message without the field {name}, the {TABLE_COLUMNS[name.lower()]} is compared." for name in names
         ]
-        self.notes = [*dict.fromkeys(notes), *filter(None, [advice])]
+        self.notes = list(dict.fromkeys(notes))
         """Further sentences on how the filter was understood."""
+        self.advice = advice
+        """A warning if the filter may be meant as a condition, but was not read as one; otherwise empty."""
         needles = [
             [needle for condition in conditions for needle in condition.needles()] for conditions in alternatives
         ]
@@ -199,18 +223,31 @@ def compiled(text: str, parse_time: ParseTime | None = None) -> Filter | None:
     alternatives, end = _alternatives(text, parse_time)
     is_valid = end == len(text) and bool(alternatives[-1])
     rest = text[end : end + 30].strip()
-    if BEGINS.match(text):
-        if not is_valid:
-            raise Rejected(
-                f"The filter is not valid from “{rest}” on. Write a condition such as $.total > 100, "
-                "or put text in double quotes to search for it."
-            )
-        return Filter(alternatives, None)
-    if not any(condition.sign for conditions in alternatives for condition in conditions):
-        return Filter([], text)
-    if not is_valid:
-        return Filter([], text, f"It is not a condition from “{rest}” on: put a value with blanks in double quotes.")
-    return Filter(alternatives, text)
+    compares = any(condition.sign for condition in chain(*alternatives))
+    if is_valid and BEGINS.match(text):
+        return Filter(alternatives, None, _advice_on_columns(alternatives))
+    if is_valid and compares:
+        return Filter(alternatives, text, _advice_on_columns(alternatives))
+    if BEGINS.match(text) or MEANT_AS_CONDITION.match(text):
+        raise Rejected(
+            f"The filter is not valid from “{rest}” on. {SYNTAX} To search for a text, put it in double quotes."
+        )
+    advice = f"The filter was searched as text, because it is not a condition from “{rest}” on. {SYNTAX}"
+    return Filter([], text, advice if HAS_COMPARISON.search(text) else "")
+
+
+def _advice_on_columns(alternatives: list[list[Condition]]) -> str:
+    """Examine the comparisons of a table column with a literal that is no value of it, such as `time > 18:00`. Raises
+    `Rejected` for an order. Returns advice for any other, because `size = large` may well mean a field."""
+    advice = ""
+    for condition in chain(*alternatives):
+        if condition.misread_column:
+            name = condition.misread_column
+            example = '"2026-05-01 12:00" or -15m' if TABLE_COLUMNS[name] == "timestamp" else "1200"
+            advice = f"“{condition.word[:40]}” is no {name} of a message: write it like {example}."
+            if condition.sign[0] in "<>":
+                raise Rejected(f"The filter is not valid. {advice} For a field of the value, write $.{name}.")
+    return advice
 
 
 def field_path(text: str) -> Condition:
@@ -252,7 +289,7 @@ def _alternatives(text: str, parse_time: ParseTime | None) -> tuple[list[list[Co
             condition = condition._replace(sign=sign, word=_unquoted(word), literal=parsed(word))
             at = comparison.end()
         if not condition.root:
-            condition = condition._replace(root="$", column=_on_table_column(condition, parse_time))
+            condition = _with_table_column(condition._replace(root="$"), parse_time)
         alternatives[-1].append(condition)
         if not (joint := JOINT.match(text, at)):
             return alternatives, at
@@ -261,19 +298,18 @@ def _alternatives(text: str, parse_time: ParseTime | None) -> tuple[list[list[Co
         at = joint.end()
 
 
-def _on_table_column(condition: Condition, parse_time: ParseTime | None) -> Condition | None:
-    """The comparison on the column that a path without a root names. None if the path names no column, or if the
-    literal is not a value of that column."""
+def _with_table_column(condition: Condition, parse_time: ParseTime | None) -> Condition:
+    """Add to a condition the same comparison on the column that its path names, if it names one."""
     name = str(condition.steps[0]).lower()
     if len(condition.steps) > 1 or name not in TABLE_COLUMNS or not condition.sign:
-        return None
+        return condition
     word = condition.word
     if TABLE_COLUMNS[name] == "timestamp" and parse_time:
         with suppress(Rejected):
             word = str(parse_time(word))
     if name not in ("key", "value") and _number(word) is None:
-        return None
-    return condition._replace(root=name, steps=(), word=word)
+        return condition._replace(misread_column=name)
+    return condition._replace(column=condition._replace(root=name, steps=(), word=word))
 
 
 def _step_text(step: Step) -> str:

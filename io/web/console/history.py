@@ -7,7 +7,7 @@ it, with the same topic id.
 """
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import TypeVar
 
 from odradek.io.client import TopicPartition
@@ -30,8 +30,8 @@ class History:
     """The time series of one cluster.
 
     `produced` and `consumed` are in records per second, and leave out internal topics. `consumed` is the progress of
-    committed offsets, without records that were deleted unread. `bytes_in` is estimated from the average size of the
-    stored records.
+    committed offsets, without resets and without records that were deleted unread. `bytes_in` is estimated from the
+    average size of the stored records.
     """
 
     def __init__(self) -> None:
@@ -51,8 +51,13 @@ class History:
         self._before: Reading | None = None
 
     def add(
-        self, report: Report, dirs: Mapping[int, list[LogDir]], sizes: Mapping[TopicPartition, Mapping[int, int]]
+        self,
+        report: Report,
+        dirs: Mapping[int, list[LogDir]],
+        sizes: Mapping[TopicPartition, Mapping[int, int]],
+        reset_groups: Collection[str] = (),
     ) -> None:
+        """Add a reading. The offsets of `reset_groups` were reset since the previous one."""
         before, self._before = self._before, report.reading
         at = report.reading.at_ms / 1000
         self.lags = _continued(self.lags, at, {name: group.lag for name, group in report.groups.items()})
@@ -67,7 +72,7 @@ class History:
             name: (key, old[name][1] + 1 if name in old and old[name][0] == key else 1) for name, key in counted.items()
         }
         if before is not None and before.at_ms < report.reading.at_ms:
-            self._add_rates(before, report.reading, sizes)
+            self._add_rates(before, report.reading, sizes, reset_groups)
         if at >= self._slow_at + SLOW_S:
             self._slow_at = at
             self._totals.add(at, self._total)
@@ -93,7 +98,13 @@ class History:
         points = [point for point in self._totals.points() if 0 <= now - point[0] <= HOUR_S]
         return (points[-1][1] - points[0][1]) / (points[-1][0] - points[0][0]) if len(points) > 1 else None
 
-    def _add_rates(self, before: Reading, now: Reading, sizes: Mapping[TopicPartition, Mapping[int, int]]) -> None:
+    def _add_rates(
+        self,
+        before: Reading,
+        now: Reading,
+        sizes: Mapping[TopicPartition, Mapping[int, int]],
+        reset_groups: Collection[str],
+    ) -> None:
         at, seconds = now.at_ms / 1000, (now.at_ms - before.at_ms) / 1000
         topics = now.cluster.topics
         same_topics = {
@@ -110,6 +121,7 @@ class History:
         consumed = sum(
             max(0, offset - max(before.commits.get(group, {}).get(partition, offset), before.starts.get(partition, 0)))
             for group, offsets in now.commits.items()
+            if group not in reset_groups
             for partition, offset in offsets.items()
             if partition.topic in same_topics and not topics[partition.topic].internal
         )

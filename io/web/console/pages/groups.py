@@ -1,10 +1,12 @@
 """The pages of consumer groups: the list, one group, a reset of its offsets, its deletion.
 
-Invariant: a reset commits the offsets that its preview showed, and no others.
+Invariant: a reset commits the offsets that its preview showed, and no others, and only while they are still in the logs
+of the same topics.
 """
 
 import re
 from collections import Counter
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from starlette.responses import Response
@@ -13,6 +15,7 @@ from odradek.core.errors import ErrorCode
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.group_history import explain_group
 from odradek.io.client.admin.groups import by_topic, commit, delete_groups, describe_group, group_state
+from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.admin.share_groups import set_share_offsets
 from odradek.io.client.admin.share_waits import waiting_records
 from odradek.io.client.coverage import Coverage, Vanished
@@ -144,6 +147,7 @@ def reset(visit: Visit) -> Response:
             if "offsets" not in visit.given:
                 return _preview(visit, client, group)
             offsets = dict(map(_previewed, visit.text("offsets").split()))
+            _check_preview(client, offsets, visit.text("topic_ids").split())
             # A node takes a second move forwards on one connection for the commit of a consumer, and keeps no note.
             with client.twin(client.deadline.left_s, client.patience_s) as own:
                 (set_share_offsets if group.detail.share else commit)(own, name, offsets)
@@ -181,13 +185,28 @@ def _preview(visit: Visit, client: Client, group: GroupRow) -> Response:
         old=old,
         new=new,
         offsets=offsets,
+        topic_ids=" ".join(topic.id.hex() for topic in topics),
         vanished=vanished,
         warnings=warnings,
     )
 
 
+def _check_preview(client: Client, offsets: Mapping[TopicPartition, int], topic_ids: Collection[str]) -> None:
+    """Raise `Rejected` if a topic is not one of the previewed `topic_ids`, or if an offset has left its log."""
+    for name, topic in client.topics({partition.topic for partition in offsets}).items():
+        if topic_ids and topic.id.hex() not in topic_ids:
+            raise Rejected(f"Nothing was changed: topic {name} was created again. Preview again.", 409)
+    starts, ends = (offsets_at(client, dict.fromkeys(offsets, when)) for when in (EARLIEST, LATEST))
+    for partition, offset in offsets.items():
+        if not starts[partition] <= offset <= ends[partition]:
+            log = f"it now starts at {starts[partition]:,} and ends at {ends[partition]:,}"
+            raise Rejected(f"Nothing was changed: offset {offset:,} has left {partition}, {log}. Preview again.", 409)
+
+
 def _wish(visit: Visit) -> Moment:
     kind = visit.choice("to", TARGETS)
+    if kind in (START, END) and (typed := visit.text("at").strip()):
+        raise Rejected(f"Choose in “Move to” whether “{typed[:40]}” is a time, an offset or a shift, or remove it.")
     if kind == TIME:
         return Moment(kind, visit.time_ms("at"))
     if kind == AT:

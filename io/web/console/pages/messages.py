@@ -25,11 +25,11 @@ from odradek.io.web.console.downloads import CSV_HEAD, csv_lines, json_lines
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.filters import compiled
 from odradek.io.web.console.outcomes import Outcomes
-from odradek.io.web.console.pages.topics import observed, topic_of
+from odradek.io.web.console.pages.topics import is_other_topic, observed, topic_of
 from odradek.io.web.console.previews import field_columns, letter_source, suggestions
 from odradek.io.web.console.replayed import Position, Sending
 from odradek.io.web.console.search import ALL_TIMES, Found, Search, find
-from odradek.io.web.console.visit import FAILURES, INT32_MAX, INT64_MAX, Visit
+from odradek.io.web.console.visit import FAILURES, INT32_MAX, INT64_MAX, TOPIC_ID, Visit
 from odradek.io.web.console.windows import Ranges, windows
 
 ORIGINS = {"newest": "Newest first", "oldest": "Oldest first", "offset": "From offset", "time": "From time"}
@@ -37,6 +37,8 @@ ISOLATIONS = {"all": "All messages", "committed": "Committed only"}
 FORMATS = {"jsonl": ("application/x-ndjson", b"", json_lines), "csv": ("text/csv", CSV_HEAD, csv_lines)}
 LIMIT, LIMIT_MAX = 50, 500
 DOWNLOAD_STEP = 10_000
+LATER_OFFSETS_MAX = 10_000
+"""A search also reads what follows the first message after its period, if that is no more, or if the visitor asks."""
 READ_UNCOMMITTED = False
 """The argument `committed` of `windows` that returns the records of open and aborted transactions too."""
 POSITION = re.compile(r"([0-9]{1,10})\.([0-9]{1,19})")
@@ -54,8 +56,12 @@ class Plan(NamedTuple):
     """The offsets that earlier pages have not read, by partition."""
     offline: list[int]
     """The partitions that cannot be read because they have no leader."""
-    pinned_times: dict[str, int]
-    """The parameters that are times relative to now, as absolute times for use in links."""
+    pins: dict[str, int | str]
+    """The parameters that keep the meaning of a link with a cursor: the topic's id, and absolute times for those that
+    are relative to now."""
+    unsearched: int = 0
+    """The offsets that are left out of `whole`, from the first message after the period on. If timestamps are out of
+    order, some of them may be in the period."""
 
 
 def browse(visit: Visit) -> Response:
@@ -69,7 +75,11 @@ def browse(visit: Visit) -> Response:
         plan = _plan(visit, topic)
         shown = visit.number("shown", 0, plan.search.limit - 1, 0)
         rest_of_page = plan.search._replace(limit=plan.search.limit - shown)
-        found = _marked(visit, plan._replace(search=rest_of_page), plan.ahead)
+        found = _marked(visit, plan._replace(search=rest_of_page), _before_until(visit, plan))
+        if visit.text("until"):  # The next page goes on beyond it.
+            found = found._replace(
+                left=_from(plan.ahead, _fronts(found.left, plan.search.backward), plan.search.backward)
+            )
         letters = _letter_positions(visit, found.messages)
         sendings = sendings_of(visit, topic, letters)
     except FAILURES as error:
@@ -95,13 +105,25 @@ def tail(visit: Visit) -> Response:
     """Render one update of the live tail: the newest messages after the offsets that the browser has already seen. If
     more arrived than fit on a page, the older ones are left out."""
     topic = topic_of(visit)
+    is_recreated = is_other_topic(visit, topic)
+    if is_recreated:
+        visit.given["cursor"] = ""
     plan = _plan(visit, topic)
     seen = _positions(visit)
     new = {number: log[max(0, seen.get(number, 0) - log.start) :] for number, log in plan.whole.items()}
     found = _marked(visit, plan, new)
     onward = _written(seen | {number: log.stop for number, log in plan.whole.items()})
     columns = field_columns(visit.text("columns"))
-    return visit.render("tail", topic=topic, columns=columns, found=found, onward=onward, skipped=_count(found.left))
+    return visit.render(
+        "tail",
+        topic=topic,
+        plan=plan,
+        columns=columns,
+        found=found,
+        onward=onward,
+        skipped=_count(found.left),
+        is_recreated=is_recreated,
+    )
 
 
 def download(visit: Visit) -> Response:
@@ -116,9 +138,8 @@ def download(visit: Visit) -> Response:
     plan = _plan(visit, topic)
     if everything and plan.offline:
         raise Rejected(f"Partition {plan.offline[0]} has no leader: download the other partitions one by one.", 503)
-    until = _positions(visit, "until")
-    ranges = plan.whole if everything else _from(plan.ahead, until, not plan.search.backward)
-    complete = everything or bool(until)
+    ranges = plan.whole if everything else _before_until(visit, plan)
+    complete = everything or bool(visit.text("until"))
     if complete:
         plan = plan._replace(search=plan.search._replace(limit=DOWNLOAD_STEP))
 
@@ -204,19 +225,27 @@ def _marked(visit: Visit, plan: Plan, ranges: Ranges) -> Found:
         return found._replace(messages=outcomes.mark(client, found.messages))
 
 
+def _before_until(visit: Visit, plan: Plan) -> dict[int, range]:
+    """The offsets from the link's cursor up to its `until`, if it has that. A partition added since has none."""
+    until = _positions(visit, "until")
+    if not until:
+        return plan.ahead
+    backward = plan.search.backward
+    return _from(plan.ahead, _fronts(plan.ahead, backward) | until, not backward)
+
+
 def _plan(visit: Visit, topic: Topic) -> Plan:
+    if visit.text("cursor") and is_other_topic(visit, topic):
+        raise Rejected(f"These messages are gone: topic {topic.name} was deleted and created again.", 410)
     origin = visit.choice("from", ORIGINS)
     committed = visit.choice("isolation", ISOLATIONS) == "committed"
     only = visit.number("partition", 0, len(topic.partitions) - 1, -1)
     limit = visit.number("limit", 1, LIMIT_MAX, LIMIT, label="Page size")
     summary = visit.backend.watch.latest.topics.get(topic.name)
     record_bytes = summary.size // summary.records if summary and summary.size and summary.records else INT32_MAX
-    times = {name: visit.time_ms(name) for name in ("earliest", "latest") if visit.text(name).strip()}
-    period = range(times.get("earliest", ALL_TIMES.start), times.get("latest", ALL_TIMES.stop - 1) + 1)
-    if not period:
-        raise Rejected("The time in “Not before” is later than the time in “Not after”: exchange them.")
-    if origin == "time":
-        times["at"] = visit.time_ms("at")
+    times = _times(visit, origin)
+    starts = [times[name] for name in ("at", "earliest") if name in times]
+    period = range(max(starts, default=ALL_TIMES.start), times.get("latest", ALL_TIMES.stop - 1) + 1)
     wanted = compiled(visit.text("q"), visit.parse_time)
     search = Search(_lens(visit, topic), origin == "newest", limit, wanted, record_bytes, period)
     chosen = [partition for partition in topic.partitions if only in (-1, partition.number)]
@@ -225,14 +254,28 @@ def _plan(visit: Visit, topic: Topic) -> Plan:
         whole = _logs(client, partitions, committed)
         if origin == "offset":
             whole = _from(whole, dict.fromkeys(whole, visit.number("at", 0, INT64_MAX, label="Offset")), backward=False)
-        if starts := [times[name] for name in ("at", "earliest") if name in times]:
-            whole = _from(whole, _first_offsets(client, partitions, max(starts)), backward=False)
-        if "latest" in times:
-            whole = _from(whole, _first_offsets(client, partitions, min(period.stop, INT64_MAX)), backward=True)
+        if starts:
+            whole = _from(whole, _first_offsets(client, partitions, period.start), backward=False)
+        unsearched = 0
+        if "latest" in times and not visit.text("later"):
+            earlier = _from(whole, _first_offsets(client, partitions, min(period.stop, INT64_MAX)), backward=True)
+            if (later := _count(whole) - _count(earlier)) > LATER_OFFSETS_MAX:
+                whole, unsearched = earlier, later
     ahead = _from(whole, _positions(visit), search.backward)
     offline = [partition.number for partition in chosen if partition.leader < 0]
     relative = {name: ms for name, ms in times.items() if visit.text(name).strip().startswith(("-", "now"))}
-    return Plan(topic.name, committed, search, whole, ahead, offline, relative)
+    return Plan(
+        topic.name, committed, search, whole, ahead, offline, {**relative, TOPIC_ID: topic.id.hex()}, unsearched
+    )
+
+
+def _times(visit: Visit, origin: str) -> dict[str, int]:
+    """The parameters of a search that are times, in milliseconds."""
+    readers = {"earliest": visit.time_ms, "latest": visit.last_ms}
+    times = {name: read(name) for name, read in readers.items() if visit.text(name).strip()}
+    if times.get("earliest", 0) > times.get("latest", INT64_MAX):
+        raise Rejected("The time in “Not before” is later than the time in “Not after”: exchange them.")
+    return times | ({"at": visit.time_ms("at")} if origin == "time" else {})
 
 
 def _first_offsets(client: Client, partitions: list[TopicPartition], ms: int) -> dict[int, int]:
@@ -260,8 +303,13 @@ def _count(ranges: Ranges) -> int:
     return sum(map(len, ranges.values()))
 
 
+def _fronts(ranges: Ranges, backward: bool) -> dict[int, int]:
+    """The position at which a reader begins each range."""
+    return {number: left.stop if backward else left.start for number, left in ranges.items()}
+
+
 def _cursor(ranges: Ranges, backward: bool) -> str:
-    return _written({number: left.stop if backward else left.start for number, left in ranges.items()})
+    return _written(_fronts(ranges, backward))
 
 
 def _written(positions: Mapping[int, int]) -> str:

@@ -9,6 +9,7 @@ import re
 from base64 import b64decode, b64encode
 from contextlib import suppress
 from datetime import UTC, datetime
+from hashlib import sha256
 from time import time
 
 from starlette.responses import Response
@@ -70,6 +71,8 @@ def produce(visit: Visit) -> Response:
         partition = visit.number("partition", 0, len(topic.partitions) - 1, -1)
         headers = list(_headers(visit.text("headers")))
         key, value = data("key", headers), data("value", headers)
+        if partition < 0 and visit.text("copied_key") == _digest(key):
+            partition = visit.number("copied_partition", 0, len(topic.partitions) - 1)
         record = Record(0, int(time() * 1000), key, value, tuple(headers))
         written: list[Delivery] = []
         with visit.client() as client:
@@ -194,6 +197,8 @@ def _copy(visit: Visit, topic: Topic) -> dict[str, str]:
         encoding, text = _editable(value, "\r\n")
         lines.append(name.text + {"null": "", "text": "=", "base64": ":="}[encoding] + text)
     fields = {"headers": "\n".join(lines)}
+    # The copy follows the original only while it has the same key. With another key it belongs beside that key.
+    fields |= {"partition": "", "copied_partition": str(message.partition), "copied_key": _digest(message.key.data)}
     if message.key.data is not None:  # An empty field means no key, and a key can be typed into it.
         fields["key_as"], fields["key"] = _editable(message.key, "\r\n")
     fields["value_as"], fields["value"] = _editable(message.value, "\r")
@@ -203,6 +208,10 @@ def _copy(visit: Visit, topic: Topic) -> dict[str, str]:
             text = _form_text(decoded.text(), part)
             fields |= {f"{part}_as": "schema", part: text, f"{part}_original": b64encode(data).decode()}
     return fields
+
+
+def _digest(key: bytes | None) -> str:
+    return "null" if key is None else sha256(key).hexdigest()
 
 
 def _editable(content: Content, changed: str) -> tuple[str, str]:

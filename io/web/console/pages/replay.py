@@ -18,7 +18,7 @@ from odradek.io.web.console.contents import Lens
 from odradek.io.web.console.decoding import page_decoder
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.pages.messages import LIMIT_MAX, POSITION, sendings_of
-from odradek.io.web.console.pages.topics import topic_of
+from odradek.io.web.console.pages.topics import confirmed_topic
 from odradek.io.web.console.rendering import url
 from odradek.io.web.console.replayed import Sending
 from odradek.io.web.console.search import PAGE_BYTES_MAX
@@ -30,7 +30,7 @@ READ_TARGETS_S = 15.0
 
 
 def replay(visit: Visit) -> Response:
-    topic = topic_of(visit)
+    topic = confirmed_topic(visit)
     chosen = "_".join(visit.request.query_params.getlist("messages"))
     if visit.posted:
         target = visit.text("to").strip()

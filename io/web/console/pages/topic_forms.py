@@ -18,7 +18,7 @@ from odradek.io.tools.destructive.settings import changing_settings
 from odradek.io.tools.destructive.steps import DestructiveStep
 from odradek.io.tools.topics.retention import shortening
 from odradek.io.web.console.errors import Rejected
-from odradek.io.web.console.pages.topics import topic_of
+from odradek.io.web.console.pages.topics import confirmed_topic
 from odradek.io.web.console.rendering import url
 from odradek.io.web.console.visit import Visit
 
@@ -72,7 +72,7 @@ def change(visit: Visit) -> Response:
     """Serve the form that changes one setting of a topic, in two steps. First the broker only validates the value, and
     the visitor reviews it. The visitor's confirmation then applies it, unless the setting has changed since the
     review."""
-    topic = topic_of(visit)
+    topic = confirmed_topic(visit)
     old = _setting(visit, topic.name)
     visit.given.setdefault("value", old.value or "")
 
@@ -112,7 +112,7 @@ def _setting(visit: Visit, topic: str) -> ConfigEntry:
 
 
 def grow(visit: Visit) -> Response:
-    topic = topic_of(visit)
+    topic = confirmed_topic(visit)
     name = topic.name
 
     def act() -> Response:
@@ -130,7 +130,7 @@ def grow(visit: Visit) -> Response:
 
 
 def delete(visit: Visit) -> Response:
-    topic = topic_of(visit)
+    topic = confirmed_topic(visit)
 
     def act() -> Response:
         visit.confirm(topic.name)
@@ -141,13 +141,14 @@ def delete(visit: Visit) -> Response:
 
     with visit.client() as client:
         step = steps.deleting_topics(client, [topic.name])
-    return visit.form("delete_topic", act, step=step, topic=topic, row=visit.snapshot().topics.get(topic.name))
+    row = visit.snapshot().topics.get(topic.name)
+    return visit.form("delete_topic", act, step=step, topic=topic, row=row)
 
 
 def purge(visit: Visit) -> Response:
     """Serve the form that deletes all records of a topic or of one partition. If that succeeds for only some
     partitions, it is still logged as a change, and the notice to the visitor says for how many."""
-    topic = topic_of(visit)
+    topic = confirmed_topic(visit)
 
     def act() -> Response:
         only = visit.number("partition", 0, len(topic.partitions) - 1, -1)

@@ -9,7 +9,7 @@ from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.listing import listing
 from odradek.io.web.console.pages.groups import SORTS
 from odradek.io.web.console.snapshot import Snapshot, TopicRow
-from odradek.io.web.console.visit import Visit
+from odradek.io.web.console.visit import TOPIC_ID, Visit
 
 OBSERVE_WAIT_S = 4.0
 
@@ -19,6 +19,21 @@ def topic_of(visit: Visit) -> Topic:
     name = visit.required("topic")
     with visit.client() as client:
         return client.topics((name,))[name]
+
+
+def confirmed_topic(visit: Visit) -> Topic:
+    """The topic of a form that removes or copies something. Raises `Rejected` if the form was shown for an earlier
+    topic of that name."""
+    topic = topic_of(visit)
+    if is_other_topic(visit, topic):
+        raise Rejected(f"Nothing was changed: topic {topic.name} was created again since this form was opened.", 409)
+    visit.form_fields[TOPIC_ID] = topic.id.hex()
+    return topic
+
+
+def is_other_topic(visit: Visit, topic: Topic) -> bool:
+    """Whether the form or the link was made for an earlier topic of the same name."""
+    return visit.text(TOPIC_ID) not in ("", topic.id.hex())
 
 
 def observed(visit: Visit, topic: Topic | None) -> TopicObservations | None:

@@ -195,21 +195,30 @@ function search(results) {
 function tail(button) {
   const status = one("#status");
   const rows = one(".messages tbody");
-  let run = 0, arrived = 0, skipped = 0;
+  let run = 0, arrived = 0, skipped = 0, remark = "";
 
-  function show(batch) {
+  function show(page) {
+    const batch = one("table", page);
     const fresh = [...batch.rows];
+    const isRecreated = "recreated" in batch.dataset;
+    if (isRecreated) {
+      rows.replaceChildren(); // Their links would lead to other messages.
+      arrived = skipped = 0;
+      remark = " The topic was deleted and created again.";
+    }
     fresh.forEach((row) => row.classList.add("arrived"));
     rows.prepend(...fresh);
-    if (fresh.length) {
-      rows.parentElement.hidden = false;
+    if (fresh.length || isRecreated) {
+      rows.parentElement.hidden = !rows.rows.length;
       document.querySelectorAll(".nothing, #download-page, #pinned").forEach((outdated) => outdated.remove());
+      if (isRecreated) document.querySelectorAll("#results > footer, #onward a").forEach((outdated) => outdated.remove());
+      if (!one("#results > footer")) one("#results").append(one("footer", page));
     }
     while (rows.rows.length > TAIL_ROWS_MAX) rows.lastElementChild.remove();
     button.dataset.tail = batch.dataset.tail;
     arrived += fresh.length;
     skipped += Number(batch.dataset.skipped);
-    status.textContent = `Live: ${arrived} new` + (skipped ? `, ${skipped} offsets skipped to keep up.` : ".");
+    status.textContent = `Live: ${arrived} new` + (skipped ? `, ${skipped} offsets skipped to keep up.` : ".") + remark;
     return fresh.length;
   }
 
@@ -224,7 +233,7 @@ function tail(button) {
       wait = Math.min(wait * 1.2, TAIL_MS_MAX);
       try {
         const page = await load(button.dataset.tail);
-        if (mine === run && show(one("table", page))) wait = TAIL_MS_MIN;
+        if (mine === run && show(page)) wait = TAIL_MS_MIN;
       } catch (error) {
         if (mine === run) status.textContent = `Interrupted, trying again. ${error.message}`;
       }

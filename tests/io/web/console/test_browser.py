@@ -183,8 +183,8 @@ def test_a_filter_says_how_it_was_read_and_how_far_it_looked(page):
     submit(page, "Search", q="id < 40 and header.source = shop")
     assert keys(page) == [30, 20, 10, 0]
     look(page, "filtered", "the condition $.id < 40 and header.source = shop", "searched to the end, 600 offsets")
-    submit(page, "Search", q="customer.city = New York", latest="-1m")
-    look(page, "no-match", "the text customer.city = New York", "put a value with blanks in double quotes")
+    submit(page, "Search", q="customer.city=New York", latest="-1m")
+    look(page, "no-match", "the text customer.city=New York", "put a value with blanks in double quotes")
 
 
 @pytest.fixture

@@ -1,6 +1,7 @@
 """`odradek console` and `odradek dev`, as processes."""
 
 import os
+import re
 import signal
 import socket
 import subprocess
@@ -9,6 +10,7 @@ from contextlib import contextmanager
 
 import pytest
 
+from odradek.core.requests.access import DISABLED
 from odradek.io.cli.services.console import options_of, parser
 from odradek.io.cli.shared import profile_files
 from odradek.io.main import main
@@ -42,6 +44,15 @@ def stop(process, how=signal.SIGINT):
     output, errors = process.communicate(timeout=WAIT_S)
     assert (process.returncode, errors) == (0, "")
     return output
+
+
+def test_dev_starts_with_the_setting_that_the_page_of_acls_advises(tmp_path):
+    (setting,) = re.findall(r"[\w.]+=[\w.]+", DISABLED)
+    with running(tmp_path, *DEV, "-c", setting) as dev:
+        _, _, pages = addresses(dev)
+        assert "No ACLs" in ask(f"{pages}/acls").text
+        dev.send_signal(signal.SIGINT)
+        assert "ACLs restrict only clients that log in" in dev.communicate(timeout=WAIT_S)[1]
 
 
 def test_dev_serves_all_three_and_leaves_nothing(tmp_path):

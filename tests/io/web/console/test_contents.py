@@ -166,14 +166,21 @@ def test_a_field_goes_before_a_column_of_the_table_with_its_name():
         ("a.b=Lyon AND ['c d'][*] > 1", '$.a.b = Lyon and $["c d"][*] > 1', "a.b=Lyon AND ['c d'][*] > 1", ""),
         ("key = 'a b' || header.x", "key = 'a b' or header.x", None, ""),
         ("customer.city", "", "customer.city", ""),
-        ("city = New York", "", "city = New York", "not a condition from “York” on"),
+        ("city=New York", "", "city=New York", "not a condition from “York” on"),
+        ("status in (paid, open)", "", "status in (paid, open)", "not a condition from “in (paid, open)” on"),
+        ("level=error msg=full", "", "level=error msg=full", "searched as text"),
+        ("size = large", "$.size = large", "size = large", "“large” is no size of a message"),
+        ("retry (3)", "", "retry (3)", ""),
+        ("<b>", "", "<b>", "searched as text"),
+        ("a -> b", "", "a -> b", ""),
         ("offset>7", "$.offset > 7", "offset>7", "without the field offset, the offset is compared"),
     ],
 )
 def test_a_filter_says_how_it_was_read(typed, conditions, text, note):
     read = compiled(typed)
-    assert (read.conditions, read.text, bool(read.notes)) == (conditions, text, bool(note))
-    assert note in "".join(read.notes)
+    notes = "".join([*read.notes, read.advice])
+    assert (read.conditions, read.text, bool(notes)) == (conditions, text, bool(note))
+    assert note in notes
 
 
 def test_a_filter_knows_long_numbers_escapes_and_null():
@@ -181,7 +188,27 @@ def test_a_filter_knows_long_numbers_escapes_and_null():
     assert all(compiled(text)(message) for text in ("$.n > 9007199254740992", "zürich", "key = null"))
 
 
-@pytest.mark.parametrize("text", ["$.", "$.a >", "$.a == ", "$.a = 1 or", "$.a()", 'key = "a', "a" * 501])
+@pytest.mark.parametrize(
+    "text",
+    [
+        "$.",
+        "$.a >",
+        "$.a == ",
+        "$.a = 1 or",
+        "$.a()",
+        'key = "a',
+        "a" * 501,
+        "city = New York",
+        "status <> paid",
+        "status<>paid",
+        "(a=1 or b=2) and c<3",
+        "not a = 1",
+        "a === 1",
+        "time > 18:00",
+        "size > 1MB",
+        "a >",
+    ],
+)
 def test_a_filter_outside_the_grammar_is_rejected(text):
     with pytest.raises(Rejected, match="The filter"):
         compiled(text)

@@ -107,7 +107,7 @@ def test_a_search_stays_between_its_times(url, origin):
     query = f"topic=wide&from={origin}&earliest={BEGIN_MS + 700}&latest={BEGIN_MS + 709}"
     page = ask(f"{url}/messages?{query}")
     assert keys(page) == sorted(range(700, 710), reverse=origin == "newest")
-    assert "to the end, 10 offsets" in page.text
+    assert "to the end, 800 offsets" in page.text  # A later message may have an earlier timestamp.
     assert len(ask(f"{url}/download?{query}&scope=all").body.splitlines()) == 10
 
 
