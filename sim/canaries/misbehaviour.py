@@ -95,7 +95,7 @@ MISBEHAVIOUR_CANARIES: Final = (
     _bearer("L8", "a token's session gets tokens", TOKENS, "requests.tokens", "session.by_token or ", ""),
     _bearer("L9", "anyone may change a token", TOKENS, "controller.access.tokens",
             "not may_change(token, principal)", "False"),
-    _bearer("L10", "a deleted user logs in", FORGED, "security.sasl.records",
+    _bearer("L10", "a deleted user logs in", f"{FORGED} LoginEndsWithUser", "security.sasl.records",
             "del self.users[change.name, change.mechanism]", "pass"),
     _holder("L11", "a web token for any audience logs in", FORGED, WEB, ": self._checks_audience,", ": False,"),
     _holder("L12", "a web token logs in after its end", TOKENS, WEB, "wall >= end + self._skew_ms", "False"),

@@ -4,7 +4,8 @@ The APIs and versions come from the core's dispatch table, and the required righ
 `clients.required_acls`. The requests name the topic and the group that the other checkers judge.
 
 Invariant: such a request is rejected (`RightsAsGranted`), and the step that handles it writes to no log and sends
-nothing on another connection (`RefusalChangesNothing`).
+nothing on another connection (`RefusalChangesNothing`). A principal that may not describe transactional ids still
+learns which transactions are live (`LiveTransactionsAreReported`).
 """
 
 from collections.abc import Generator, Sequence
@@ -17,10 +18,12 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.errors import ErrorCode
 from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
+from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.log.files.tokens import Appended
 from odradek.core.security.acl import CLUSTER_NAME, Acl, Operation, PatternType, Permission, ResourceType
 from odradek.core.wire.refusal import entries
 from odradek.core.wire.registry import APIS, ApiSchema
+from odradek.core.wire.transactions import ListTransactionsRequest
 from odradek.sim.checkers.model import Payload
 from odradek.sim.clients import messages
 from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Program
@@ -35,6 +38,8 @@ from odradek.sim.world.randomness import chosen
 
 KIND: Final = "trespasser"
 REFUSED: Final = "requests refused for lack of a right"
+REPORTED: Final = "live transactions reported without their ids"
+DESCRIBE_IDS: Final = "DESCRIBE TRANSACTIONAL_ID"
 DENIALS: Final = frozenset(code for code in ErrorCode if code.name.endswith("_AUTHORIZATION_FAILED"))
 EARLIER: Final = dict.fromkeys(("OffsetFetch", "DeleteTopics"), RETRIABLE)
 """By API, the errors that a response may have instead of an authorization error. The error for an unknown topic id is
@@ -56,6 +61,15 @@ class Trespass(NamedTuple):
     form: Form
 
 
+class OpenTransaction(NamedTuple):
+    """One partition of a transaction, as its coordinator has it."""
+
+    producer_id: int
+    partition: tuple[str, int]
+    started_ms: int
+    coordinator_epoch: int
+
+
 def fits(plan: Plan) -> bool:
     """The workload needs the authorizer of `access`."""
     return "access" in plan.workloads
@@ -67,6 +81,8 @@ def extend(plan: Plan, rng: Random) -> Plan:
     wanted = [("", False, 80), *[(chosen(rng, NEEDS), False, 12) for _ in range(LACKING_ONE_RIGHT)]]
     if len(plan.nodes) > 1:
         wanted += [("", True, 30), (chosen(rng, [need for need in NEEDS if need.endswith(" CLUSTER")]), True, 12)]
+    if "transactions" in plan.workloads:
+        wanted.append((DESCRIBE_IDS, False, 30))
     return with_trespassers(plan, wanted)
 
 
@@ -174,6 +190,30 @@ class Trespassers:
             node, trespass = chosen(client.rng, nodes), chosen(client.rng, left.pop())
             if (yield from client.reached(node)):
                 yield from self._try(client, node, trespass)
+                if client.plan.options["lacks"] == DESCRIBE_IDS:
+                    yield from self._list_hidden(client, node)
+
+    def _list_hidden(self, client: Client, node: str) -> Generator[ClientOperation, Any, None]:
+        """Check that a node reports each transaction that it coordinates both before the request and after it."""
+        host = self.run.hosts[node]
+        before = _open_transactions(host, client.plan)
+        if not before or not (yield from client.reached(node)):
+            return
+        producer_ids = tuple(sorted({txn.producer_id for txn in before}))
+        request = ListTransactionsRequest(producer_id_filters=producer_ids, report_hidden=True)
+        response = yield from client.request(request, at=node)
+        if response is None or response.error_code:
+            return
+        reported = {
+            (hidden.producer_id, (topic.topic, index))
+            for hidden in response.hidden.transactions
+            for topic in hidden.topics
+            for index in topic.partitions
+        }
+        for txn in sorted(before & _open_transactions(host, client.plan)):
+            if (txn.producer_id, txn.partition) not in reported:
+                raise Violation("LiveTransactionsAreReported", f"{node} hides {txn} from {client.name}")
+            client.world.count(REPORTED)
 
     def _try(self, client: Client, node: str, trespass: Trespass) -> Generator[ClientOperation, Any, None]:
         api, version, form = trespass
@@ -203,6 +243,23 @@ class Trespassers:
 
     def _text(self, field: str) -> str:
         return "g1" if field.startswith("group") else "source-1" if "transactional" in field else self.topic
+
+
+def _open_transactions(host: Host, trespasser: ClientPlan) -> set[OpenTransaction]:
+    """Return the open transactions that a node coordinates, or none until it has the ACLs of this principal."""
+    if host.node is None or not host.ready:
+        return set()
+    service = TRANSACTIONS.if_loaded(host.node.broker)
+    if service is None or not all(acl in host.node.broker.access.acls for acl in entries_of(trespasser)):
+        return set()
+    shards = [shard_host.shard for shard_host in service.shards.hosts.values() if shard_host.shard.serving]
+    return {
+        OpenTransaction(entry.producer_id, partition, entry.started, shard.epoch)
+        for shard in shards
+        for txn_id in shard.entries
+        if (entry := shard.shown(txn_id, committed=True)) is not None
+        for partition in entry.partitions
+    }
 
 
 def _controls(host: Host) -> bool:

@@ -4,6 +4,7 @@ import attrs
 import pytest
 
 from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
+from odradek.core.features.transactions.listing import TxnListing
 from odradek.core.wire.registry import APIS, NAMES
 from odradek.sim.clients import group_scenes, interleaved_commits, zombies
 from odradek.sim.clients.malformed import MALFORMED, OVERSIZED
@@ -38,6 +39,18 @@ def test_every_served_api_is_refused_to_each_principal_that_lacks_one_of_its_rig
     assert outcome.what == ""
     assert {some[0].api.name for some in trespass.forbidden(others[0])} >= {APIS[key].name for key in served} - OPEN
     assert outcome.tallies[trespass.REFUSED] >= 0.9 * sum(other.ops for other in others)
+
+
+def test_live_transactions_are_reported_to_a_principal_that_may_not_describe_their_ids(monkeypatch):
+    plan = draw_fixed("1", 10_000, within=True, nodes=1)
+    plan = extended(attrs.evolve(plan, faults=(), dead=()), ("transactions", "access", "trespass"))
+
+    outcome = perform(plan, hashed=False)
+    assert outcome.what == ""
+    assert outcome.tallies[trespass.REPORTED]
+
+    monkeypatch.setattr(TxnListing, "_hide", lambda *_: None)
+    assert perform(plan, hashed=False).rule == "LiveTransactionsAreReported"
 
 
 @pytest.mark.parametrize(
