@@ -31,7 +31,7 @@ from odradek.io.client.admin.topics import (
     replication_factors,
     settings_of,
 )
-from odradek.io.client.coverage import Coverage
+from odradek.io.client.coverage import UNKNOWN_TOPIC, Coverage
 from odradek.io.tools.destructive import steps
 
 PROG = "odradek topic"
@@ -237,7 +237,8 @@ def describe(argv: list[str]) -> int:
         if args.output == "text":
             observations.show_writers(name, observed[name].writers if args.names else ())
             observations.show_observations("topic", name, observed[name].observations)
-    return show_errors(named.errors.values())
+    deleted_meanwhile = [error for error in configs.errors.values() if error.code in UNKNOWN_TOPIC]
+    return show_errors([*named.errors.values(), *deleted_meanwhile])
 
 
 def description(topic: Topic, factor: int, settings: list[Setting], eligible: Eligible) -> str:
