@@ -51,6 +51,8 @@ class ListGroupsRequest:
 
     states_filter: tuple[str, ...] = array(string, since=4)
     types_filter: tuple[str, ...] = array(string, since=5)
+    report_hidden: bool = boolean(since=3, tag=1010, ignorable=True)
+    """Whether the response shall have `hidden_count`. Kafka has no such field."""
 
 
 @struct
@@ -68,6 +70,9 @@ class ListGroupsResponse:
     throttle_time_ms: int = int32(since=1, ignorable=True)
     error_code: int = int16()
     groups: tuple[ListedGroup, ...] = array(ListedGroup)
+    hidden_count: int = int32(since=3, default=-1, tag=1010, ignorable=True)
+    """How many groups are left out for lack of permission. It is -1 unless the request has `report_hidden`, and always
+    from Kafka and from nodes before 0.11."""
 
 
 @body_of(ApiKey.DELETE_GROUPS)

@@ -246,6 +246,9 @@ class ListTransactionsRequest:
     producer_id_filters: tuple[int, ...] = array(int64)
     duration_filter: int = int64(since=1, default=-1)
     transactional_id_pattern: str | None = string(since=2, default=None, nullable=True)
+    hold_commits_ms: int = int32(default=-1, tag=1000)
+    """Delay commits for this long, so that a backup finds a consistent cut; 0 ends the delay. Kafka has no such field.
+    It is ignored unless the client has ALTER on the cluster."""
     report_hidden: bool = boolean(tag=1010)
     """Whether the response shall have the field `hidden`. Kafka has no such field."""
 

@@ -91,6 +91,17 @@ class Coverage:
         """Cover only these topics from now on. If any other topic is deleted, the calls about it fail as usual."""
         self._covered = {name: self._covered[name] for name in names if name in self._covered}
 
+    def extend(self, is_wanted: Callable[["Topic"], bool]) -> dict[str, "Topic"]:
+        """List the topics again, and also cover the wanted ones that were created since. Returns the present metadata
+        of the covered topics. Raises `ClientError`."""
+        client = self._client
+        listing = client.retry(lambda: client.cluster(None, through=self._witness if self._witness.usable else None))
+        for name, topic in listing.topics.items():
+            if not self.covers(name) and is_wanted(topic):
+                self._covered[name] = self.listing.topics[name] = topic
+        covered = [topic for name, topic in listing.topics.items() if name in self._covered]
+        return {topic.name: topic for topic in covered if not self.is_replaced(topic)}
+
     def covers(self, name: str) -> bool:
         return name in self._covered or name in self.vanished
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from odradek.core.errors import ErrorCode
-from odradek.core.records.batch import Batch, check_crc, scan
+from odradek.core.records.batch import check_crc, scan
 from odradek.core.records.read import Record
 from odradek.core.types import NO_TOPIC_ID
 from odradek.core.wire.fetch import (
@@ -71,6 +71,7 @@ class Fetcher:
     * `restart`: where to continue, EARLIEST or LATEST, when a position is beyond the end of its log.
     * `raw`: a callback that gets whole, undecoded batches; chunks then have no records.  The first batch may begin
       before the position.
+    * `markers`: `raw` gets the markers of transactions too.
     * `columns`: the records of chunks are `RecordColumns`, not lists.
     """
 
@@ -83,6 +84,7 @@ class Fetcher:
         restart: int = LATEST,
         wait_ms: int = 500,
         raw: Callable[[TopicPartition, list[memoryview]], None] | None = None,
+        markers: bool = False,
         columns: bool = False,
     ) -> None:
         self.positions = positions
@@ -90,6 +92,8 @@ class Fetcher:
         """The last known high watermark of each partition; with `committed`, its last stable offset."""
         self.skipped: list[str] = []
         """A message for each time that a position was out of range and was moved."""
+        self.purged_topics: set[str] = set()
+        """The topics whose records are deleted as soon as they are processed. They get no messages in `skipped`."""
         self.partition_bytes = PARTITION_BYTES_MAX
         """The bytes that a fetch requests of each partition."""
         self.response_bytes = FETCH_BYTES_MAX
@@ -99,6 +103,7 @@ class Fetcher:
         self._restart = restart
         self._wait_ms = wait_ms
         self._raw = raw
+        self._markers = markers
         self._columns = columns
         self._backoff: Backoff | None = None
         self._backlog: deque[_Fetched] = deque()
@@ -270,7 +275,7 @@ class Fetcher:
             return []
         position = self.positions[partition]
         batches, after = _readable(
-            partition, data, position, response.aborted_transactions or () if self._committed else ()
+            partition, data, position, response.aborted_transactions or () if self._committed else (), self._markers
         )
         if self._raw is None:
             pieces = (piece for batch in batches for piece in in_pieces(partition, batch, position))
@@ -289,9 +294,9 @@ class Fetcher:
         if first is None or last is None or first <= at <= last:
             return False
         self.positions[partition] = first if at < first or self._restart == EARLIEST else last
-        self.skipped.append(
-            f"{partition} has offsets {first} to {last}: {at} was requested, reading from {self.positions[partition]}"
-        )
+        if partition.topic not in self.purged_topics:
+            moved = f"{at} was requested, reading from {self.positions[partition]}"
+            self.skipped.append(f"{partition} has offsets {first} to {last}: {moved}")
         return True
 
 
@@ -370,9 +375,14 @@ def _data(partition_data: PartitionData) -> memoryview:
 
 
 def _readable(
-    partition: TopicPartition, data: memoryview, position: int, aborted: Iterable[AbortedTransaction]
+    partition: TopicPartition,
+    data: memoryview,
+    position: int,
+    aborted: Iterable[AbortedTransaction],
+    markers: bool = False,
 ) -> tuple[list[memoryview], int]:
-    """The batches from `position` on that have records for consumers, and the offset after all whole batches."""
+    """The batches from `position` on that have records for consumers, or are wanted `markers`, and the offset after all
+    whole batches."""
     waiting = sorted([(txn.first_offset, txn.producer_id) for txn in aborted])
     aborting: set[int] = set()
     readable = []
@@ -383,8 +393,8 @@ def _readable(
             continue
         while waiting and waiting[0][0] <= header.last_offset:
             aborting.add(waiting.pop(0)[1])
-        if header.is_control:
-            if header.producer_id in aborting and _is_abort(partition, data, batch):
+        if header.is_control and not markers:
+            if header.producer_id in aborting and is_abort(partition, data[batch.at : batch.at + header.size]):
                 aborting.discard(header.producer_id)
         elif not (header.is_transactional and header.producer_id in aborting):
             if not check_crc(data, batch.at):
@@ -399,8 +409,9 @@ def _readable(
     return readable, position
 
 
-def _is_abort(partition: TopicPartition, data: memoryview, batch: Batch) -> bool:
-    for record in unpacked(partition, data[batch.at : batch.at + batch.header.size]):
+def is_abort(partition: TopicPartition, marker: memoryview) -> bool:
+    """Whether a control batch aborts its transaction."""
+    for record in unpacked(partition, marker):
         if record.key is not None and len(record.key) >= 4:
             return int.from_bytes(record.key[2:4], "big") == ABORT
     return False

@@ -27,6 +27,7 @@ from odradek.sim.workloads import (
     bad_links,
     bad_machine,
     bandwidth,
+    commit_holds,
     compaction,
     controllers,
     conversion,
@@ -163,6 +164,9 @@ WORKLOADS: Final[dict[str, Workload]] = {
         others=bad_machine.others,
     ),
     "bandwidth": Workload(bandwidth.extend, share=0.15),
+    "commit-holds": Workload(
+        commit_holds.extend, commit_holds.attach, share=0.15, fits=commit_holds.fits, needs=("transactions",)
+    ),
     "compaction": Workload(compaction.extend, compaction.attach),
     "controllers": Workload(controllers.extend, fits=controllers.fits),
     "conversion": Workload(conversion.extend, share=0.4, fits=conversion.fits),

@@ -11,7 +11,7 @@ from odradek.sim.clients.malformed import MALFORMED, OVERSIZED
 from odradek.sim.clients.required_acls import FORMS, OPEN
 from odradek.sim.plans.draw import draw_fixed
 from odradek.sim.run import perform
-from odradek.sim.workloads import oauth, quotas, tampering, trespass
+from odradek.sim.workloads import commit_holds, oauth, quotas, tampering, trespass
 from odradek.sim.workloads.table import extended
 
 
@@ -60,6 +60,7 @@ def test_live_transactions_are_reported_to_a_principal_that_may_not_describe_the
         (("logins", "oauth"), (oauth.ACCEPTED, oauth.REFUSED)),
         (("logins", "quotas"), (quotas.DELAYS, quotas.ENDED)),
         (("transactions", "zombies"), (zombies.REFUSED, interleaved_commits.JUDGED)),
+        (("transactions", "commit-holds"), (commit_holds.HELD,)),
         (("subscribers",), (group_scenes.PLAYED,)),
     ],
 )

@@ -22,6 +22,7 @@ from odradek.core.features.transactions.schema import STATE_NAMES, TxnEntry, by_
 from odradek.core.features.transactions.shard import TxnShard
 from odradek.core.kernel.broker import Broker
 from odradek.core.requests.gathering import GatheredCall
+from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
 from odradek.core.types import Now
 from odradek.core.wire import transactions as wire
 from odradek.core.wire.frames import encode_response
@@ -89,7 +90,11 @@ def _described(txn_id: str, entry: TxnEntry | TxnResponse) -> Described:
 
 
 def list_all(broker: Broker, call: Call[wire.ListTransactionsRequest], now: Now, out: Out) -> None:
-    """Handle a ListTransactions request (key 66) from all shards of this node."""
+    """Handle a ListTransactions request (key 66) from all shards of this node. It may also begin or end a hold of
+    commits (`commit_hold.py`)."""
+    hold_ms = call.body.hold_commits_ms
+    if hold_ms >= 0 and broker.authorizer.allows(call.session, Operation.ALTER, ResourceType.CLUSTER, CLUSTER_NAME):
+        TRANSACTIONS.of(broker).commit_hold.request(hold_ms, now)
     try:
         listing = TxnListing(broker, call, partial(_listed, broker))
     except Refused as refused:

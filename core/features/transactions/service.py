@@ -16,11 +16,12 @@ from odradek.core.coordinator.memory import CoordinatorMemory
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.transactions.commit_hold import CommitHold
 from odradek.core.features.transactions.ids import IdFamily
 from odradek.core.features.transactions.listing import TxnListings
 from odradek.core.features.transactions.marker_sender import MarkerSender
 from odradek.core.features.transactions.rules import TxnRequest, TxnResponse
-from odradek.core.features.transactions.schema import entry_record
+from odradek.core.features.transactions.schema import TxnState, entry_record
 from odradek.core.features.transactions.shard import TxnContext, TxnShard, next_slice
 from odradek.core.features.transactions.verification import TxnVerifications
 from odradek.core.replica.leader import Leader
@@ -43,7 +44,8 @@ WARN_EVERY_MS: Final = 600_000
 class Transactions:
     """The transaction state of one node (`TRANSACTIONS.of`). It is created when it is first needed."""
 
-    __slots__ = ("_first_epochs", "_warn_at", "context", "forgotten", "listings", "newest", "shards", "verifications")
+    __slots__ = ("_first_epochs", "_warn_at", "commit_hold", "context", "forgotten", "listings", "newest", "shards",
+                 "verifications")  # fmt: skip
 
     def __init__(self, broker: TransactionServices) -> None:
         limits, expiration_ms = broker.limits, broker.config.transactional_id_expiration_ms
@@ -58,6 +60,7 @@ class Transactions:
         self.verifications = TxnVerifications(broker)
         """The verifications of writes to the partitions that this node leads."""
         self.listings = TxnListings(broker)
+        self.commit_hold = CommitHold()
         self.forgotten = 0
         """The number of idle ids that were evicted before they expired."""
         self._warn_at: Instant = 0
@@ -75,6 +78,16 @@ class Transactions:
         if not txn_id:
             raise Refused(ErrorCode.INVALID_REQUEST)
         return self.shards.host_of(txn_id)
+
+    def timeout_left_ms(self, txn_id: str, now: Now) -> int:
+        """Return the time until the id's open transaction times out; 0 if this node coordinates no such transaction."""
+        try:
+            entry = self.host_of(txn_id).shard.shown(txn_id)
+        except Refused:
+            return 0
+        if entry is None or entry.state != TxnState.ONGOING:
+            return 0
+        return min(entry.timeout_ms, entry.started + entry.timeout_ms - now.wall)
 
     def is_coordinator_again_since(self, txn_id: str, then: Instant) -> bool:
         """Return whether this node has become the id's coordinator again after the time `then`, with an open

@@ -203,20 +203,26 @@ def _visible(results: Results[str, T]) -> dict[str, T]:
     return results.succeeded
 
 
-def committed_at(link: Link, groups: Sequence[str]) -> Results[str, dict[TopicPartition, Committed]]:
-    """The committed offsets of groups that one broker coordinates.  Nothing is retried."""
-    return _offsets_at(link, groups, _commits)
+def committed_at(
+    link: Link, groups: Sequence[str], *, require_stable: bool = False
+) -> Results[str, dict[TopicPartition, Committed]]:
+    """The committed offsets of groups that one broker coordinates.  Nothing is retried.  With `require_stable`, a group
+    that has offsets in an unfinished transaction gets the error UNSTABLE_OFFSET_COMMIT."""
+    return _offsets_at(link, groups, _commits, require_stable)
 
 
-def _offsets_at(link: Link, groups: Sequence[str], read: Callable[[str, GroupOffsetsResponse], T]) -> Results[str, T]:
+def _offsets_at(
+    link: Link, groups: Sequence[str], read: Callable[[str, GroupOffsetsResponse], T], require_stable: bool = False
+) -> Results[str, T]:
     """Fetch all offsets of these groups, and return what `read` makes of each group's response."""
     results: Results[str, T] = Results()
+    request = partial(OffsetFetchRequest, require_stable=require_stable and link.version(OffsetFetchRequest) >= 7)
 
     def fetch(names: tuple[str, ...]) -> Mapping[str, GroupOffsetsResponse]:
         if link.version(OffsetFetchRequest, BY_NAME) < 8:
-            return together(names, lambda name: link.ask(OffsetFetchRequest(group_id=name, topics=None))).checked()
+            return together(names, lambda name: link.ask(request(group_id=name, topics=None))).checked()
         wanted = tuple(OffsetFetchRequestGroup(group_id=name, topics=None, mark_overdue=True) for name in names)
-        return {entry.group_id: entry for entry in link.ask(OffsetFetchRequest(groups=wanted), highest=BY_NAME).groups}
+        return {entry.group_id: entry for entry in link.ask(request(groups=wanted), highest=BY_NAME).groups}
 
     for responses in together(batched(groups, GROUPS_AT_ONCE), fetch).checked().values():
         for name, row in responses.items():
