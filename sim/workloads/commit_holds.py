@@ -46,7 +46,10 @@ def attach(run: Simulation) -> None:
 
 def _request_holds(client: Client) -> Program:
     while client.more():
-        yield from client.request(ListTransactionsRequest(hold_commits_ms=chosen(client.rng, DURATIONS_MS)))
+        request = ListTransactionsRequest(hold_commits_ms=chosen(client.rng, DURATIONS_MS))
+        for node in client.nodes:
+            if (yield from client.reached(node)):
+                yield from client.request(request, at=node)
         yield client.gap()
 
 

@@ -165,7 +165,12 @@ WORKLOADS: Final[dict[str, Workload]] = {
     ),
     "bandwidth": Workload(bandwidth.extend, share=0.15),
     "commit-holds": Workload(
-        commit_holds.extend, commit_holds.attach, share=0.15, fits=commit_holds.fits, needs=("transactions",)
+        commit_holds.extend,
+        commit_holds.attach,
+        share=0.15,
+        fits=commit_holds.fits,
+        needs=("transactions",),
+        is_last=True,
     ),
     "compaction": Workload(compaction.extend, compaction.attach),
     "controllers": Workload(controllers.extend, fits=controllers.fits),

@@ -60,7 +60,6 @@ def test_live_transactions_are_reported_to_a_principal_that_may_not_describe_the
         (("logins", "oauth"), (oauth.ACCEPTED, oauth.REFUSED)),
         (("logins", "quotas"), (quotas.DELAYS, quotas.ENDED)),
         (("transactions", "zombies"), (zombies.REFUSED, interleaved_commits.JUDGED)),
-        (("transactions", "commit-holds"), (commit_holds.HELD,)),
         (("subscribers",), (group_scenes.PLAYED,)),
     ],
 )
@@ -69,6 +68,14 @@ def test_a_correct_node_refuses_what_it_must(names, tallies):
 
     assert outcome.what == ""
     assert all(outcome.tallies[tally] for tally in tallies)
+
+
+def test_held_commits_keep_the_pipeline_exact():
+    plan = extended(draw_fixed("1", 10_000, within=True, nodes=1), ("transactions", "commit-holds"))
+
+    outcome = perform(attrs.evolve(plan, faults=(), dead=()), hashed=False)
+
+    assert (outcome.what, outcome.tallies[commit_holds.HELD] > 0) == ("", True)
 
 
 def test_every_malformed_heartbeat_gets_its_error(monkeypatch):

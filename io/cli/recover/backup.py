@@ -4,6 +4,7 @@ import sys
 from pathlib import Path
 
 from odradek.io.base.text import shown, sized
+from odradek.io.cli.shared.choices import choice_options, groups_of
 from odradek.io.cli.shared.listings import output_option, show_errors, show_result
 from odradek.io.cli.shared.progress import Progress, StatusLine
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, run, warn
@@ -11,7 +12,7 @@ from odradek.io.client.admin.notes import note_hidden_topics
 from odradek.io.tools.backup.applications import inconsistency_warnings
 from odradek.io.tools.backup.archive import read_manifest, require_unused
 from odradek.io.tools.backup.increments import EarlierBackup
-from odradek.io.tools.backup.save import save
+from odradek.io.tools.backup.save import BackupOptions, save
 
 
 def main(argv: list[str]) -> int:
@@ -23,37 +24,44 @@ def backup(argv: list[str]) -> int:
     """Parse the options of `odradek backup DIR`, write the backup, and print its totals."""
     parser = Parser(
         "odradek backup",
-        "Save topics with their records and settings, the offsets of groups, ACLs and quotas, while the cluster runs.",
+        "Save topics with their records and settings, the offsets of groups, ACLs and quotas, while the cluster runs.\n"
+        "The backup is one consistent cut: it has each transaction wholly or not at all.",
         "examples:\n  odradek backup monday\n  odradek backup tuesday --since monday\n"
         "  odradek backup monday --topic 'orders.*' --topic _schemas",
     )
     parser.add_argument("home", type=Path, metavar="DIR", help="a new or empty directory")
     topic_option(parser)
+    choice_options(parser, "group")
+    parser.add_argument(
+        "--allow-inconsistent",
+        action="store_true",
+        help="if no consistent cut is found within --timeout, save what there is, and mark the backup",
+    )
     parser.add_argument("--since", type=Path, metavar="DIR", help="read only what this backup lacks, and link the rest")
     output_option(parser, "one object")
     add_cluster_options(parser, streams=True)
     args = parser.parse_args(argv)
     require_unused(args.home)
     earlier = None if args.since is None else EarlierBackup(args.since, read_manifest(args.since))
+    options = BackupOptions(args.topic, groups_of(args), earlier, args.allow_inconsistent)
     progress = Progress("saved", quiet=not sys.stderr.isatty())
     with client(args) as connected:
         if not args.topic or any("*" in pattern for pattern in args.topic):
             note_hidden_topics(connected)
         try:
-            manifest, errors = save(connected, args.home, args.topic, progress, StatusLine(), earlier)
+            with StatusLine() as status:
+                manifest, errors, linked_bytes = save(connected, args.home, options, progress, status)
         finally:
             progress.end()
     counts = {"topics": len(manifest.topics), "groups": len(manifest.groups), "bytes": progress.bytes}
     text = f"Saved {len(manifest.topics)} topics with {sized(progress.bytes)}, and {len(manifest.groups)} groups."
     if earlier is not None:
-        logs = [log for topic in manifest.topics.values() for log in topic.logs]
-        counts["linked_bytes"] = sum(part.bytes for log in logs for part in log.parts)
-        text += f" Another {sized(counts['linked_bytes'])} came from {args.since}."
-    show_result(
-        args.output, text, **counts, omitted=manifest.omitted, inconsistent=list(manifest.inconsistent), result="saved"
-    )
+        counts["linked_bytes"] = linked_bytes
+        text += f" Another {sized(linked_bytes)} came from {args.since}."
+    marks = {"omitted": manifest.omitted, "inconsistent": list(manifest.inconsistent)}
+    show_result(args.output, text, **counts, **marks, why_no_cut=manifest.why_no_cut or None, result="saved")
     warn(shown(omission) for omission in manifest.omitted if omission not in errors)
-    warn(map(shown, inconsistency_warnings(manifest.inconsistent, "stop it, and make a backup with all its topics")))
+    warn(map(shown, inconsistency_warnings(manifest, "make a backup with all its topics")))
     return show_errors(errors)
 
 

@@ -13,6 +13,7 @@ from odradek.core.wire.mirrors import MIRRORING
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import plural, shown
 from odradek.io.cli.recover import mirror_options as options
+from odradek.io.cli.shared.choices import choice_options, groups_of
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors, show_result, show_rows
 from odradek.io.cli.shared.progress import Progress, StatusLine
@@ -23,6 +24,7 @@ from odradek.io.client.admin.mirrors import MirroredTopic, describe_mirrors, ref
 from odradek.io.client.coverage import Coverage, Vanished
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.destructive.steps import DestructiveStep, named
+from odradek.io.tools.groups.visibility import require_visible_groups
 from odradek.io.tools.mirror import status as states
 from odradek.io.tools.mirror.driver import drive
 from odradek.io.tools.mirror.rounds import RoundReport, run_round
@@ -62,7 +64,7 @@ def status(argv: list[str]) -> int:
         "Show how far each mirrored partition is behind, or why it stands still; then the exit code is 1.",
         "examples:\n  odradek mirror status\n  odradek mirror status --by-topic --wait 600",
     )
-    options.choice_options(parser, "topic")
+    choice_options(parser, "topic")
     parser.add_argument("--by-topic", action="store_true", help="one row for each topic")
     parser.add_argument(
         "--wait", type=positive, metavar="S", help="wait so long until all have caught up, or exit with 1"
@@ -140,7 +142,7 @@ def verify(argv: list[str]) -> int:
         "examples:\n  odradek mirror verify --from old:9092 -b new:9092 --topic orders",
     )
     options.source_options(parser)
-    options.choice_options(parser, "topic", "group")
+    choice_options(parser, "topic", "group")
     options.registry_options(parser, "compare")
     output_option(parser, "one object")
     add_cluster_options(parser, streams=True)
@@ -152,7 +154,8 @@ def verify(argv: list[str]) -> int:
         topics = _copies_to_verify(args, source, target, originals.listing.id or "")
         for coverage in (originals, copies):
             coverage.limit_to(name for name in topics if name not in args.topic)
-        verification = Verification(options.topics_of(args), options.groups_of(args), int(args.timeout * 1000))
+        require_visible_groups(source, groups_of(args), "the source")
+        verification = Verification(options.topics_of(args), groups_of(args), int(args.timeout * 1000))
         drive(verification, source, target)
         if verification.failure:
             raise Failed(shown(verification.failure))
@@ -230,13 +233,15 @@ def promote(argv: list[str]) -> int:
 
     args = _promote_options(argv)
     quiet_ms, timeout_ms = int(args.quiet * 1000), int(args.timeout * 1000)
-    plan = PromotionPlan(options.topics_of(args), options.groups_of(args), args.force, quiet_ms, timeout_ms)
+    plan = PromotionPlan(options.topics_of(args), groups_of(args), args.force, quiet_ms, timeout_ms)
     promotion, warnings = Promotion(plan), list[str]()
     with (
         options.target_client(args) as target,
         nullcontext() if args.force else options.source_client(args) as source,
     ):
         _require_matches(args, source, target)
+        if source is not None:
+            require_visible_groups(source, plan.groups, "nothing was promoted: the source")
         rounds = {} if source is None else options.extra_rounds(args, source, target)
         forecast = [] if source is None else _quick_forecast(args, source, target)
         warn(map(shown, forecast))
@@ -363,7 +368,7 @@ def _promote_options(argv: list[str]) -> argparse.Namespace:
     add = parser.add_argument
     add("--force", action="store_true", help="do not ask the source; what was not copied is lost")
     add("--quiet", type=positive, default=2.0, metavar="S", help="for how long the source must not change (2)")
-    options.choice_options(parser, "topic", "group")
+    choice_options(parser, "topic", "group")
     options.extra_options(parser)
     output_option(parser, "one object")
     add_cluster_options(parser, streams=True, timeout_s=60.0)

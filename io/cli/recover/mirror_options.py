@@ -13,6 +13,7 @@ from odradek.core.config.schemas import REGISTRY_TOPIC
 from odradek.core.features.mirroring.client.state import NameFilter
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.shared import profile_files, terminal
+from odradek.io.cli.shared.choices import groups_of
 from odradek.io.cli.shared.registry_options import REGISTRY_VARIABLE, add_registry_options, registry_client
 from odradek.io.cli.shared.terminal import SECURITY, Parser, client
 from odradek.io.client import Client
@@ -42,23 +43,12 @@ def source_options(parser: Parser) -> None:
     add("--from-profile", metavar="NAME", help="a cluster of odradek profile as the source")
 
 
-def choice_options(parser: Parser, *nouns: str) -> None:
-    add = partial(parser.add_argument, action="append", default=[], metavar="PATTERN")
-    for noun in nouns:
-        add(f"--{noun}", help=f"only these {noun}s; * stands for any text; may be repeated (all)")
-        add(f"--exclude-{noun}", help=f"not these {noun}s; may be repeated")
-
-
 def topics_of(args: argparse.Namespace) -> NameFilter:
     """Return the selection of topics in the options. With `--from-registry` the topic `_schemas` is excluded, because
     the schemas are imported through the registries."""
     imported = [REGISTRY_TOPIC] if getattr(args, "from_registry", None) else []
     included = [pattern for pattern in args.topic if pattern not in imported] or args.topic
     return NameFilter(included, [*args.exclude_topic, *imported])
-
-
-def groups_of(args: argparse.Namespace) -> NameFilter:
-    return NameFilter(args.group, args.exclude_group)
 
 
 def unmatched_topics(args: argparse.Namespace, mirrored: Iterable[str]) -> str:

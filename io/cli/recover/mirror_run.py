@@ -18,6 +18,7 @@ from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown, sized
 from odradek.io.broker.logs.notes import Notes
 from odradek.io.cli.recover import mirror_options as options
+from odradek.io.cli.shared.choices import choice_options, groups_of
 from odradek.io.cli.shared.progress import StatusLine
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, int_range, positive
 from odradek.io.tools.mirror.driver import drive
@@ -34,7 +35,7 @@ def run_mirror(argv: list[str]) -> int:
     plan = MirrorPlan(
         os.urandom(16),
         options.topics_of(args),
-        options.groups_of(args),
+        groups_of(args),
         args.replicas,
         int(args.interval * 1000) or 1,
         args.buffer << 20,
@@ -157,7 +158,7 @@ def _options(argv: list[str]) -> argparse.Namespace:
     )
     add = parser.add_argument
     options.source_options(parser)
-    options.choice_options(parser, "topic", "group")
+    choice_options(parser, "topic", "group")
     options.extra_options(parser)
     add("-r", "--replicas", type=int_range(1, 32767), metavar="N", help="of new topics (as at the source, if possible)")
     add("--interval", type=positive, default=5.0, metavar="S", help="between two looks at topics and groups (5)")

@@ -48,7 +48,7 @@ def restore(argv: list[str]) -> int:
     with StatusLine(results=sys.stderr if args.output == "json" else None) as status:
         checked = check_files(args.home, manifest, damage, status)
     warn(f"the backup is not complete: {shown(omission)}" for omission in manifest.omitted)
-    warn(map(shown, inconsistency_warnings(manifest.inconsistent, "reset it, so that it processes its input again")))
+    warn(map(shown, inconsistency_warnings(manifest, "reset it, so that it processes its input again")))
     if args.verify:
         warn(damage_lines(damage))
         text = f"The backup is {'damaged' if damage else 'intact'}: {_content(manifest)}."

@@ -59,8 +59,21 @@ class SavedLog(NamedTuple):
     last_crc: int = 0
     """The checksum of the last batch."""
     parts: tuple[SavedPart, ...] = ()
-    """The files that an incremental backup has reused from earlier backups. The file that this backup itself wrote
-    holds the offsets after them."""
+    """The files that an incremental backup has reused, or that end at an open transaction. The file that this
+    backup itself wrote holds the offsets after them."""
+    stable_last_batch: tuple[int, int] | None = None
+    """None unless a transaction was open in the offsets of the file that this backup itself wrote. That file is then
+    provisional, and this is the last offset and the checksum of the last batch in `parts`."""
+
+    @property
+    def stable(self) -> "SavedLog":
+        """The log without its provisional file: what an incremental backup may take over."""
+        if self.stable_last_batch is None:
+            return self
+        last_offset, last_crc = self.stable_last_batch
+        return self._replace(
+            end=self.own_start, bytes=0, sha256="", last_offset=last_offset, last_crc=last_crc, stable_last_batch=None
+        )
 
     @property
     def own_start(self) -> int:
@@ -102,6 +115,8 @@ class Manifest(NamedTuple):
     """The settings of each group that has any, and is no share group."""
     inconsistent: Mapping[str, str] = MappingProxyType({})
     """The groups of the Kafka Streams applications whose state may not match their offsets, each with the reason."""
+    why_no_cut: str = ""
+    """Why the backup may have only a part of some transactions; "" if it ends at a consistent cut."""
 
 
 def folder_for(number: int, topic: str) -> str:
@@ -169,7 +184,7 @@ def write_manifest(home: Path, manifest: Manifest) -> None:
         **as_rows(manifest.rules),
     }
     del content["rules"]
-    for optional in ("omitted", "shares", "group_configs", "inconsistent"):
+    for optional in ("omitted", "shares", "group_configs", "inconsistent", "why_no_cut"):
         if not content[optional]:
             del content[optional]
     draft = home / DRAFT
@@ -184,7 +199,7 @@ def write_manifest(home: Path, manifest: Manifest) -> None:
 
 def _log_row(log: SavedLog) -> dict[str, Any]:
     entry = log._asdict() | {"parts": [part._asdict() for part in log.parts]}
-    return {name: value for name, value in entry.items() if name != "parts" or value}
+    return {name: value for name, value in entry.items() if name not in ("parts", "stable_last_batch") or value}
 
 
 def _sync(*directories: Path) -> None:
@@ -215,7 +230,8 @@ def read_manifest(home: Path) -> Manifest:
         identity = (_text(content["cluster_id"]), _number(content["at_ms"]))
         group_configs = {name: _texts(configs) for name, configs in content.get("group_configs", {}).items()}
         inconsistent = _texts(content.get("inconsistent", {}))
-        return Manifest(*identity, topics, groups, omitted, shares, of_rows(content), group_configs, inconsistent)
+        marks = (inconsistent, _text(content.get("why_no_cut", "")))
+        return Manifest(*identity, topics, groups, omitted, shares, of_rows(content), group_configs, *marks)
     except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
         why = f"{error} is missing" if isinstance(error, KeyError) else str(error)
         raise Failed(f"{path} is damaged: {why[:100]}") from None
@@ -225,13 +241,19 @@ def _topic(entry: Any) -> SavedTopic:
     logs = []
     for log in entry["logs"]:
         start, end, size, largest, codec = (_number(log[name]) for name in SavedLog._fields[:5])
-        last = (_number(log.get("last_offset", -1) + 1) - 1, _number(log.get("last_crc", 0)))
+        last = _last_batch(log.get("last_offset", -1), log.get("last_crc", 0))
+        stable_last = _last_batch(*log["stable_last_batch"]) if "stable_last_batch" in log else None
         parts = tuple(map(_part, log.get("parts", ())))
-        logs.append(SavedLog(start, end, size, largest, codec, _text(log["sha256"]), *last, parts))
+        logs.append(SavedLog(start, end, size, largest, codec, _text(log["sha256"]), *last, parts, stable_last))
     if not re.fullmatch(r"[A-Za-z0-9_-]+", entry["folder"]) or any(log.codec >= len(CODEC_NAMES) for log in logs):
         raise ValueError(f"the entry with the folder {entry['folder']!r} is invalid")
     configs = _texts(entry["configs"])
     return SavedTopic(entry["folder"], _number(entry["replicas"]), configs, logs, _text(entry.get("id", "")))
+
+
+def _last_batch(last_offset: Any, crc: Any) -> tuple[int, int]:
+    """The offset is -1 if there is no batch."""
+    return _number(last_offset + 1) - 1, _number(crc)
 
 
 def _part(entry: Any) -> SavedPart:

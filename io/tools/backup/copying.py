@@ -14,6 +14,7 @@ from collections.abc import Iterator, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 from time import monotonic
+from typing import Protocol, TypeVar
 
 from odradek.core.records.batch import parse
 from odradek.io.base.errors import Failed
@@ -21,119 +22,142 @@ from odradek.io.base.reporting import Reporter, Tally
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.errors import ClientError, TimedOut
 from odradek.io.client.fetcher import Fetcher
-from odradek.io.tools.backup.archive import SavedLog
+from odradek.io.tools.backup.archive import SavedLog, SavedPart, part_path
 
-CATCH_UPS_MAX = 20
 RESPONSE_BYTES_MIN = 1 << 20
 RESPONSE_BYTES_MAX = 32 << 20
 ROUND_BYTES_MAX = 64 << 20
 ROUND_S = 2.0
 """Responses get the size that arrives in about this time, so that they do not time out on a slow line."""
 GROWTH_MAX = 8
+PURGED_SUFFIX = "-repartition"
+"""Kafka Streams deletes the records of such a topic when it has processed them, so a backup does not miss them."""
+
+
+class LogReader(Protocol):
+    """What `read_logs` fills: a log that is read from `position` until that is at `end` or beyond."""
+
+    position: int
+    end: int
+
+    def reach(self, position: int, error: ClientError | None) -> None:
+        """Note how far the log is read. After an error it is read no further."""
+
+
+R = TypeVar("R", bound=LogReader)
 
 
 class LogCopy:
-    """The copy of one partition in the file `path`. `log` is the plan at first, and the result after `copy_logs`.
+    """The copy of the committed records of one partition in the file `path`. It continues the planned `log`."""
 
-    Compaction may remove a record because a newer one with the same key lies beyond the planned end. So a compacted log
-    is read until the copy has caught up with it; otherwise that key would be missing.
-    """
-
-    def __init__(self, path: Path, log: SavedLog, is_compacted: bool) -> None:
-        self.log = log
+    def __init__(self, path: Path, log: SavedLog) -> None:
+        self.position = log.own_start
+        self.end = log.end
         self.error: ClientError | None = None
-        """Why the offsets `missing` were not saved."""
-        self.missing = range(0)
-        self.is_transactional: bool | None = None
-        """Whether the last saved batch is part of a transaction; None if there is no batch."""
+        """Why the offsets from `position` on were not saved."""
+        self.writers: set[int] = set()
+        """The ids of the producers that have written to the log in transactions."""
+        self._log = log
         self._path = path
-        self._is_compacted = is_compacted
         self._digest = hashlib.sha256()
-        self._catch_ups = 0
 
-    def accept(self, batches: list[memoryview], progress: Tally) -> list[memoryview]:
-        """Add the batches that belong to the copy to `log`, and return them. They must then be passed to `write`."""
-        log = self.log
-        accepted = []
-        for batch in batches:
-            header = parse(batch)
-            if header.base_offset >= log.end and not self._is_compacted:
-                break
-            accepted.append(batch)
-            self.is_transactional = header.is_transactional
+    @property
+    def is_provisional(self) -> bool:
+        return self._log.stable_last_batch is not None
+
+    def count(self, batches: list[memoryview], progress: Tally) -> None:
+        """Add batches to the description of the log. They must then be passed to `write`."""
+        log = self._log
+        for header in map(parse, batches):
+            if header.is_transactional:
+                self.writers.add(header.producer_id)
             progress.add(header.count, header.size)
             if header.size > log.largest:
                 log = log._replace(largest=header.size, codec=header.compression)
             log = log._replace(bytes=log.bytes + header.size, last_offset=header.last_offset, last_crc=header.crc)
-        self.log = log
-        return accepted
+        self._log = log
 
     def write(self, batches: list[memoryview]) -> None:
-        """Append batches to the file, and sync it. This method runs in the writing thread."""
+        """Append batches to the file. This method may run in the writing thread."""
         data = b"".join(batches)  # The thread then rarely needs the interpreter's lock.
         self._digest.update(data)
         with self._path.open("ab") as file:
             file.write(data)
-            file.flush()
-            os.fsync(file.fileno())
 
-    def is_complete(self, partition: TopicPartition, position: int, present_end: int) -> bool:
-        """Whether the copy is complete at `position`. If a compacted log has grown, its planned end moves."""
-        if position >= self.log.end and self._is_compacted:
-            self.log = self.log._replace(end=max(position, present_end))
-            self._catch_ups += 1
-            if position < self.log.end and self._catch_ups >= CATCH_UPS_MAX:
-                raise Failed(
-                    f"the compacted partition {partition} grows faster than it can be saved: try at a quieter time"
-                )
-        return position >= self.log.end
+    def append(self, batches: list[memoryview], progress: Tally) -> None:
+        if batches:
+            self.count(batches, progress)
+            self.write(batches)
 
-    def give_up(self, position: int, error: ClientError) -> None:
-        """End the copy at `position`. The file keeps what was read."""
+    def reach(self, position: int, error: ClientError | None) -> None:
+        self.position = position
         self.error = error
-        self.missing = range(position, self.log.end)
-        self.log = self.log._replace(end=position)
 
-    def finish(self) -> None:
-        self.log = self.log._replace(sha256=self._digest.hexdigest())
+    def begin_provisional_file(self, first_open: int) -> None:
+        """Turn the file into a part that ends at an open transaction. The records after that get a new file, which the
+        next incremental backup reads again, because the transaction may have committed by then."""
+        if self.is_provisional:
+            return
+        log = self._log
+        if log.bytes:
+            self._sync()
+            part = SavedPart(log.own_start, first_open, log.bytes, self._digest.hexdigest())
+            self._path.rename(part_path(self._path, part))
+            log = log._replace(bytes=0, parts=(*log.parts, part))
+            self._digest = hashlib.sha256()
+        self._log = log._replace(stable_last_batch=(log.last_offset, log.last_crc))
 
+    def finish(self) -> SavedLog:
+        """Sync the file, and return the description of the log."""
+        log = self._log._replace(end=self.position)
+        if log.bytes:
+            self._sync()
+            log = log._replace(sha256=self._digest.hexdigest())
+        # Without a last batch, release 0.10 takes over no file of the log, and so not the provisional one.
+        return log._replace(last_offset=-1, last_crc=0) if self.is_provisional else log
 
-_Round = list[tuple[LogCopy, list[memoryview]]]
-"""The batches that one round has fetched for each copy."""
+    def _sync(self) -> None:
+        with self._path.open("ab") as file:
+            os.fsync(file.fileno())
 
 
 def copy_logs(client: Client, copies: Mapping[TopicPartition, LogCopy], progress: Tally, reporter: Reporter) -> None:
-    """Fill and sync the files. A partition that cannot be read gets its `error`. Raises `Failed`, `ClientError` or
-    OSError."""
+    """Fill the files up to the planned ends. A partition that cannot be read gets its `error`. Raises `Failed`,
+    `ClientError` or OSError."""
+    readable = {partition: copy for partition, copy in copies.items() if copy.error is None}
     with ThreadPoolExecutor(1, "backup writer") as writer:
         writing: Future[None] | None = None
-        for fetched in _rounds(client, copies, progress, reporter):
+        for fetched in read_logs(client, readable, reporter, committed=True):
+            for copy, batches in fetched:
+                copy.count(batches, progress)
             if writing is not None:
                 writing.result()
             writing = writer.submit(_write, fetched)
         if writing is not None:
             writing.result()
-    for copy in copies.values():
-        copy.finish()
 
 
-def _write(fetched: _Round) -> None:
+def _write(fetched: list[tuple[LogCopy, list[memoryview]]]) -> None:
     for copy, batches in fetched:
         copy.write(batches)
 
 
-def _rounds(
-    client: Client, copies: Mapping[TopicPartition, LogCopy], progress: Tally, reporter: Reporter
-) -> Iterator[_Round]:
-    """Fetch until each copy is complete or has failed, and yield the batches of each round."""
-    fetched: _Round = []
+def read_logs(
+    client: Client, readers: Mapping[TopicPartition, R], reporter: Reporter, *, committed: bool
+) -> Iterator[list[tuple[R, list[memoryview]]]]:
+    """Fetch until each reader is at its end or has failed, and yield the batches of each round. Unless only `committed`
+    batches are wanted, they include the markers of transactions."""
+    fetched: list[tuple[R, list[memoryview]]] = []
 
     def take(partition: TopicPartition, batches: list[memoryview]) -> None:
-        if accepted := copies[partition].accept(batches, progress):
-            fetched.append((copies[partition], accepted))
+        if batches:
+            fetched.append((readers[partition], batches))
 
-    positions = {partition: copy.log.own_start for partition, copy in copies.items()}
-    fetcher = Fetcher(client, positions, committed=True, raw=take)
+    positions = {partition: reader.position for partition, reader in readers.items() if reader.position < reader.end}
+    if not positions:
+        return
+    fetcher = Fetcher(client, positions, committed=committed, raw=take, markers=not committed)
+    fetcher.purged_topics = {partition.topic for partition in positions if partition.topic.endswith(PURGED_SUFFIX)}
     round_bytes = RESPONSE_BYTES_MIN
     moved_at = monotonic()
     while positions:
@@ -152,17 +176,16 @@ def _rounds(
             moved_at = monotonic()
         is_stuck = monotonic() - moved_at > 2 * client.patience_s
         for partition, position in list(positions.items()):
-            copy = copies[partition]
+            reader = readers[partition]
             if isinstance(error := errors.get(partition), TimedOut):
                 raise error
             if position < before[partition] or is_stuck:
                 raise Failed(
-                    f"{partition} had records up to offset {copy.log.end}, but gives none from {before[partition]} "
+                    f"{partition} had records up to offset {reader.end}, but gives none from {before[partition]} "
                     "on: try again"
                 )
-            if error is not None:
-                copy.give_up(position, error)
-            if error is not None or copy.is_complete(partition, position, fetcher.ends.get(partition, 0)):
+            reader.reach(position, error)
+            if error is not None or position >= reader.end:
                 del positions[partition]
         yield fetched
         fetched = []

@@ -61,7 +61,8 @@ def _intact_log(
     log, topic = planned.logs[partition.partition], earlier.manifest.topics.get(partition.topic)
     if topic is None or partition.partition >= len(topic.logs) or not planned.id or topic.id != planned.id:
         return None
-    old, old_path = topic.logs[partition.partition], log_path(earlier.home, topic.folder, partition.partition)
+    old = topic.logs[partition.partition].stable
+    old_path = log_path(earlier.home, topic.folder, partition.partition)
     if topic.is_compacted or planned.is_compacted or old.start > log.start or old.last_offset < log.start:
         return None
     with suppress(OSError):

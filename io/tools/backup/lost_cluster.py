@@ -27,7 +27,7 @@ from odradek.io.base.errors import Failed
 from odradek.io.client import TopicPartition, replication_factor
 from odradek.io.client.admin.groups import Committed
 from odradek.io.tools.backup.archive import Manifest, SavedLog, SavedTopic
-from odradek.io.tools.backup.save import Offsets
+from odradek.io.tools.backup.groups import Offsets
 
 POLICY = "cleanup.policy"
 NEVER_COPIED = names_copied(CopyRule.NEVER)
