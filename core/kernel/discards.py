@@ -4,6 +4,7 @@
 |---|---|
 | belongs to a deleted topic that can be restored | the log stays open, until the metadata erases the topic |
 | has moved, and no other copy is known (`log/partition/gate.py`) | the log stays open, until one is known |
+| was led here until a cancelled reassignment left none in sync | its files are set aside, and reported as a loss |
 | has moved, or belongs to any other deleted topic | its files go to the trash folder, unless the topic is erased |
 | is missing, and nothing shows that it was deleted | the log stays open, until an operator decides |
 
@@ -13,16 +14,18 @@ Invariant: a topic counts as deleted only if this node has known it in the prese
 recovery of a quorum, a missing topic may just have been forgotten.
 """
 
+from __future__ import annotations
+
 from collections.abc import Iterable
 from functools import partial
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import REPLICA_REMOVED
 from odradek.core.controller.state.image import Image
 from odradek.core.controller.state.records import EraseTopicRecord, MetadataRecord, RemoveTopicRecord
 from odradek.core.kernel.broker import Broker
-from odradek.core.log.files.losses import LOSSES_FILE
+from odradek.core.log.files.losses import LOSSES_FILE, Loss
 from odradek.core.log.files.trash_names import TRASH_FOLDERS, Reason
 from odradek.core.log.partition.log import Log
 from odradek.core.log.store import log_name, partition_of
@@ -31,6 +34,9 @@ from odradek.core.replica.follower import Follower
 from odradek.core.replica.topic import Topic
 from odradek.core.trash.deletions import AT_ONCE, NOT_DELETED, Deletion
 from odradek.core.types import Now, TopicId, TopicPartition
+
+if TYPE_CHECKING:
+    from odradek.core.trash.entries import Entry
 
 FORGOTTEN: Final = "the metadata lacks the partition of a log, which stays in the trash: see `odradek trash list`"
 
@@ -75,15 +81,16 @@ class Discards:
     def _before_reset(self, log: Log, now: Now, out: Out) -> None:
         self._keep_files(log, Reason.DAMAGED if log.quarantined else Reason.RESET, now, out)
 
-    def _keep_files(self, log: Log, reason: Reason, now: Now, out: Out) -> None:
-        if log.size:
-            self._broker.open_trash().keep_files(log, reason, now, out)
+    def _keep_files(self, log: Log, reason: Reason, now: Now, out: Out) -> Entry | None:
+        return self._broker.open_trash().keep_files(log, reason, now, out) if log.size else None
 
-    def _remove(self, log: Log, reason: Reason, now: Now, out: Out) -> None:
+    def _remove(self, log: Log, reason: Reason, now: Now, out: Out) -> Entry | None:
+        """Delete a log, and return the entry of the trash that keeps its files."""
         if self._broker.trash is not None:
             self._broker.trash.take_out(log.name)
-        self._keep_files(log, reason, now, out)
+        entry = self._keep_files(log, reason, now, out)
         self._broker.store.delete(log.name, now, out)
+        return entry
 
     def take_back(self, name: str, now: Now) -> None:
         """Take the log with this name out of the trash, if it is there, because the metadata has its partition."""
@@ -91,22 +98,29 @@ class Discards:
         if trash is not None and trash.take_out(name) and (partition := partition_of(name)):
             trash.absent.forget(partition.topic_id, now)
 
-    def replica_moved(self, partition: TopicPartition, now: Now, out: Out) -> None:
-        """Remove the log, if any, of a partition that has no replica on this node, unless the gate holds it."""
+    def replica_moved(self, partition: TopicPartition, now: Now, out: Out, *, is_lost: bool = False) -> None:
+        """Remove the log, if any, of a partition that has no replica on this node, unless the gate holds it. `is_lost`
+        means that the remaining replicas may lack committed records."""
         broker = self._broker
         log = broker.store.logs.get(log_name(partition))
         if log is None:
             return
-        discard = partial(self._discard_moved, partition, log)
+        discard = partial(self._discard_moved, partition, log, is_lost)
         if any(hooks.holds_log(broker, partition, log, discard, now, out) for hooks in broker.features.replica_hooks):
             broker.open_trash().hold(log, now)
         else:
             discard(now, out)
 
-    def _discard_moved(self, partition: TopicPartition, log: Log, now: Now, out: Out) -> None:
+    def _discard_moved(self, partition: TopicPartition, log: Log, is_lost: bool, now: Now, out: Out) -> None:
         topic = self._image.topics_by_id[partition.topic_id].name
         out.note(REPLICA_REMOVED, topic=topic, partition=partition.partition, **_content_of(log))
-        self._remove(log, Reason.MOVED, now, out)
+        first, end = log.start, log.end
+        entry = self._remove(log, Reason.LOST if is_lost else Reason.MOVED, now, out)
+        if is_lost and entry is not None:
+            # This node cannot know where the other replicas end, so the loss covers its whole log.
+            losses = self._broker.open_trash().losses
+            kept = (min(entry.files), end, entry.size)
+            losses.add(Loss(losses.next_number(), topic, partition.partition, first, end, now.wall, *kept), out)
 
     def topic_deleted(self, topic: Topic, logs: list[Log], now: Now, out: Out) -> None:
         """Dispose of the logs of a topic that was deleted."""

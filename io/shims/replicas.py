@@ -2,7 +2,7 @@
 
 import argparse
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.operate.partition import reassignment_file, report_election, with_fewer_replicas
@@ -12,6 +12,7 @@ from odradek.io.client.admin.cluster import brokers
 from odradek.io.client.admin.partitions import PREFERRED, UNCLEAN, elect, reassign, reassignments
 from odradek.io.client.admin.throttles import throttle, unthrottle
 from odradek.io.shims.options import INT, LONG, Options, connect, ids, joined, required
+from odradek.io.tools.balance.cancelling import cancel_reassignments
 from odradek.io.tools.balance.model import Impossible, Load, Site, Wishes
 from odradek.io.tools.balance.planner import plan
 from odradek.io.tools.destructive import steps
@@ -93,21 +94,9 @@ def _execute(client: Client, args: argparse.Namespace, targets: Assignment) -> N
         print("Warning: the throttle stays until you run --verify after the reassignment has completed.")
         print(f"The inter-broker throttle limit was set to {args.throttle} B/s")
     shrinking = with_fewer_replicas(client, current, targets)
-    _change(client, targets, "started", " for", args.disallow_replication_factor_change)
+    reassign(client, targets, same_factor=args.disallow_replication_factor_change).checked()
+    print(f"Successfully started partition reassignment{'s' * (len(targets) > 1)} for {joined(targets)}")
     announce(client, steps.removing_replicas(shrinking))
-
-
-def _change(
-    client: Client,
-    targets: Mapping[TopicPartition, Sequence[int] | None],
-    done: str,
-    tail: str,
-    same_factor: bool = False,
-) -> None:
-    for error in reassign(client, targets, same_factor=same_factor).values():
-        if error is not None:
-            raise error
-    print(f"Successfully {done} partition reassignment{'s' * (len(targets) > 1)}{tail} {joined(targets)}")
 
 
 def _verify(client: Client, args: argparse.Namespace, targets: Assignment) -> None:
@@ -128,8 +117,13 @@ def _verify(client: Client, args: argparse.Namespace, targets: Assignment) -> No
 
 def _cancel(client: Client, args: argparse.Namespace, targets: Assignment) -> None:
     if active := [partition for partition in reassignments(client) if partition in targets]:
-        _change(client, dict.fromkeys(active), "cancelled", " for:")
-        announce(client, steps.cancelling_moves(steps.named("partition", active)))
+        cancellation = cancel_reassignments(client, active)
+        if cancelled := cancellation.outcomes.succeeded:
+            print(f"Successfully cancelled partition reassignment{'s' * (len(cancelled) > 1)} for: {joined(cancelled)}")
+        for step in cancellation.described():
+            announce(client, step)
+        if errors := cancellation.outcomes.errors:
+            raise Failed("; ".join(map(str, errors.values())))
     else:
         print("None of the specified partition reassignments are active.")
     _clear(client, args, targets)

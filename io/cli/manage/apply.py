@@ -1,8 +1,8 @@
 """The command `odradek apply` shows how a cluster differs from files of declarations, and with `--execute` makes it
 match them. With `--export`, it prints the declarations of a cluster.
 
-Invariant: nothing changes if a file has an invalid entry. After that, an error ends only its own change, and the
-removals.
+Invariant: nothing changes if a file has an invalid entry, or one that would change something outside its scope. After
+that, an error ends only its own change, and the removals.
 """
 
 import argparse
@@ -27,7 +27,7 @@ from odradek.io.tools.apply.declared import read_declared
 from odradek.io.tools.apply.deleting_settings import can_delete_records
 from odradek.io.tools.apply.export import document_of, inherited_from_files, yaml_text
 from odradek.io.tools.apply.last_applied import LastApplied
-from odradek.io.tools.apply.outside_scope import outside_scope
+from odradek.io.tools.apply.outside_scope import changes_outside_scope
 from odradek.io.tools.apply.plan import Consent, Options, Plan
 from odradek.io.tools.apply.planning import plan_cluster
 from odradek.io.tools.apply.reading import SCHEMAS, read_cluster
@@ -140,7 +140,9 @@ def _apply(args: argparse.Namespace) -> int:
         if args.strict and (mistake := next(scope_mistakes(declared, plan.state), None)):
             raise Failed(f"{shown(mistake)}, so --strict would find no drift there: correct the scope")
         warn(map(shown, scope_warnings(declared, plan.state)))
-        warn(shown(outside.warning) for outside in outside_scope(declared))
+        if outside := changes_outside_scope(plan):
+            show_errors(shown(declaration.refusal) for declaration in outside)
+            raise Failed("nothing was changed")
         announce(connected, plan.destructive_step(preview=not args.execute), preview=not args.execute)
         report = Report(plan, args.output, is_strict=args.strict, executes=args.execute)
         with plan.state.coverage:

@@ -11,9 +11,7 @@ from odradek.io.base.quantities import is_size_setting
 from odradek.io.base.text import lasting, plural, shown, sized
 from odradek.io.cli.shared.listings import show_errors, show_result
 from odradek.io.cli.shared.terminal import warn
-from odradek.io.tools.apply.outside_scope import outside_scope
 from odradek.io.tools.apply.plan import Difference, Plan, Step
-from odradek.io.tools.destructive.steps import listed
 
 DRIFT_EXIT_CODE = 3
 GAPS_SHOWN_MAX = 5
@@ -46,8 +44,6 @@ class Report:
         self._printed: set[str] = set()
         """The warnings and errors so far. Several steps may have the same."""
         self.failed_origins: set[str] = set()
-        self._changed: set[tuple[str, str]] = set()
-        """Each changed resource with each of its changed properties, and also with "" for any property."""
 
     def show_step(self, step: Step) -> None:
         """Print a step of the preview, or one that was executed."""
@@ -68,8 +64,6 @@ class Report:
             pending = Result.DIFFERS if difference.is_certain else Result.UNKNOWN
             result = Result.FAILED if step.error else Result.CHANGED if self._executes else pending
             self._show(difference, result, consequence=consequence, needs=needs)
-            if result is Result.CHANGED:
-                self._changed |= {(difference.resource, difference.property), (difference.resource, "")}
 
     def finish(self) -> int:
         """Print what stays in the cluster and the summary, and return the exit code."""
@@ -79,16 +73,13 @@ class Report:
             gaps = self._plan.state.gaps
             self._errors += len(gaps)
             show_errors(f"cannot compare {subject}: {error}" for subject, error in gaps.items())
-        outside = self._changes_outside_scope()
         if self._errors:
-            print(f"Errors: {self._errors}. Changes made: {self._results[Result.CHANGED]}.", *outside, file=sys.stderr)
+            print(f"Errors: {self._errors}. Changes made: {self._results[Result.CHANGED]}.", file=sys.stderr)
             return 1
         if self._output == "text":
-            print(self._summary(), *outside)
-        else:
-            warn(outside)
-            if uncompared := self._uncompared():
-                warn([shown(f"Not compared: {'; '.join(uncompared)}.")])
+            print(self._summary())
+        elif uncompared := self._uncompared():
+            warn([shown(f"Not compared: {'; '.join(uncompared)}.")])
         has_drift = self._results[Result.DIFFERS] or (self._is_strict and self._results[Result.UNDECLARED])
         return DRIFT_EXIT_CODE if has_drift else 0
 
@@ -150,12 +141,6 @@ class Report:
         if uncompared:
             sentences.append(f"Not compared: {'; '.join(uncompared)}.")
         return shown(" ".join(sentences))
-
-    def _changes_outside_scope(self) -> list[str]:
-        """A sentence about the changed declarations that lie outside the scope of their file, if there are any."""
-        declarations = outside_scope(self._plan.declared)
-        changed = {str(outside): None for outside in declarations if (outside.resource, outside.right) in self._changed}
-        return [f"Changed outside the scope: {listed(changed)}."] if changed else []
 
     def _uncompared(self) -> list[str]:
         gaps = [*self._plan.state.gaps, *self._plan.state.skipped]

@@ -34,6 +34,7 @@ from odradek.io.client.admin.partitions import (
 from odradek.io.client.admin.throttles import throttled
 from odradek.io.client.errors import ClientError, is_denied
 from odradek.io.client.retries import Results
+from odradek.io.tools.balance.cancelling import cancel_reassignments
 from odradek.io.tools.balance.throttling import Throttle
 from odradek.io.tools.balance.watching import CopyWatch, verify
 from odradek.io.tools.destructive import steps
@@ -137,6 +138,11 @@ def reassigning(argv: list[str]) -> int:
         "--cancel", action="store_true", help=f"return the partitions ({FORM}) to their earlier replicas"
     )
     parser.add_argument(
+        "--allow-data-loss",
+        action="store_true",
+        help="with --cancel: also if only new replicas are in sync; the topic must allow unclean elections",
+    )
+    parser.add_argument(
         "--wait", action="store_true", help="return when everything is copied; --timeout does not apply"
     )
     parser.add_argument(
@@ -152,6 +158,8 @@ def reassigning(argv: list[str]) -> int:
         raise Usage("name the reassignment: TOPIC:N=ID,ID…, or --file FILE")
     if args.throttle is not None and (args.throttle < 1 or not args.wait or args.cancel):
         raise Usage("--throttle needs a number of at least 1, and --wait, which removes the throttle at the end")
+    if args.allow_data_loss and not args.cancel:
+        raise Usage("--allow-data-loss needs --cancel")
     args.streams = args.wait
     with client(args) as connected:
         remarks = StatusLine(results=sys.stderr if args.output == "json" else None)
@@ -161,10 +169,11 @@ def reassigning(argv: list[str]) -> int:
 def _cancel(connected: Client, args: argparse.Namespace, remarks: StatusLine) -> int:
     """Cancel reassignments, and remove the throttle that an interrupted command has left for them."""
     partitions = partitions_named(connected, args.moves)
-    outcomes = reassign(connected, dict.fromkeys(partitions))
+    cancellation = cancel_reassignments(connected, partitions, allows_loss=args.allow_data_loss)
+    outcomes = cancellation.outcomes
     code = _report(args.output, outcomes, "cancelled", "Successfully cancelled partition reassignment{} for")
-    if outcomes.succeeded:
-        announce(connected, steps.cancelling_moves(steps.named("partition", outcomes.succeeded)))
+    for step in cancellation.described():
+        announce(connected, step)
     try:
         if Throttle(connected, None, remarks).release(set(partitions)):
             remarks.warn("The throttle was removed.")

@@ -11,7 +11,7 @@ from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import sized
 from odradek.io.cli.operate.partition import reassignment_file
 from odradek.io.cli.shared.destructive import announce
-from odradek.io.cli.shared.listings import output_option, show_result
+from odradek.io.cli.shared.listings import output_option, show_errors, show_result
 from odradek.io.cli.shared.progress import StatusLine
 from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, put
@@ -34,15 +34,23 @@ def rebalance(argv: list[str]) -> int:
     args = _options(argv)
     with client(args) as connected, StatusLine(sys.stderr if args.output == "json" else None) as status:
         if args.cancel:
-            count = cancel(connected, status)
-            announce(connected, CANCELLING)
-            text = f"Cancelled {count} reassignments, and removed all replication throttles."
-            show_result(args.output, text, reassignments=count, result="cancelled")
-        elif args.execute:
+            return _cancel(args, connected, status)
+        if args.execute:
             _execute(args, connected, status)
         elif _proposed(args, connected, status):
             print("Nothing was changed: add --execute, and --throttle on a busy cluster.", file=sys.stderr)
     return 0
+
+
+def _cancel(args: argparse.Namespace, connected: Client, status: StatusLine) -> int:
+    cancellation = cancel(connected, status)
+    left_out = cancellation.left_out
+    count = len(cancellation.outcomes) - len(left_out)
+    for step in cancellation.described() if left_out else [CANCELLING]:
+        announce(connected, step)
+    throttles = "; those that go on keep their throttles" if left_out else ", and removed all replication throttles"
+    show_result(args.output, f"Cancelled {count} reassignments{throttles}.", reassignments=count, result="cancelled")
+    return show_errors(str(cancellation.outcomes[partition]) for partition in left_out)
 
 
 def _execute(args: argparse.Namespace, connected: Client, status: StatusLine) -> None:

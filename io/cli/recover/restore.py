@@ -15,12 +15,14 @@ from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, 
 from odradek.io.cli.shared.value_types import setting_pair
 from odradek.io.tools.backup.applications import inconsistency_warnings
 from odradek.io.tools.backup.archive import Manifest, read_manifest
+from odradek.io.tools.backup.expiry import check_expiry
 from odradek.io.tools.backup.keeping import keepable
 from odradek.io.tools.backup.restore import (
     Choice,
     check_files,
     dropped_dead_letters,
     load,
+    timestamps_of,
     wanted,
     without_own_settings,
 )
@@ -58,6 +60,7 @@ def restore(argv: list[str]) -> int:
         target = Target(connected, status, args.resume)
         manifest = target.accept(without_own_settings(connected, manifest, status))
         target.check_rules(rules)
+        check_expiry(target, saved, manifest, timestamps_of(checked), allows_expired=args.allow_expired)
         kept = keepable(target, manifest, not args.new_offsets)
         announce(connected, target.replaced_quotas(rules))
         progress = Progress("restored", quiet=not sys.stderr.isatty())
@@ -125,6 +128,7 @@ def _options(argv: list[str]) -> argparse.Namespace:
         metavar="KEY=VALUE",
         help="a setting for all topics",
     )
+    add("--allow-expired", action="store_true", help="also restore topics that retention will empty at once")
     add("--no-groups", action="store_true", help="leave out the offsets of groups")
     add("--acls", action="store_true", help="also create the saved ACLs, with the names that they had")
     add("--quotas", action="store_true", help="also set the saved quotas")

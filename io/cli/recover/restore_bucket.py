@@ -29,6 +29,7 @@ from odradek.io.cli.shared.terminal import client, warn
 from odradek.io.client import Client
 from odradek.io.tools.backup import from_bucket
 from odradek.io.tools.backup.bucket import Bucket
+from odradek.io.tools.backup.expiry import check_expiry
 from odradek.io.tools.backup.from_bucket import Restoration
 from odradek.io.tools.backup.lost_cluster import LostCluster
 from odradek.io.tools.backup.restore import Choice
@@ -68,6 +69,7 @@ def restore(args: argparse.Namespace, choice: Choice) -> int:
             else:
                 target = Target(connected, status, args.resume)
                 plan = from_bucket.accepted(target, plan, args.acls)
+                check_expiry(target, plan.saved, plan.manifest, plan.timestamps, allows_expired=args.allow_expired)
                 announce(connected, target.replaced_quotas(plan.rules))
                 with resumable(progress):
                     from_bucket.apply(target, plan, progress)

@@ -39,9 +39,15 @@ def registry_client(args: argparse.Namespace) -> RegistryClient:
 
     security = security_of_command(args.registry_ca, "--registry-ca", f"{REGISTRY_VARIABLE}_")
     try:
-        return RegistryClient(args.registry, timeout_s=args.timeout, security=security)
+        registry = RegistryClient(args.registry, timeout_s=args.timeout, security=security)
     except ValueError as error:
         raise Usage(f"--registry: {error}") from None
+    if not args.registry_named and os.environ.get(REGISTRY_VARIABLE) == "":
+        registry.why_read_only = (
+            f"{REGISTRY_VARIABLE} is set but empty, so nothing is changed in {registry.url}: set it, unset it, or name "
+            "the registry with --registry"
+        )
+    return registry
 
 
 class _Named(argparse.Action):

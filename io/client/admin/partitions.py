@@ -86,6 +86,22 @@ def reassign(
     )
 
 
+def only_new_replicas_in_sync(client: Client, moves: Mapping[TopicPartition, Move]) -> list[TopicPartition]:
+    """Return the partitions of which no original replica is in sync. Cancelling their reassignments drops the only
+    replicas that are known to have all acknowledged records. Raises `ClientError`."""
+    adding = {partition: move.adding for partition, move in moves.items() if move.adding}
+    topics = client.find_topics({partition.topic for partition in adding})
+    for error in topics.errors.values():
+        if error.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            raise error
+    isrs = {
+        TopicPartition(name, partition.number): partition.isr
+        for name, topic in topics.succeeded.items()
+        for partition in topic.partitions
+    }
+    return [partition for partition in adding if partition in isrs and set(isrs[partition]) <= set(adding[partition])]
+
+
 def _tuple(replicas: Sequence[int] | None) -> tuple[int, ...] | None:
     return None if replicas is None else tuple(replicas)
 

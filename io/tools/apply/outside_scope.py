@@ -1,7 +1,7 @@
 """This module finds the declarations that lie outside the scope of their own file, and may belong to another team.
 
-A scope limits only what is compared and pruned, so these declarations are applied like all others. A file without a
-scope has none of them, and neither has a kind of names for which the file's scope has no prefixes.
+Nothing is applied if one of them would change the cluster. A file without a scope has none of them, and neither has a
+kind of names for which the file's scope has no prefixes.
 """
 
 from collections.abc import Iterator
@@ -12,6 +12,7 @@ from odradek.core.security.quota import CLIENT_ID, USER
 from odradek.io.client.admin.configs import GROUP
 from odradek.io.tools.apply.acls import SCOPE_KIND_OF, difference_of
 from odradek.io.tools.apply.declarations import Declared, Scope, quota_name
+from odradek.io.tools.apply.plan import Plan
 
 MANAGING_OPERATIONS = (Operation.ALL, Operation.ALTER, Operation.ALTER_CONFIGS, Operation.DELETE)
 """A team that only uses the topic or the group of another team needs none of these rights on it."""
@@ -32,8 +33,18 @@ class OutsideScope(NamedTuple):
         return f"{self.resource} for {self.right}" if self.right else self.resource
 
     @property
-    def warning(self) -> str:
-        return f"{self.origin}: {self} is outside scope.{self.kind} of this file. The declaration applies all the same."
+    def refusal(self) -> str:
+        return (
+            f"{self.origin}: {self} is outside scope.{self.kind} of this file, and would be changed: remove the entry, "
+            "or widen the scope"
+        )
+
+
+def changes_outside_scope(plan: Plan) -> list[OutsideScope]:
+    """Return the declarations outside the scope of their file for which the plan has a change."""
+    differences = [difference for step in plan.steps if step.change for difference in step.change.differences]
+    changed = {(difference.resource, name) for difference in differences for name in (difference.property, "")}
+    return [outside for outside in outside_scope(plan.declared) if (outside.resource, outside.right) in changed]
 
 
 def outside_scope(declared: Declared) -> Iterator[OutsideScope]:

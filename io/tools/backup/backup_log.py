@@ -26,7 +26,7 @@ from odradek.io.tools.backup.archive import MANIFEST, RECORD_BYTES_MAX, SavedLog
 
 class Contents(NamedTuple):
     """The facts about a saved partition's records that a restore needs in advance: the size of the largest record, the
-    compression codec, the first timestamp, and their number."""
+    compression codec, the first and the largest timestamp, and their number."""
 
     largest_record: int = 0
     """About how many bytes the largest record has uncompressed."""
@@ -35,6 +35,8 @@ class Contents(NamedTuple):
     first_ms: int = -1
     """The timestamp of the first record."""
     records: int = 0
+    newest_ms: int = -1
+    """The largest timestamp."""
 
 
 class _OpenFile(NamedTuple):
@@ -137,9 +139,11 @@ class BackupLog:
         """Read all records.  Raises `Failed` if an intact batch cannot be unpacked."""
         largest = largest_compressed = codec = count = 0
         first_ms = None
+        newest_ms = -1
         try:
             for compression, records in self.runs():
                 first_ms = records.timestamps[0] if first_ms is None else first_ms
+                newest_ms = max(newest_ms, *records.timestamps)
                 count += len(records)
                 size = max(encoded_sizes(records))
                 largest = max(largest, size)
@@ -148,7 +152,7 @@ class BackupLog:
                     codec = compression
         except ClientError as error:
             raise Failed(f"{self._files[0][0].parent}: {error}; --topic restores the other topics") from None
-        return Contents(largest, codec, -1 if first_ms is None else first_ms, count)
+        return Contents(largest, codec, -1 if first_ms is None else first_ms, count, newest_ms)
 
     def runs(self) -> Iterator[tuple[int, RecordColumns]]:
         """Yield the records in runs of one or more, each with the codec of its batch. A record is left out unless its

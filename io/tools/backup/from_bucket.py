@@ -26,6 +26,7 @@ from odradek.io.client.errors import ClientError
 from odradek.io.tools.backup.appending import LogToPlace
 from odradek.io.tools.backup.archive import Manifest
 from odradek.io.tools.backup.bucket import Bucket
+from odradek.io.tools.backup.expiry import Timestamps
 from odradek.io.tools.backup.lost_cluster import LostCluster
 from odradek.io.tools.backup.placing import NewTopic, id_of, place_topics
 from odradek.io.tools.backup.restore import Choice, dropped_dead_letters, wanted
@@ -40,6 +41,8 @@ class Restoration(NamedTuple):
     """The plan of a restore from a bucket."""
 
     lost: LostCluster
+    saved: Manifest
+    """The topics and groups as the lost cluster had them."""
     manifest: Manifest
     logs: Mapping[str, Sequence[LostLog]]
     """The partitions of each topic, by the topic's new name."""
@@ -62,6 +65,15 @@ class Restoration(NamedTuple):
     def damage(self) -> DamageReport:
         """The damage that has been found so far."""
         return self.lost.remains.damage
+
+    @property
+    def timestamps(self) -> dict[str, Timestamps]:
+        """The records are not read in advance. But none is newer than the last update of the bucket."""
+        return {
+            name: Timestamps(-1, max(self.saved.at_ms, *(log.at or 0 for log in logs)))
+            for name, logs in self.logs.items()
+            if any(log.start < log.saved for log in logs)
+        }
 
     def origin(self, name: str) -> str:
         topic = self.lost.image.topics[self.manifest.topics[name].folder]
@@ -104,7 +116,7 @@ def planned(lost: LostCluster, choice: Choice, acls: bool, reporter: Reporter) -
     reporter.show("")
     rest = lost.image if is_whole else Image("")
     return Restoration(
-        lost, manifest, logs, rest, SavedRules(tuple(rest.access.acls if acls else ()), rest.access.quotas)
+        lost, saved, manifest, logs, rest, SavedRules(tuple(rest.access.acls if acls else ()), rest.access.quotas)
     )
 
 

@@ -8,7 +8,6 @@ record that it would have read next.
 
 from collections.abc import Collection, Mapping
 from pathlib import Path
-from time import time
 from typing import NamedTuple
 
 from odradek.core.config.schemas import enabled_validation
@@ -23,6 +22,7 @@ from odradek.io.client.admin.topics import create_topics
 from odradek.io.client.tasks import together
 from odradek.io.tools.backup.archive import Manifest, SavedTopic, log_path
 from odradek.io.tools.backup.backup_log import BackupLog, Contents
+from odradek.io.tools.backup.expiry import Timestamps
 from odradek.io.tools.backup.keeping import keep
 from odradek.io.tools.backup.renumbering import Renumbering
 from odradek.io.tools.backup.save import selected
@@ -43,7 +43,6 @@ LOADING_MARKS = ("message.timestamp.before.max.ms", "message.timestamp.after.max
 """A topic that has `FOREVER` as its own value of these settings is one that a restore has not finished."""
 
 DEAD_LETTERS = "errors.deadletterqueue.topic.name"
-RETENTION_MS_DEFAULT = 7 * 86_400_000
 BATCH_BYTES_DEFAULT = 1_048_588
 
 
@@ -117,6 +116,18 @@ def check_files(
     return logs
 
 
+def timestamps_of(checked: Mapping[TopicPartition, BackupLog]) -> dict[str, Timestamps]:
+    """Return the span of the timestamps in each topic that has records."""
+    by_topic: dict[str, list[Contents]] = {}
+    for partition, log in checked.items():
+        if log.contents.records:
+            by_topic.setdefault(partition.topic, []).append(log.contents)
+    return {
+        name: Timestamps(min(log.first_ms for log in logs), max(log.newest_ms for log in logs))
+        for name, logs in by_topic.items()
+    }
+
+
 def without_own_settings(connected: Client, manifest: Manifest, reporter: Reporter) -> Manifest:
     """Remove the settings that only Odradek has, if the cluster is Apache Kafka and rejects a topic with them."""
     named = [name for name, topic in manifest.topics.items() if any(map(is_odradek_only, topic.configs))]
@@ -187,7 +198,6 @@ def load(
         partitions = [TopicPartition(name, number) for number in range(len(topic.logs))]
         if name in loading and any(checked[at].contents.records != checked[at].saved.end for at in partitions):
             target.reporter.say(f"Topic {name} has new offsets: they begin at 0 and have no gaps.")
-        _warn_of_age(name, topic, [checked[partition].contents for partition in partitions], target.reporter)
 
 
 class _LoadingTopic:
@@ -221,13 +231,3 @@ class _LoadingTopic:
     def finish(self) -> None:
         if self._final:
             change_configs(self._target.client, TOPIC, self._name, self._final)
-
-
-def _warn_of_age(name: str, topic: SavedTopic, logs: list[Contents], reporter: Reporter) -> None:
-    retention = int(topic.configs.get("retention.ms", RETENTION_MS_DEFAULT))
-    expiring = retention >= 0 and "delete" in topic.configs.get("cleanup.policy", "delete")
-    if expiring and any(0 <= log.first_ms < time() * 1000 - retention for log in logs):
-        reporter.warn(
-            f"Warning: topic {name} has records that are older than its retention and will be deleted: to keep them, "
-            "restore with -c retention.ms=-1."
-        )

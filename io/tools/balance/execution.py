@@ -16,6 +16,7 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.partitions import elect, reassign, reassignments
 from odradek.io.client.admin.throttles import throttled, unthrottle
 from odradek.io.client.coverage import Coverage, Vanished, vanished_among
+from odradek.io.tools.balance.cancelling import Cancellation, cancel_reassignments
 from odradek.io.tools.balance.model import Change
 from odradek.io.tools.balance.throttling import Throttle
 from odradek.io.tools.balance.watching import CopyWatch, verify
@@ -121,13 +122,14 @@ class Execution:
         self._status.show("")
 
 
-def cancel(client: Client, reporter: Reporter) -> int:
-    """Cancel all reassignments and remove all throttles; returns the number of reassignments."""
-    moving = reassignments(client)
-    if moving:
-        for error in reassign(client, dict.fromkeys(moving)).errors.values():
-            if error.code not in (ErrorCode.NO_REASSIGNMENT_IN_PROGRESS, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION):
-                raise error
+def cancel(client: Client, reporter: Reporter) -> Cancellation:
+    """Cancel all reassignments that can be cancelled without a loss. Unless one goes on, remove all throttles."""
+    cancellation = cancel_reassignments(client, None)
+    for partition, error in cancellation.outcomes.errors.items():
+        has_ended = error.code in (ErrorCode.NO_REASSIGNMENT_IN_PROGRESS, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+        if not has_ended and partition not in cancellation.left_out:
+            raise error
     Throttle(client, None, reporter).release()  # This also reaches the brokers that are down.
-    unthrottle(client, *throttled(client))
-    return len(moving)
+    if not cancellation.left_out:
+        unthrottle(client, *throttled(client))
+    return cancellation

@@ -7,7 +7,7 @@ newer records is deleted later, when those are beyond the limits too.  Transacti
 Invariant: nothing is changed, and a change whose effect cannot be read is never reported as harmless.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from math import inf
 from time import time
@@ -105,7 +105,12 @@ class Retention(NamedTuple):
 def retention_of_new(client: Client, own: Mapping[str, str]) -> Retention:
     """Return what a topic will keep if it is created with the settings `own`.  It inherits the others from the brokers.
     Raises `ClientError`, and ValueError as `Retention.of` does."""
-    return Retention.of({name: own[name] if name in own else _inherited(client, name) for name in RETENTION_SETTINGS})
+    return Retention.of({**inherited_settings(client, set(RETENTION_SETTINGS) - own.keys()), **own})
+
+
+def inherited_settings(client: Client, names: Iterable[str]) -> dict[str, str]:
+    """Return the values that a new topic inherits for these `RETENTION_SETTINGS`. Raises `ClientError`."""
+    return {name: _inherited(client, name) for name in sorted(names)}
 
 
 def shortening(client: Client, topic: str, changes: Mapping[str, str | None]) -> Shortening | None:

@@ -68,6 +68,8 @@ class RegistryClient:
         security = security or security_of_command(ca, "--registry-ca")
         self.endpoint = endpoint_of_command(split_urls(url, "a registry"), policy, security)
         self.url = self.endpoint.url
+        self.why_read_only = ""
+        """If this is set, each request that would change something fails with this text."""
 
     def subjects(self) -> list[str]:
         return [str(name) for name in self.ask(list, "GET", "/subjects")]
@@ -174,6 +176,12 @@ class RegistryClient:
     def ask(self, kind: type[T], method: str, target: str, document: object = None) -> T:
         """Send any request, with `document` as its JSON body. Return the JSON of the response, which must have the type
         `kind`."""
+        # The other POST requests look a schema up, or test its compatibility.
+        registers = (
+            method == "POST" and target.startswith("/subjects/") and target.partition("?")[0].endswith("/versions")
+        )
+        if self.why_read_only and (registers or method in ("PUT", "DELETE")):
+            raise RegistryError(Code.UNAVAILABLE, self.why_read_only)
         body = b"" if document is None else json.dumps(document, ensure_ascii=False).encode(errors="backslashreplace")
         reply = self._exchange(method, target, body)
         response = reply.document()

@@ -1,4 +1,4 @@
-"""`odradek apply` warns of a declaration outside the scope of its file, and its verdict names one that it changes."""
+"""`odradek apply` refuses a declaration that would change something outside the scope of its file."""
 
 import json
 
@@ -76,24 +76,25 @@ def test_the_scope_of_another_file_does_not_cover_a_declaration(tmp_path):
     assert found_in(str(tmp_path)) == ["topic billing.copied"]
 
 
-def test_the_verdict_names_a_declaration_outside_the_scope_only_when_it_was_changed(odradek, at_broker, name, tmp_path):
+@pytest.mark.parametrize("options", [(), ("--execute",), ("--execute", "--json")])
+def test_a_change_outside_the_scope_is_refused_before_any_other(odradek, client, name, tmp_path, options):
     own, foreign = f"{name}.shop.orders", f"{name}.billing"
-    path = written(
-        tmp_path / "shop.yaml", scope={"topics": [f"{name}.shop."]}, topics=[{"name": own}, {"name": foreign}]
-    )
+    odradek.ok("topic", "create", foreign)
+    topics = [{"name": own}, {"name": foreign, "partitions": 3}]
+    path = written(tmp_path / "shop.yaml", scope={"topics": [f"{name}.shop."]}, topics=topics)
 
-    preview = odradek("apply", path)
-    first = odradek.ok("apply", path, "--strict", "--execute")
-    second = odradek.ok("apply", path, "--strict", "--execute")
+    refused = odradek("apply", path, *options)
 
-    for outcome in (preview, first, second):
-        assert f"line 2: topic {foreign} is outside scope.topics" in outcome.err
-        assert f"{own} is outside" not in outcome.err
-    assert first.lines[-1].endswith(f" Changed outside the scope: topic {foreign}.")
-    assert "outside" not in preview.out + second.out
+    assert (refused.code, f"line 2: topic {foreign} is outside scope.topics" in refused.err) == (1, True)
+    existing = client.metadata().topics
+    assert (own in existing, len(existing[foreign].partitions)) == (False, 1)
 
 
-def test_with_json_output_a_warning_names_the_change(odradek, at_broker, name, tmp_path):
-    path = written(tmp_path / "shop.yaml", scope={"topics": [f"{name}.shop."]}, topics=[{"name": name}])
+def test_a_declaration_outside_the_scope_that_changes_nothing_passes(odradek, client, name, tmp_path):
+    own, foreign = f"{name}.shop.orders", f"{name}.billing"
+    odradek.ok("topic", "create", foreign)
+    topics = [{"name": own}, {"name": foreign, "partitions": 1}]
+    path = written(tmp_path / "shop.yaml", scope={"topics": [f"{name}.shop."]}, topics=topics)
 
-    assert f"Warning: Changed outside the scope: topic {name}." in odradek.ok("apply", path, "--execute", "--json").err
+    assert "outside" not in odradek.ok("apply", path, "--execute").err
+    assert own in client.metadata().topics

@@ -219,3 +219,37 @@ def test_the_commands_for_topics_import_nothing_of_a_node():
     code = "import sys, odradek.io.cli.manage.topic; print([name for name in sys.modules if 'core.raft' in name])"
 
     assert subprocess.check_output([sys.executable, "-P", "-c", code], text=True) == "[]\n"
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "topic delete-records {0} --before end --execute",
+        "topic delete {0}",
+        "topic create {0}-new",
+        "produce {0}",
+        "produce {0}-new",
+        "consume {0} -g {0} -e",
+    ],
+)
+def test_an_empty_variable_for_the_brokers_lets_a_command_read_but_not_change(
+    odradek, cli_broker, name, monkeypatch, line
+):
+    odradek.ok("profile", "create", "live", "-b", cli_broker.bootstrap_servers)
+    odradek.ok("profile", "use", "live")
+    odradek.ok("produce", name, stdin=b"kept\n")
+    monkeypatch.setenv("ODRADEK_BROKERS", "")
+
+    refused = odradek(*line.format(name).split(), stdin=b"more\n")
+
+    assert (refused.code, "so nothing is changed in" in refused.err) == (1, True)
+    assert odradek.ok("consume", name, "-e").out == "kept\n"
+    assert f"{name}-new" not in odradek.ok("topic", "list").out
+    odradek.ok(*line.format(name).split(), "--profile", "live", stdin=b"more\n")
+
+
+def test_an_empty_variable_for_the_registry_changes_no_default_registry(odradek, monkeypatch):
+    monkeypatch.setenv("ODRADEK_REGISTRY", "")
+    monkeypatch.setattr("odradek.io.web.registry.client.RegistryClient._exchange", pytest.fail)
+
+    assert "ODRADEK_REGISTRY is set but empty" in odradek("schema", "delete", "orders-value").err

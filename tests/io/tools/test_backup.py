@@ -278,6 +278,7 @@ def test_a_key_that_is_replaced_and_compacted_during_the_backup_is_not_lost(odra
         return "a=old" not in read("t")
 
     def fetcher_after_compaction(*arguments, **more):
+        monkeypatch.setattr(copying, "Fetcher", Fetcher)
         odradek.ok("produce", "t", "-K:", "-Z", stdin=b"a:new\nc:\n")
         wait_until(compacted, "compaction")
         return Fetcher(*arguments, **more)

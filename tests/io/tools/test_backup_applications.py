@@ -1,10 +1,8 @@
-"""A backup names each Kafka Streams application whose saved state may not match its offsets, and saves the settings of
-groups."""
+"""A backup names each Kafka Streams application of which it has only some topics, and saves the settings of groups."""
 
 import json
 
 import pytest
-from confluent_kafka import Producer
 
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.configs import GROUP, describe_configs
@@ -13,7 +11,6 @@ from odradek.io.testing import Broker
 from odradek.io.tools.backup import copying, save
 from odradek.io.tools.backup.archive import MANIFEST, read_manifest
 from tests.sim.commands.row import create_topic, produce
-from tests.support.waiting import BOUND_S
 
 STREAMS_METADATA = "AgAAAZQ1Fz2A"
 """What Streams commits with an offset: a version, and the time of the partition."""
@@ -41,13 +38,6 @@ class Application:
     def change_state(self):
         produce(self.client, self.changelog, [0])
 
-    def change_state_in_a_transaction(self):
-        producer = Producer({"bootstrap.servers": self.client.cluster_name, "transactional.id": self.name})
-        producer.init_transactions(BOUND_S)
-        producer.begin_transaction()
-        producer.produce(self.changelog, b"1", b"key")
-        producer.commit_transaction(BOUND_S)
-
     def commit(self):
         self._processed += 1
         partition = TopicPartition(self.input, 0)
@@ -70,10 +60,11 @@ def home(tmp_path):
 @pytest.fixture
 def named(odradek, application, home, monkeypatch):
     """`named(*options, meanwhile=action)` makes a backup, and returns the applications that it has named. The action
-    runs after the offsets were read, and before the records are."""
+    runs just before the records are read."""
 
     def back_up(*options, meanwhile=lambda: None):
         def disturbed(*arguments):
+            monkeypatch.setattr(save, "copy_logs", copying.copy_logs)
             meanwhile()
             copying.copy_logs(*arguments)
 
@@ -86,30 +77,27 @@ def named(odradek, application, home, monkeypatch):
     return back_up
 
 
-def test_an_application_that_commits_during_the_backup_is_named_by_both_commands(odradek, application, named, home):
-    application.receive()
-    assert named(meanwhile=application.commit) == [application.name]
+def test_an_application_that_works_during_the_backup_is_saved_as_it_is_at_the_end(odradek, application, named, home):
+    def work():
+        application.receive()
+        application.change_state()
+        application.commit()
+
+    assert named(meanwhile=work) == []
+
+    manifest = read_manifest(home)
+    assert manifest.groups[application.name][TopicPartition(application.input, 0)].offset == 2
+    assert [topic.logs[0].end for topic in manifest.topics.values()] == [2, 2]
+
+
+def test_a_backup_that_release_0_10_has_marked_is_restored_with_a_warning(odradek, application, named, home):
+    named()
+    content = json.loads((home / MANIFEST).read_text())
+    content["inconsistent"] = {application.name: "it processed records during the backup"}
+    (home / MANIFEST).write_text(json.dumps(content))
 
     for options in (("--verify",), ("--prefix", "copy-")):
         assert f"application {application.name} may not match its offsets" in odradek.ok("restore", home, *options).err
-
-
-def test_an_application_that_changes_its_state_during_the_backup_is_named(application, named):
-    assert named(meanwhile=application.change_state) == [application.name]
-
-
-def test_a_running_application_without_transactions_is_named_before_it_commits(application, named):
-    application.join()
-    application.receive()
-    application.change_state()
-    assert named() == [application.name]
-
-
-def test_an_application_with_transactions_is_exact_between_two_commits(application, named):
-    application.change_state_in_a_transaction()
-    application.join()
-    application.receive()
-    assert named() == []
 
 
 def test_an_idle_application_is_not_named(odradek, application, named, home):
@@ -118,27 +106,14 @@ def test_an_idle_application_is_not_named(odradek, application, named, home):
     assert odradek.ok("restore", home, "--verify").err == ""
 
 
-def test_a_stopped_application_is_not_named_although_its_input_grows(application, named):
-    application.receive()
-    assert named(meanwhile=application.receive) == []
-
-
-def test_a_busy_consumer_whose_name_also_fits_the_changelog_is_not_named(client, application, named):
-    def consume(offset):
-        client.commit(f"{application.name}-counts", {TopicPartition(application.input, 0): offset})
-
-    consume(0)
-    assert named(meanwhile=lambda: consume(1)) == []
-
-
-def test_a_busy_application_whose_name_begins_with_that_of_an_idle_one_is_named_alone(client, application, named):
-    busy = Application(client, f"{application.name}-v2")
-    assert named(meanwhile=busy.change_state) == [busy.name]
-
-
 def test_an_application_is_named_if_its_state_is_saved_without_its_input(application, named, home):
     assert named("--topic", application.changelog) == [application.name]
     assert f"lacks {application.input}" in read_manifest(home).inconsistent[application.name]
+
+
+def test_a_consumer_whose_name_also_fits_the_changelog_is_not_named(client, application, named):
+    client.commit(f"{application.name}-counts", {TopicPartition(application.input, 0): 0})
+    assert named("--topic", application.changelog) == [application.name]
 
 
 def test_an_application_of_which_no_state_is_saved_is_not_named(application, named):

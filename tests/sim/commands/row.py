@@ -17,6 +17,7 @@ SETTINGS = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users": "User:ANONYMOUS",
     "offsets.topic.num.partitions": "1",
+    "transaction.state.log.num.partitions": "2",
     "replica.fetch.max.bytes": "10000",  # A throttled copy of little data then takes several fetches.
 }
 """The settings of all nodes."""

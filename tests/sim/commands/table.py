@@ -10,6 +10,7 @@ from tests.sim.commands.rows import apply, backups, exports, groups, mirror, reg
 
 ROWS: dict[str, type[Row]] = {
     "backup": backups.Backup,
+    "backup-transactions": backups.BackupBesideTransactions,
     "restore": backups.Restore,
     "restore-new-offsets": backups.RestoreWithNewOffsets,
     "apply-prune": apply.ApplyPrune,

@@ -1,6 +1,9 @@
 """The rows for `odradek backup` and `odradek restore`."""
 
 import time
+from contextlib import suppress
+from itertools import count
+from math import inf
 from pathlib import Path
 
 from odradek.core.offline.restore.damage import DamageReport, PartitionDamage
@@ -8,13 +11,18 @@ from odradek.core.security.acl import AclFilter
 from odradek.core.wire.mirrors import PROMOTED
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.configs import TOPIC
-from odradek.io.tools.backup.archive import MANIFEST, log_path, read_manifest
+from odradek.io.client.errors import ClientError
+from odradek.io.tools.backup.archive import MANIFEST, Manifest, log_path, read_manifest
 from odradek.io.tools.backup.backup_log import BackupLog
-from tests.sim.commands.facts import Facts, require_equal
+from tests.sim.commands.facts import Facts, require_equal, without
 from tests.sim.commands.processes import Command
 from tests.sim.commands.row import Row, commit, create_topic, may_read, produce
+from tests.sim.commands.transfers import Transfers
 
 SHOP = (("user", "shop"),)
+DEBITS, CREDITS = "shop.debits", "shop.credits"
+BUSY_TRANSFERS = 40
+"""A producer slows down after so many transactions, so that a long outage does not cost much CPU time."""
 
 
 def _create_shop(client: Client) -> None:
@@ -58,22 +66,64 @@ class Backup(Row):
         *abandoned, last = (self.workstation.directory / name for name in self._directories)
         for directory in abandoned:
             if (directory / MANIFEST).exists() and not read_manifest(directory).omitted:
-                require_equal(_content(last), _content(directory), "an incomplete backup looks complete")
-        return _content(last)
+                require_equal(self._content(last), self._content(directory), "an incomplete backup looks complete")
+        return self._content(last)
+
+    def _content(self, directory: Path) -> Facts:
+        manifest = read_manifest(directory)
+        facts: Facts = {"groups": manifest.groups, "acls": sorted(manifest.rules.acls), "omitted": manifest.omitted}
+        facts["quotas"] = dict(manifest.rules.quotas)
+        for name, topic in manifest.topics.items():
+            facts[name] = (topic.replicas, topic.configs, [(log.start, log.end) for log in topic.logs])
+            for number in range(len(topic.logs)):
+                facts[f"{name}-{number}"] = _records(directory, manifest, name, number, "key")
+        return facts
 
 
-def _content(directory: Path) -> Facts:
-    manifest = read_manifest(directory)
-    facts: Facts = {"groups": manifest.groups, "acls": sorted(manifest.rules.acls), "omitted": manifest.omitted}
-    facts["quotas"] = dict(manifest.rules.quotas)
-    damage = DamageReport()
-    for name, topic in manifest.topics.items():
-        facts[name] = (topic.replicas, topic.configs, [(log.start, log.end) for log in topic.logs])
-        for number, saved in enumerate(topic.logs):
-            log = BackupLog(log_path(directory, topic.folder, number), saved, PartitionDamage(damage, name, number))
-            facts[f"{name}-{number}"] = [bytes(record.key) for record in log.records()]
+def _records(directory: Path, manifest: Manifest, name: str, number: int, field: str) -> list[bytes]:
+    """Return the keys or the values of a saved partition."""
+    damage, topic = DamageReport(), manifest.topics[name]
+    path = log_path(directory, topic.folder, number)
+    log = BackupLog(path, topic.logs[number], PartitionDamage(damage, name, number))
     assert not damage, f"{directory.name} is damaged"
-    return facts
+    return [bytes(getattr(record, field)) for record in log.records()]
+
+
+class BackupBesideTransactions(Backup):
+    """A backup while a producer commits without a pause, behind a transaction that stays open."""
+
+    changes = (*Backup.changes, "topic shop.debits *", "topic shop.credits *", "group writer-* *")
+    expected = {"shop.orders-0": Backup.expected["shop.orders-0"], "omitted": (), "has the first transfer": True}
+
+    def prepare(self) -> None:
+        self._numbers = count(1)
+        create_topic(self.client, DEBITS, [(1, 2, 3)])
+        create_topic(self.client, CREDITS, [(2, 3, 1)], cleanup_policy="compact")
+        Transfers(self.client, "writer-open").begin([DEBITS])
+        Transfers(self.client, "writer-0").transfer([DEBITS, CREDITS])
+        super().prepare()
+
+    def accompany(self, command: Command) -> None:
+        # A fault may end this producer, and leave its transaction open.
+        with suppress(ClientError), self.client.twin(inf, self.client.patience_s) as client:
+            writer = Transfers(client, f"writer-{next(self._numbers)}")
+            while command.is_running:
+                writer.transfer([DEBITS, CREDITS])
+                time.sleep(0 if writer.committed < BUSY_TRANSFERS else 2)
+
+    def _content(self, directory: Path) -> Facts:
+        facts = super()._content(directory)
+        manifest = read_manifest(directory)
+        debits, credited = (sorted(_records(directory, manifest, name, 0, "value")) for name in (DEBITS, CREDITS))
+        by_offsets = sorted(
+            f"{group} {number}".encode()
+            for group, offsets in manifest.groups.items()
+            if group.startswith("writer-")
+            for number in range(1, offsets[TopicPartition(DEBITS, 0)].offset + 1)
+        )
+        assert debits == credited == by_offsets, f"{directory.name} has a part of a transaction"
+        facts["groups"] = {name: offsets for name, offsets in manifest.groups.items() if not name.startswith("writer-")}
+        return without(facts, f"{DEBITS}*", f"{CREDITS}*") | {"has the first transfer": b"writer-0 1" in debits}
 
 
 class Restore(Row):
