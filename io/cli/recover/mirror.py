@@ -280,6 +280,8 @@ def promote(argv: list[str]) -> int:
             f"the source got more records in {abbreviated_list(promotion.grown)}, "
             "which are not here: stop its producers"
         )
+    if promotion.is_unconfirmed:
+        raise Failed("the topics are promoted, but the source may have got more records: run odradek mirror verify")
     return exit_code
 
 

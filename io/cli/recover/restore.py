@@ -26,7 +26,7 @@ from odradek.io.tools.backup.restore import (
     wanted,
     without_own_settings,
 )
-from odradek.io.tools.backup.rules import SavedRules
+from odradek.io.tools.backup.rules import SavedRules, omission_of
 from odradek.io.tools.backup.target import Target
 
 
@@ -55,6 +55,9 @@ def restore(argv: list[str]) -> int:
         warn(damage_lines(damage))
         text = f"The backup is {'damaged' if damage else 'intact'}: {_content(manifest)}."
         return _conclude(args.output, text, _counts(manifest), "intact", damage)
+    for what in ["ACLs"] * args.acls + ["quotas"] * args.quotas:
+        if any(omission.startswith(omission_of(what)) for omission in manifest.omitted):
+            raise Failed(f"{omission_of(what)} in this backup: leave out --{what.lower()}. Nothing was changed")
     rules = SavedRules(manifest.rules.acls if args.acls else (), manifest.rules.quotas if args.quotas else {})
     with client(args) as connected:
         target = Target(connected, status, args.resume)

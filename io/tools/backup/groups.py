@@ -17,10 +17,9 @@ from odradek.io.client.admin.group_kinds import SHARE
 from odradek.io.client.admin.groups import EMPTY, Committed, committed_at
 from odradek.io.client.admin.offsets import EARLIEST, offsets_on
 from odradek.io.client.admin.share_groups import share_offsets_at
-from odradek.io.client.errors import RETRIABLE, ClientError, error_of, is_denied
+from odradek.io.client.errors import RETRIABLE, ClientError, error_of
 from odradek.io.client.link import Link
 from odradek.io.client.tasks import together
-from odradek.io.tools.destructive.steps import named
 from odradek.io.tools.groups.visibility import EVERY_NAME, require_visible_groups
 
 EMPTY_GROUPS_IN_CUT_MAX = 500
@@ -49,8 +48,8 @@ class GroupReading:
 
 
 class GroupReader:
-    """The reader of the groups of one backup. The constructor reads them once, and raises `Failed` if this user cannot
-    save all that are chosen."""
+    """The reader of the groups of one backup. The constructor reads them once, and raises `Failed` if some of the
+    chosen groups may be hidden from this user."""
 
     def __init__(self, client: Client, chosen: NameFilter) -> None:
         self._client = client
@@ -66,11 +65,6 @@ class GroupReader:
         self.read_before_cut()
         if (patterns := chosen.unmatched(self._before.types)) and not self._before.outages:
             raise Failed(f"no group that this user can see matches {', '.join(map(ascii, patterns))}: correct --group")
-        if denied := sorted(name for name, error in self._before.refused.items() if is_denied(error)):
-            raise Failed(
-                f"this user may not read the offsets of {named('group', denied)}: give it DESCRIBE on the groups, "
-                "choose others with --group or --exclude-group, or pass --no-groups"
-            )
 
     def read_before_cut(self) -> None:
         """Read all groups, and wait for unavailable coordinators. Each outage is waited for only once."""

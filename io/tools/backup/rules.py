@@ -25,6 +25,11 @@ class SavedRules(NamedTuple):
     quotas: Mapping[Entity, Mapping[str, float]] = MappingProxyType({})
 
 
+def omission_of(what: str) -> str:
+    """Return how the sentence in a manifest begins that says that the "ACLs" or the "quotas" could not be read."""
+    return f"the {what} were not saved"
+
+
 def read_rules(connected: Client, omitted: list[str]) -> SavedRules:
     """Read the ACLs and quotas of a cluster. Adds a sentence to `omitted` if the cluster rejects a request."""
 
@@ -33,7 +38,7 @@ def read_rules(connected: Client, omitted: list[str]) -> SavedRules:
             return read(connected) if connected.retry(connected.any).has(request) else None
         except ServerError as error:
             if error.code != ErrorCode.SECURITY_DISABLED:
-                omitted.append(f"the {what} were not saved: {error}")
+                omitted.append(f"{omission_of(what)}: {error}")
             return None
 
     acls = attempt("ACLs", DescribeAclsRequest, list_acls)

@@ -202,7 +202,9 @@ def test_a_group_that_the_user_cannot_read_is_left_out_only_on_request(
 
     done = odradek("backup", home, *options)
 
-    if saved is None:
+    if saved is None and may_list_all:
+        assert (done.code, "group theirs was not saved" in done.err) == (1, True)
+    elif saved is None:
         assert (done.code, "--group" in done.err, home.exists()) == (1, True, False)
     else:
         assert (done.code, list(read_manifest(home).groups)) == (0, saved)
@@ -217,6 +219,14 @@ def test_a_user_who_sees_every_group_needs_no_permission_on_the_cluster_if_the_b
     before_each("ListGroups", lambda request: setattr(request, "report_hidden", reports_hidden_groups))
 
     assert odradek("backup", home).code == code
+
+
+def test_acls_that_the_backup_could_not_read_are_not_restored_as_none(odradek, client, home):
+    deny(client, Operation.DESCRIBE, ResourceType.CLUSTER, CLUSTER_NAME)
+    odradek.ok("backup", home)
+
+    assert "leave out --acls" in odradek("restore", home, "--prefix", "r.", "--acls").err
+    odradek.ok("restore", home, "--prefix", "r.")
 
 
 @pytest.mark.parametrize(

@@ -158,4 +158,4 @@ def test_the_records_that_an_explicit_cancellation_gives_up_are_set_aside(odrade
     cluster.run(30_000)
 
     (kept,) = [loss for loss in odradek("partition", "losses", "--json").objects if loss["file"]]
-    assert (kept["topic"], kept["last"]) == ("orders", 6)
+    assert (kept["topic"], kept["last_offset"]) == ("orders", 6)

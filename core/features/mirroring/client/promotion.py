@@ -88,6 +88,8 @@ class Promotion(ComparingMachine):
         self.warnings: list[str] = []
         self.grown: list[NamedPartition] = []
         """The partitions whose source received more records, which the copies lack."""
+        self.is_unconfirmed = False
+        """Whether the last check failed, so that the source may have grown unnoticed."""
         self.waits_for = self.failure = ""
         self.may_have_begun = False
         """Whether the promotion of some topic may have begun. The cluster then completes it on its own."""
@@ -315,4 +317,5 @@ class Promotion(ComparingMachine):
             ]
             yield from self._write_groups(observation.ends)
         except RetriableMirrorError as retriable_error:
+            self.is_unconfirmed = True
             self.warnings.append(f"the last check after the promotion failed: {retriable_error}")
