@@ -5,6 +5,7 @@ import sys
 from pathlib import Path
 
 from odradek.core.offline.restore.damage import DamageReport
+from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown
 from odradek.io.cli.recover.backup import topic_option
 from odradek.io.cli.recover.restore_report import WITH_DAMAGE, damage_lines, damage_summary, resumable

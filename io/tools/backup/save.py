@@ -121,8 +121,8 @@ def _copy_to_cut(
     """Copy the logs up to a cut, and return it. It has an obstacle only if the options allow that."""
     finder, backoff = CutFinder(connected, plan, groups, reporter), connected.backoff()
     for attempt in count(1):
-        plan.add_new_partitions()
         copy_logs(connected, plan.copies, progress, reporter)
+        plan.add_new_partitions()
         groups.read_before_cut()
         plan.extend_copies()  # The second copy has only what has arrived meanwhile, so the tails stay short.
         copy_logs(connected, plan.copies, progress, reporter)

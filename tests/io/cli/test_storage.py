@@ -28,6 +28,13 @@ def test_records_are_deleted_only_as_far_as_asked(odradek, name):
     assert odradek.ok("consume", name, "-e").lines == ["b", "c"]
 
 
+def test_a_time_in_the_future_deletes_no_records(odradek, at_broker, name):
+    odradek.ok("produce", name, stdin=b"kept\n")
+
+    assert odradek("topic", "delete-records", name, "--before", "@2200-01-01T00:00:00Z", "--execute").code == 1
+    assert odradek.ok("consume", name, "-e").lines == ["kept"]
+
+
 @pytest.mark.parametrize("options", [(), ("--execute",)])
 @pytest.mark.parametrize(("before", "warns"), [("@2200-01-01T00:00:00Z", True), ("@-1s", False), ("end", False)])
 def test_deleting_records_warns_of_a_time_in_the_future(odradek, name, before, warns, options):
