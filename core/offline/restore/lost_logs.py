@@ -44,6 +44,8 @@ class LostLog(NamedTuple):
     check_sizes: Callable[[], None] = lambda: None
     """A function that adds to the damage report those objects of this partition that a listing of the bucket shows to
     be missing or of the wrong size."""
+    newest_ms: WallMs = -1
+    """The largest timestamp of the uploaded records; -1 if it is not known."""
 
     @property
     def new_start(self) -> int:
@@ -82,7 +84,9 @@ class LostLogs:
             start = max(start, tier.start)
             remote = RemoteLog(self.remains, partition, tier, start, damage)
             end = max(end, tier.end + len(remote.markers))
-            log = LostLog(TIERED, start, tier.end, end, tier.size, None, remote.batches, remote.check_sizes)
+            log = LostLog(
+                TIERED, start, tier.end, end, tier.size, None, remote.batches, remote.check_sizes, tier.max_time
+            )
         elif reader is not None and (copy := reader.copy) is not None and max(start, copy.start) < copy.end:
             size = sum(part.size for part in copy.parts)
             start = max(start, copy.start)

@@ -68,12 +68,13 @@ class Restoration(NamedTuple):
 
     @property
     def timestamps(self) -> dict[str, Timestamps]:
-        """The records are not read in advance. But none is newer than the last update of the bucket."""
-        return {
-            name: Timestamps(-1, max(self.saved.at_ms, *(log.at or 0 for log in logs)))
+        """The newest timestamp of each topic that has records. The records are not read in advance, so where it is not
+        known, the time of the bucket's last update stands for it."""
+        newest = {
+            name: [log.newest_ms if log.newest_ms >= 0 else self.saved.at_ms for log in logs if log.start < log.saved]
             for name, logs in self.logs.items()
-            if any(log.start < log.saved for log in logs)
         }
+        return {name: Timestamps(-1, max(times)) for name, times in newest.items() if times}
 
     def origin(self, name: str) -> str:
         topic = self.lost.image.topics[self.manifest.topics[name].folder]

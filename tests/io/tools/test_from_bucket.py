@@ -250,8 +250,18 @@ def test_a_share_group_goes_on_at_its_start_offset(odradek, tmp_path):
 
     config = sharing.SMALL | {"remote.storage.url": f"file://{bucket}"}
     with Broker(config=config) as new, Client(new.bootstrap_servers) as connected:
+        # The clock of the lost cluster is years behind, so the default retention would empty the topic.
+        refused = odradek(*restoring(bucket, "--incarnation", incarnation, "-b", new.bootstrap_servers))
+        assert ("retention would delete" in refused.err, connected.metadata().topics) == (True, {})
         for prefix in ("", "old-"):
-            words = ("--json", "-b", new.bootstrap_servers, *(("--prefix", prefix) if prefix else ()))
+            words = (
+                "--json",
+                "-c",
+                "retention.ms=-1",
+                "-b",
+                new.bootstrap_servers,
+                *(("--prefix", prefix) if prefix else ()),
+            )
             (report,) = odradek.ok(*restoring(bucket, "--incarnation", incarnation, *words)).objects
             starts = {at: share_offset.start for at, share_offset in share_offsets(connected, f"{prefix}g").items()}
             (entries,) = describe_configs(connected, GROUP_RESOURCE, [f"{prefix}g"]).values()
