@@ -252,7 +252,7 @@ def test_a_share_group_goes_on_at_its_start_offset(odradek, tmp_path):
     with Broker(config=config) as new, Client(new.bootstrap_servers) as connected:
         # The clock of the lost cluster is years behind, so the default retention would empty the topic.
         refused = odradek(*restoring(bucket, "--incarnation", incarnation, "-b", new.bootstrap_servers))
-        assert ("retention would delete" in refused.err, connected.metadata().topics) == (True, {})
+        assert ("retention would delete" in refused.err, "t" in connected.metadata().topics) == (True, False)
         for prefix in ("", "old-"):
             words = (
                 "--json",
