@@ -5,7 +5,7 @@ requested offset, a control record, or part of an aborted transaction.  One poll
 """
 
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from odradek.core.errors import ErrorCode
@@ -44,6 +44,10 @@ THROTTLE_CHECK_S = 0.1
 
 ABORT = 0
 """The type of the control record of an aborted transaction."""
+
+
+class TopicReplaced(Exception):
+    """A topic was deleted and created again, so its positions are void."""
 
 
 class Chunk(NamedTuple):
@@ -109,6 +113,13 @@ class Fetcher:
         self._backlog: deque[_Fetched] = deque()
         self.throttled = False
         """Whether a quota delayed the last poll."""
+        self.moved: set[TopicPartition] = set()
+        """The partitions whose position was out of range and was moved."""
+        self.first_high_watermarks: dict[TopicPartition, int] = {}
+        """Where each partition ended at its first fetch, including its open transactions."""
+        self.topic_ids: Mapping[str, bytes] = {}
+        """The topics to which the positions belong, if the caller sets it. `poll` then raises `TopicReplaced` rather
+        than use a position in another topic of the same name."""
 
     def at_end(self) -> bool:
         """Whether every partition was read to its last known end."""
@@ -164,7 +175,16 @@ class Fetcher:
         highest = BY_NAME if NO_TOPIC_ID in names else None
         return link.send(request, highest=highest, timeout_s=REQUEST_TIMEOUT_S + self._wait_ms / 1000)
 
+    def _check_topic_ids(self) -> None:
+        names = {partition.topic for partition in self.positions} & self.topic_ids.keys()
+        # One request fills the cache from which the fetch takes its ids. The new topic may lack other partitions.
+        self._client.leaders([TopicPartition(name, 0) for name in names])
+        if any(self._client.id_of(name) != self.topic_ids[name] for name in names):
+            raise TopicReplaced
+
     def _poll(self) -> list[Chunk]:
+        if self.topic_ids:
+            self._check_topic_ids()
         chunks: list[Chunk] = []
         errors: list[ServerError] = []
         for response, names in self._fetch_from_leaders():
@@ -255,7 +275,9 @@ class Fetcher:
         With `raw`, the batches are passed on without decoding, and their chunk is returned.
         """
         if response.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
-            if not self._moved_into_range(partition):
+            if self._moved_into_range(partition):
+                self.moved.add(partition)
+            else:
                 errors.append(ServerError(ErrorCode.OFFSET_NOT_AVAILABLE, f"fetch from {partition}"))
             return []
         if response.error_code:
@@ -270,6 +292,7 @@ class Fetcher:
             else response.high_watermark
         )
         self.ends[partition] = end
+        self.first_high_watermarks.setdefault(partition, response.high_watermark)
         data = _data(response)
         if not len(data):
             return []

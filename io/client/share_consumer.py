@@ -5,6 +5,7 @@ more than the caller wants, because each delivery counts against the record's de
 """
 
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from time import sleep
 from types import TracebackType
 
@@ -47,8 +48,8 @@ class ShareConsumer:
         self._member = ShareMember(client, group, topics)
         self._wait_ms = wait_ms
         self._sessions: dict[int, ShareSession] = {}
-        self._holder: ShareSession | None = None
-        """The session that holds the locks on the records of the last poll."""
+        self._holders: dict[TopicPartition, ShareSession] = {}
+        """The session that holds the locks on the acquired records of each partition."""
         self._outcomes: dict[TopicPartition, dict[int, int]] = {}
         self._round_robin = 0
         self._empty_polls = 0
@@ -79,13 +80,15 @@ class ShareConsumer:
             self._empty_polls = 0
         return self._empty_polls > 0
 
-    def poll(self, most: int = RECORDS_MAX) -> Iterator[tuple[TopicPartition, Delivery]]:
-        """Send the pending acknowledgements, and acquire new records, waiting at most `wait_ms` for them.
+    def poll(self, most: int = RECORDS_MAX, *, hold: bool = False) -> Iterator[tuple[TopicPartition, Delivery]]:
+        """Send the pending acknowledgements, and acquire new records, waiting at most `wait_ms` for them. With
+        `hold`, nothing is sent, and the earlier records stay acquired as if they were of this poll.
 
         The records are decoded as the caller iterates, which it may do until the next poll. Raises `ClientError` if
         they cannot be fetched.
         """
-        self.commit()
+        if not hold:
+            self.commit()
         try:
             responses = self._fetch(min(most, RECORDS_MAX))
         except ClientError as error:
@@ -107,10 +110,20 @@ class ShareConsumer:
 
     def commit(self, close: bool = False) -> None:
         """Send the acknowledgements of the last poll, and wait until the broker has stored them."""
-        outcomes, holder, self._outcomes, self._holder = self._outcomes, self._holder, {}, None
-        for partition, error in holder.acknowledge(outcomes, close).items() if holder else ():
-            if count := sum(kind in (ACCEPT, REJECT) for kind in outcomes[partition].values()):
-                self.failed.append((partition, count, error))
+        outcomes, self._outcomes = self._outcomes, {}
+        holders, self._holders = self._holders, {}
+        for session in dict.fromkeys(holders.values()):
+            held = {partition: outcomes[partition] for partition, holder in holders.items() if holder is session}
+            for partition, error in session.acknowledge(held, close).items():
+                if count := sum(kind in (ACCEPT, REJECT) for kind in held[partition].values()):
+                    self.failed.append((partition, count, error))
+
+    def keep_alive(self) -> bool:
+        """Send a heartbeat if one is due, for a caller that takes long between two polls. Returns True, because a
+        rebalance of a share group never waits for a member."""
+        with suppress(ClientError):  # The next poll retries it, or reports the error.
+            self._member.beat()
+        return True
 
     def close(self) -> None:
         """Send the acknowledgements, end the sessions, and leave the group."""
@@ -146,8 +159,8 @@ class ShareConsumer:
     ) -> dict[TopicPartition, ShareFetchResponsePartitionData]:
         acquired = {key: entry for key, entry in responses.items() if entry.acquired_records}
         for partition, response in acquired.items():
-            self._outcomes[partition] = dict.fromkeys(_counts(response), RELEASE)
-        self._holder = session if acquired else None
+            self._outcomes.setdefault(partition, {}).update(dict.fromkeys(_counts(response), RELEASE))
+            self._holders[partition] = session
         self._empty_polls = 0 if acquired or session.link.throttled_s else self._empty_polls + 1
         errors = [
             error_of(result.error_code, f"fetch from {source}", result.error_message)

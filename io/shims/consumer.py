@@ -2,16 +2,19 @@
 
 import argparse
 import sys
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from time import monotonic, sleep
 
 from odradek.io.base.errors import Usage
 from odradek.io.cli.records.consume import EVERYTHING, ISOLATION
 from odradek.io.cli.records.consume_in_group import read_as_member
-from odradek.io.cli.records.consuming import Order, Output, Subscription, read_alone
+from odradek.io.cli.records.consuming import Order, Output
+from odradek.io.cli.records.partition_reader import read_alone
+from odradek.io.cli.records.pipe_reader import PipeReader
+from odradek.io.cli.records.subscription import Subscription
 from odradek.io.cli.shared.terminal import int_range, pair, properties_in
-from odradek.io.client import Client, TopicPartition
+from odradek.io.client import Client
 from odradek.io.client.errors import ClientError
 from odradek.io.client.fetcher import Chunk
 from odradek.io.shims.formatter import Formatter
@@ -49,7 +52,8 @@ def main(argv: list[str]) -> None:
         with session(client, args, formatter, order, output) as subscribed:
             subscription = _subscription(client, args, formatter, subscribed.topics)
             if subscribed.topics and group:
-                read_as_member(client, group, subscribed, output, subscription)
+                # Kafka's tool commits what it has printed, whether or not that was read.
+                read_as_member(client, group, subscribed, output, subscription, PipeReader(will_exit=True, watch=False))
             elif subscribed.topics:
                 read_alone(client, subscribed, output, subscription)
 
@@ -61,11 +65,12 @@ def _subscription(
 
     def find_topics() -> tuple[str, ...]:
         found = tuple(matching(all_topics(client, exclude_internal=True), args.include))
-        if found != subscription.topics:
+        if set(found) != subscription.topics.keys():
             formatter.learn(client, found)
         return found
 
-    subscription = Subscription(topics, find_topics if args.include is not None and args.partition is None else None)
+    follows = args.include is not None and args.partition is None
+    subscription = Subscription(client, topics, find_topics if follows else None)
     return subscription
 
 
@@ -137,10 +142,7 @@ def _offset(text: str) -> Moment:
 
 
 class TimedOutput(Output):
-    """An `Output` that also ends the reading (`is_full`) when no record has arrived for `timeout_ms`.
-
-    As with Java's consumer, the positions at which reading began are committed too, even if no record was read.
-    """
+    """An `Output` that also ends the reading (`is_full`) when no record has arrived for `timeout_ms`."""
 
     def __init__(self, order: Order, timeout_ms: int, commits: bool) -> None:
         super().__init__(order, quiet=True)
@@ -152,9 +154,8 @@ class TimedOutput(Output):
     def is_full(self) -> bool:
         return super().is_full or monotonic() - self._last > self._timeout_s
 
-    def assigned(self, positions: Mapping[TopicPartition, int]) -> None:
+    def resumed(self) -> None:
         self._last = monotonic()
-        self.done.update(positions if self._commits else {})
 
     def write(self, chunks: Sequence[Chunk]) -> None:
         try:

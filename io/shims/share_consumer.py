@@ -4,6 +4,7 @@ import argparse
 
 from odradek.io.base.errors import Usage
 from odradek.io.cli.records.consume_shared import read_shared
+from odradek.io.cli.records.pipe_reader import PipeReader
 from odradek.io.client.share_consumer import ACCEPT, REJECT, RELEASE
 from odradek.io.shims.consumer import TimedOutput, formatter_of, order_of, printing_options, session
 from odradek.io.shims.options import Options, connect, file_properties
@@ -24,7 +25,8 @@ def main(argv: list[str]) -> None:
         output = TimedOutput(order, args.timeout_ms, commits=False)
         with session(client, args, formatter, order, output) as subscribed:
             if subscribed.topics:
-                read_shared(client, groups.pop(), subscribed, output, args.outcome, args.reject_message_on_error)
+                pipe = PipeReader(will_exit=args.max_messages >= 0 or args.timeout_ms >= 0)
+                read_shared(client, groups.pop(), subscribed, output, pipe, args.outcome, args.reject_message_on_error)
 
 
 def _options(argv: list[str]) -> argparse.Namespace:

@@ -1,16 +1,22 @@
 """This module consumes as a member of a consumer group: it reads the assigned partitions, commits what was printed, and
 follows rebalances.
 
-Invariant: only printed records are committed.  The member leaves the group however the command ends.
+Invariant: only records that have left the output's pipe are committed, and only for the topic id from which they were
+read.  The member leaves the group however the command ends.
 """
 
-from time import monotonic, sleep
+from collections.abc import Iterator
+from time import monotonic
 
-from odradek.io.cli.records.consuming import IDLE_S, Order, Output, Subscription, complain
+from odradek.io.cli.records.consuming import Order, Output
+from odradek.io.cli.records.partition_reader import PartitionReader
+from odradek.io.cli.records.pipe_reader import PipeReader
+from odradek.io.cli.records.subscription import Subscription
+from odradek.io.cli.shared.terminal import warn
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import committed_offsets
 from odradek.io.client.admin.offsets import EARLIEST, LATEST
-from odradek.io.client.fetcher import Fetcher
+from odradek.io.client.fetcher import Chunk
 from odradek.io.client.member import GroupMember
 from odradek.io.tools.formats.moments import START
 
@@ -18,65 +24,116 @@ COMMIT_S = 5.0
 
 
 def read_as_member(
-    connected: Client, group: str, order: Order, output: Output, subscription: Subscription | None = None
+    connected: Client, group: str, order: Order, output: Output, subscription: Subscription, pipe: PipeReader
 ) -> None:
     """Print the records of this member's partitions until the requested number is reached."""
-    connected.topics(order.topics)
-    subscription = subscription or Subscription(order.topics)
-    member = GroupMember(connected, group, order.topics)
+    member = GroupMember(connected, group, tuple(subscription.topics))
+    ids = subscription.ids()
     try:
-        while not _one_generation(connected, member, group, order, output, subscription):
-            output.done.clear()
-            member.subscribe(subscription.topics)
+        while True:
+            member.join()
+            # The assignment may lack partitions that were added meanwhile, or have some that this member has not seen.
+            is_current = not subscription.refresh()
+            if ids != subscription.ids():  # The offsets in the pipe may be those of a deleted topic.
+                ids = subscription.ids()
+                output.done.clear()
+            if is_current and _Generation(connected, group, member, order, output, subscription, pipe).read():
+                break
+            member.subscribe(tuple(subscription.topics))
     finally:
         member.leave()
+    if not pipe.has_read_all():
+        warn(["the records that nothing has read from the pipe yet are not committed, so the group gets them again"])
 
 
-def _one_generation(
-    connected: Client, member: GroupMember, group: str, order: Order, output: Output, subscription: Subscription
-) -> bool:
-    """Read until the next rebalance; returns whether everything requested was read."""
-    member.join()
-    restart = EARLIEST if order.begin.kind == START else LATEST
-    positions = _begin(connected, member, group, order, subscription)
-    output.assigned(positions)
-    fetcher = Fetcher(connected, positions, committed=order.committed, restart=restart, columns=True)
-    committed: dict[TopicPartition, int] = {}
-    commit_at = monotonic() + COMMIT_S
-    try:
-        while not output.is_full and not (order.exit_at_end and fetcher.at_end()):
-            if not member.beat():
-                return False
-            if subscription.refresh():  # A topic that was deleted takes no commit.
-                output.done = {
-                    partition: at for partition, at in output.done.items() if partition.topic in subscription.topics
-                }
-                return False
-            if not fetcher.positions:
-                sleep(IDLE_S)  # More members than partitions: this one waits until another leaves.
-                continue
-            chunks = fetcher.poll()
-            complain(fetcher)
-            output.write(chunks)
-            if monotonic() >= commit_at:
-                if not member.commit(_news(output.done, committed)):
-                    return False
-                committed.update(output.done)
-                commit_at = monotonic() + COMMIT_S
-        return True
-    finally:
-        member.commit(_news(output.done, committed))
+class _Generation:
+    """The reading of a member between two rebalances."""
 
+    def __init__(
+        self,
+        connected: Client,
+        group: str,
+        member: GroupMember,
+        order: Order,
+        output: Output,
+        subscription: Subscription,
+        pipe: PipeReader,
+    ) -> None:
+        self._member = member
+        self._output = output
+        self._subscription = subscription
+        self._pipe = pipe
+        self._is_assigned = True
+        """False once the group has begun to rebalance."""
+        self._uncommitted: dict[TopicPartition, int] = {}
+        """The offsets after the records that have left the pipe since the last commit."""
+        self._commit_at = monotonic() + COMMIT_S
 
-def _begin(
-    connected: Client, member: GroupMember, group: str, order: Order, subscription: Subscription
-) -> dict[TopicPartition, int]:
-    if not member.assigned:
-        return {}
-    committed = committed_offsets(connected, group, member.assigned)
-    new = [partition for partition in member.assigned if partition not in committed]
-    return {**committed, **(subscription.positions(connected, order, new) if new else {})}
+        committed = committed_offsets(connected, group, member.assigned) if member.assigned else {}
+        # What still lies in the pipe is not printed again, and is committed once it is read.
+        output.done = {
+            partition: offset
+            for partition, offset in output.done.items()
+            if partition in committed and offset > committed[partition]
+        }
+        committed |= output.done
+        new = [partition for partition in member.assigned if partition not in committed]
+        starts = subscription.positions(new, order.begin, order.committed)
+        restart = EARLIEST if order.begin.kind == START else LATEST
+        self._reader = PartitionReader(
+            connected, order, output, subscription, committed | starts, owed=committed, restart=restart
+        )
+        # The starts are committed too. Otherwise the next member would begin at a later end, or a later log start.
+        output.write([Chunk(partition, [], offset) for partition, offset in starts.items()])
+        output.resumed()
 
+    def read(self) -> bool:
+        """Read until the next rebalance; returns whether everything requested was read."""
+        try:
+            while self._keep_alive() and not self._reader.is_outdated:
+                if self._reader.is_finished():
+                    return True
+                for portion in self._portions(self._reader.poll()):
+                    self._output.write([portion])
+                    self._pipe.await_read(self._keep_alive)
+                    if not self._keep_alive():
+                        break
+            return self._output.is_full
+        finally:
+            self._note_read()
+            self._commit()
 
-def _news(done: dict[TopicPartition, int], committed: dict[TopicPartition, int]) -> dict[TopicPartition, int]:
-    return {partition: offset for partition, offset in done.items() if committed.get(partition) != offset}
+    def _portions(self, chunks: list[Chunk]) -> Iterator[Chunk]:
+        for partition, records, next_offset in chunks:
+            start = 0
+            while len(records) - start > self._pipe.portion and self._output.left:
+                part = records[start : start + self._pipe.portion]
+                start += len(part)
+                yield Chunk(partition, part, part[-1].offset + 1)
+            yield Chunk(partition, records[start:], next_offset)
+
+    def _note_read(self) -> None:
+        if self._output.done and self._pipe.has_read_all():
+            self._uncommitted |= self._output.done
+            self._output.done.clear()
+
+    def _keep_alive(self) -> bool:
+        """Send a heartbeat and a commit if they are due. Returns whether the member still has its partitions."""
+        self._note_read()
+        self._is_assigned = self._is_assigned and self._member.beat()
+        if self._is_assigned and monotonic() >= self._commit_at:
+            self._commit()
+        return self._is_assigned
+
+    def _commit(self) -> None:
+        self._commit_at = monotonic() + COMMIT_S
+        if not self._uncommitted:
+            return
+        # A commit names its topic, so it would also apply to a newer topic of that name.
+        self._reader.is_outdated |= self._subscription.refresh()
+        same = {name for name, _ in self._subscription.ids().items() & self._reader.topic_ids.items()}
+        offsets = {partition: offset for partition, offset in self._uncommitted.items() if partition.topic in same}
+        self._uncommitted = {}
+        if not self._member.commit(offsets):
+            self._is_assigned = False
+            warn(["the group has rebalanced before the last records were committed, so it gets them again"])

@@ -2,10 +2,11 @@
 
 import itertools
 import signal
+from threading import Thread
 
 import pytest
 
-from tests.support.waiting import BOUND_S
+from tests.support.waiting import BOUND_S, wait_until
 
 pytestmark = pytest.mark.usefixtures("at_broker")
 numbers = itertools.count()
@@ -80,16 +81,14 @@ def test_two_members_share_the_partitions_and_one_takes_over_when_the_other_leav
         rows = odradek.ok("group", "describe", group, "--members", "-o", "json").objects
         return sorted(row["partitions"] for row in rows)
 
-    while shares() != [1, 1]:
-        assert two.poll() is None
+    wait_until(lambda: shares() == [1, 1], "the second member, although nothing reads from the first")
     two.terminate()
     assert two.wait(BOUND_S) == 143
-    while shares() != [2]:
-        assert one.poll() is None
+    wait_until(lambda: shares() == [2], "the first member to take over")
+    Thread(target=one.stdout.read, daemon=True).start()
+    wait_until(lambda: sum(current or 0 for current, _, _ in offsets(odradek, group).values()) == 10, "the commits")
     one.send_signal(signal.SIGINT)
     assert one.wait(BOUND_S) == 130
-    rows = odradek.ok("group", "describe", group, "-o", "json").objects
-    assert sum(row["current_offset"] for row in rows if row["current_offset"] is not None) == 10
 
 
 def test_groups_are_listed(odradek, names):

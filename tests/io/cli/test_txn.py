@@ -11,6 +11,8 @@ from odradek.core.types import TopicPartition
 from odradek.io.client import Client
 from odradek.io.testing import Broker
 
+UNCOMMITTED = ("--isolation", "read_uncommitted")
+
 
 @pytest.fixture
 def broker(monkeypatch):
@@ -36,12 +38,12 @@ def producer(broker, odradek):
 
 
 def committed(odradek):
-    return odradek.ok("consume", "t", "-e", "--isolation", "read_committed").lines
+    return odradek.ok("consume", "t", "-e").lines
 
 
 def test_an_open_transaction_is_shown_and_aborted_only_as_a_whole(odradek, producer):
-    assert odradek.ok("consume", "t", "-e").lines == ["kept", "aborted", "open", "plain"]
-    assert committed(odradek) == ["kept"]
+    assert odradek.ok("consume", "t", "-e", *UNCOMMITTED).lines == ["kept", "aborted", "open", "plain"]
+    assert odradek("consume", "t", "-e").lines == ["kept"]
     producer_id = odradek.ok("txn", "describe", "billing", "-o", "json").objects[0]["producer_id"]
     assert odradek.ok("txn", "list").lines[1].split() == ["billing", "0", str(producer_id), "Ongoing"]
     assert odradek.ok("txn", "list", "--state", "Empty", "-o", "json").objects == []
@@ -61,7 +63,7 @@ def test_an_open_transaction_is_shown_and_aborted_only_as_a_whole(odradek, produ
 
 @pytest.mark.usefixtures("producer")
 def test_lag_can_be_counted_up_to_the_open_transaction(odradek):
-    odradek.ok("consume", "t", "-g", "g", "-o", "start", "-n", 1)
+    odradek.ok("consume", "t", "-g", "g", "-o", "start", "-n", 1, *UNCOMMITTED)
     for options in ((), ("--status", "--watch", 0.01)):
         describe = ("group", "describe", "g", "-o", "json", *options)
         assert [odradek.ok(*describe, *more).objects[0]["lag"] for more in ((), ("--read-committed",))] == [5, 3]

@@ -15,7 +15,7 @@ from confluent_kafka import Consumer, KafkaException, Producer
 
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.io.base.errors import Usage
-from odradek.io.cli.records import consuming
+from odradek.io.cli.records import consuming, subscription
 from odradek.io.cli.records.reading import BadInput
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import commit, committed_offsets, list_groups
@@ -432,7 +432,7 @@ def test_include_follows_topics_that_are_created_and_deleted(kafka, at_broker, n
 
     write = consuming.Output.write
     monkeypatch.setattr(consuming.Output, "write", replace_topic)
-    monkeypatch.setattr(consuming, "REFRESH_S", 0.2)
+    monkeypatch.setattr(subscription, "REFRESH_S", 0.2)
     with Client(at_broker.bootstrap_servers) as other:
         scene.topic(other, f"{name}-old", [scene.record(b"first")])
         line = f"console-consumer --include NAME-.* --from-beginning --max-messages 2 --timeout-ms 30000 {group}"
