@@ -23,9 +23,10 @@ from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, 
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import Committed, read_commits
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
+from odradek.io.client.committed import committed_batches, start_of_last
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.destructive.steps import DestructiveStep
-from odradek.io.tools.formats.moments import FORMS, TIME, BadMoment, moment, resolved
+from odradek.io.tools.formats.moments import BEFORE_END, FORMS, TIME, BadMoment, moment, resolved
 from odradek.io.tools.replay.conflicts import Conflict
 from odradek.io.tools.replay.dead_letters import REPEATED, Letter, Replay
 from odradek.io.tools.replay.group_lock import GroupLock
@@ -88,6 +89,13 @@ def replay(argv: list[str]) -> int:
             lock = stack.enter_context(GroupLock(connected, args.group, topic, StatusLine()))
         commits = read_commits(connected, args.group, partitions) if args.group else {}
         ranges = _ranges(connected, partitions, commits, args)
+        deleted = _deleted(ranges, commits) if args.start is None else {}
+        omissions = [
+            f"the offsets {span.start} to {span.stop - 1} of {at} were deleted before the group had sent them"
+            for at, span in deleted.items()
+        ]
+        if args.offset is None and args.until is None:
+            omissions += _hidden(connected, topic, ranges)
         new_job = partial(Replay, connected, topic, args.to, conventions=args.letter_headers, overwrite=args.overwrite)
         totals = _show(new_job().in_ranges(ranges), args.output)
         if args.offset is not None and not totals.listed:
@@ -96,6 +104,7 @@ def replay(argv: list[str]) -> int:
         warn(_doubts(commits))
         announce(connected, totals.destructive_step(args.overwrite), preview=not args.execute)
         if not args.execute:
+            warn(omissions)
             if totals.sendable:
                 print("A record cannot be taken back, and every group that reads its target gets it.", file=sys.stderr)
             others = f", and {totals.unsendable:,} cannot be sent" if totals.unsendable else ""
@@ -105,10 +114,15 @@ def replay(argv: list[str]) -> int:
             advice = "the list shows why; --to names a target, and --skip-unsendable sends the others"
             raise Failed(f"nothing was sent, because {plural(totals.unsendable, 'record')} cannot be sent: {advice}")
         sent = _send(new_job(), topic, ranges, lock, commits)
+        for at, span in deleted.items():
+            if lock and not ranges[at.partition]:  # Without a commit, every later run would report them again.
+                lock.commit(at, span.stop, commits[at].metadata)
     print(f"Sent {plural(sent, 'record')}. The letters stay in {shown(topic)}.", file=sys.stderr)
     if sent < totals.sendable:
         reason = "they were deleted in the meantime, or their keys got newer values in a compacted target"
-        raise Failed(f"{totals.sendable - sent:,} of the listed records were not sent: {reason}")
+        omissions.append(f"{totals.sendable - sent:,} of the listed records were not sent: {reason}")
+    if omissions:
+        raise Failed("; ".join(omissions))
     return 0
 
 
@@ -151,6 +165,9 @@ def _ranges(
             position = moment(text, int(time() * 1000))
         except BadMoment as error:
             raise Usage(f"{option}: {error}") from None
+        if position.kind == BEFORE_END:
+            logs = {at: range(first[at], last[at]) for at in partitions}
+            return start_of_last(connected, logs, position.number, committed=True)
         if position.kind != TIME:
             return {at: min(last[at], resolved(position, first[at], last[at])) for at in partitions}
         found = offsets_at(connected, dict.fromkeys(partitions, max(0, position.number)))
@@ -160,6 +177,26 @@ def _ranges(
     stops = offsets("--until", args.until or "end")
     done = {partition: committed.offset for partition, committed in commits.items()}
     return {at.partition: range(max(first[at], starts[at], done.get(at, 0)), stops[at]) for at in partitions}
+
+
+def _deleted(ranges: dict[int, range], commits: Commits) -> dict[TopicPartition, range]:
+    """The offsets between the group's position and the start of the log."""
+    gaps = {at: range(committed.offset, ranges[at.partition].start) for at, committed in commits.items()}
+    return {at: span for at, span in gaps.items() if span}
+
+
+def _hidden(connected: Client, topic: str, ranges: dict[int, range]) -> list[str]:
+    """A sentence for each partition that has committed letters after its range, behind an open transaction."""
+    partitions = [TopicPartition(topic, number) for number in ranges]
+    # In this order, a stable offset below the high watermark proves that a transaction is open.
+    ends = offsets_at(connected, dict.fromkeys(partitions, LATEST))
+    stable = offsets_at(connected, dict.fromkeys(partitions, LATEST), committed=True)
+    return [
+        f"an open transaction hides letters of {at} after offset {stable[at]}: `odradek txn list` shows it"
+        for at in partitions
+        if stable[at] == ranges[at.partition].stop
+        and any(committed_batches(connected, at, range(stable[at], ends[at])))
+    ]
 
 
 def _show(letters: Iterator[Letter], output: str) -> _Totals:

@@ -191,3 +191,15 @@ def test_another_record_at_the_offset_of_the_original_is_never_sent_in_its_place
     odradek.ok("topic", "replay", f"dlq.{name}", "--execute", "--skip-unsendable")
 
     assert contents(client, name, 0)[1:] == [(b"k", b"job", ())]
+
+
+@pytest.mark.parametrize(("start", "sent"), [(2, [b"0", b"2"]), (3, [b"0"])])
+def test_letters_that_were_deleted_before_the_group_sent_them_fail_one_run(odradek, client, name, start, sent):
+    topic(client, name)
+    topic(client, f"{name}-dlq", [record(b"%d" % number) for number in range(3)])
+    command = ("topic", "replay", f"{name}-dlq", "--to", name, "--group", name, "--execute")
+    odradek.ok(*command, "--until", 1)
+    client.delete_records({TopicPartition(f"{name}-dlq", 0): start})
+
+    assert [odradek(*command).code for _ in range(2)] == [1, 0]
+    assert [value for _, value, _ in contents(client, name, 0)] == sent
