@@ -25,7 +25,7 @@ from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.offline.repair import Repair, RepairChoice
 from odradek.core.offline.survey import Survey
 from odradek.io.base.errors import Failed, Usage
-from odradek.io.base.text import shown
+from odradek.io.base.text import plural, shown
 from odradek.io.broker.storage.datadir import FORMAT, MARKER, Unusable
 from odradek.io.broker.supervisor.directories import further_nodes
 from odradek.io.cli.shared.configured import NodeFile
@@ -82,8 +82,10 @@ def dump(argv: list[str]) -> int:
     parser.add_argument(
         "-r", "--records", "--print-data-log", action="store_true", help="show the records of each batch"
     )
-    text = "print only the records of producers, as the lines that odradek produce --json reads"
+    text = "print only the committed records of producers, as the lines that odradek produce --json reads"
     parser.add_argument("--only-records", action="store_true", help=text)
+    text = "with --only-records: read_uncommitted adds open and aborted transactions (read_committed)"
+    parser.add_argument("--isolation", choices=("read_uncommitted", "read_committed"), help=text)
     parser.add_argument("-t", "--topic", help="of a node's directory, only this topic")
     parser.add_argument("-p", "--partition", type=int_range(0, 2**31 - 1), metavar="N", help="and only this partition")
     parser.add_argument("--from", dest="first", type=offset, default=0, metavar="OFFSET", help="the first offset")
@@ -96,7 +98,10 @@ def dump(argv: list[str]) -> int:
         for path in args.paths:
             _require_data_directory(path)
     records = args.records or args.only_records or args.decoder is not None
-    source = Dump(Selection(records, args.first, args.last, args.topic, args.partition, args.decoder))
+    if args.isolation is not None and not args.only_records:
+        raise Usage("--isolation needs --only-records")
+    committed = args.only_records and args.isolation != "read_uncommitted"
+    source = Dump(Selection(records, args.first, args.last, args.topic, args.partition, args.decoder, committed))
     rows = (row for path in args.paths for row in source.rows(path))
     if args.only_records:
         return _print(_producers_records(rows), "json", BUFFER_BYTES)
@@ -105,15 +110,24 @@ def dump(argv: list[str]) -> int:
 
 def _producers_records(rows: Iterable[Row]) -> Iterator[Row]:
     """Yield the records among the rows of a dump, without their field `kind`. Transaction markers and the decoded
-    records of internal topics have no headers, and are left out. Raises `Failed` at the end if there was damage."""
+    records of internal topics have no headers, and are left out. Raises `Failed` at the end if there was damage, or if
+    the outcome of a transaction is not known."""
     is_damaged = False
+    undecided = 0
     for row in rows:
         if "damage" in row:
             is_damaged = True
+        elif row["kind"] == "undecided":
+            undecided += row["records"]
         elif row["kind"] == "record" and "headers" in row:
             yield {name: value for name, value in row.items() if name != "kind"}
     if is_damaged:
         raise Failed("there is damage, so records may be missing or wrong: --records shows where it is")
+    if undecided:
+        raise Failed(
+            f"the files do not show whether the transactions of {plural(undecided, 'record')} were committed, so these "
+            "are left out: --records shows them, and --isolation read_uncommitted prints all records"
+        )
 
 
 def verify(argv: list[str]) -> int:

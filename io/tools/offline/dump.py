@@ -5,6 +5,8 @@ Invariant: files are only read, and no lock is taken. A row that reports damage 
 
 from collections.abc import Generator, Iterator
 from pathlib import Path
+from shutil import copyfileobj
+from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
 from odradek.core.errors import Refused
@@ -15,6 +17,7 @@ from odradek.io.tools.offline import bookkeeping
 from odradek.io.tools.offline.batches import Remainder, StoredBatch, batches
 from odradek.io.tools.offline.decoding import DECODED_TOPICS, record_rows
 from odradek.io.tools.offline.directory import StoredLogs, is_data_directory, segment_file, segments
+from odradek.io.tools.offline.outcomes import Outcomes
 
 
 class NothingToDump(Exception):
@@ -30,6 +33,9 @@ class Selection(NamedTuple):
     topic: str | None = None
     partition: int | None = None
     decoder: str | None = None
+    committed: bool = False
+    """Whether to leave out the records of transactions that are not seen to be committed. A row of the kind
+    "undecided" stands for a batch whose marker may be in a file that is not at hand."""
 
 
 class Dump:
@@ -39,6 +45,8 @@ class Dump:
     def __init__(self, wanted: Selection) -> None:
         self._wanted = wanted
         self._roots: dict[Path, StoredLogs] = {}
+        self._outcomes: tuple[set[Path], Outcomes] | None = None
+        """The files of the log that is being dumped, and the markers in them."""
 
     def rows(self, path: Path) -> Iterator[Row]:
         """The rows of a file, of the directory of a log, or of a data directory. Raises `NothingToDump` or OSError."""
@@ -46,6 +54,12 @@ class Dump:
         if path.is_file() and (read := bookkeeping.reader_of(path)) is not None:
             yield {"kind": "file", "file": str(path)}
             yield from bookkeeping.rows(read, path)
+        elif path.is_fifo() and self._wanted.committed:  # The markers must be read before the records.
+            with TemporaryDirectory(prefix="odradek-dump-") as scratch:
+                copy = Path(scratch, "piped.log")
+                with path.open("rb") as source, copy.open("wb") as target:
+                    copyfileobj(source, target)
+                yield from self._segment(copy)
         elif path.is_fifo() or (path.is_file() and ".log" in path.suffixes):
             yield from self._segment(path)
         elif is_data_directory(path):
@@ -109,8 +123,24 @@ class Dump:
                     break
                 if end > wanted.first:
                     yield _batch_row(batch)
-                    yield from self._records(batch, topic) if wanted.records else ()
+                    is_shown = self._is_shown(path, batch) if wanted.records else False
+                    if is_shown:
+                        yield from self._records(batch, topic)
+                    elif is_shown is None and not is_data_directory(path.resolve().parent.parent):
+                        # In a whole log, a transaction without a marker is open.
+                        yield {"kind": "undecided", "records": batch.header.count}
         return end
+
+    def _is_shown(self, path: Path, batch: StoredBatch) -> bool | None:
+        """Whether the records of a batch are wanted; None if that depends on a marker that is missing."""
+        if not self._wanted.committed or not batch.header.is_transactional or batch.header.is_control:
+            return True
+        if self._outcomes is None or path not in self._outcomes[0]:
+            files = [path]
+            if (file := segment_file(path)) is not None:
+                files += [later.path for later in segments(path.parent) if later.base > file.base]
+            self._outcomes = set(files), Outcomes(files)
+        return self._outcomes[1].is_committed(batch.header)
 
     def _records(self, batch: StoredBatch, topic: str | None) -> Iterator[Row]:
         try:

@@ -15,8 +15,9 @@ from contextlib import suppress
 
 from odradek.core.records.batch import Header, parse
 from odradek.io.client import Client, TopicPartition
-from odradek.io.client.admin.offsets import LATEST, list_offsets
+from odradek.io.client.admin.offsets import LATEST, list_offsets, offsets_at
 from odradek.io.client.admin.txns import producers_by_partition
+from odradek.io.client.committed import committed_batches
 from odradek.io.client.errors import ClientError
 from odradek.io.client.fetcher import Fetcher
 from odradek.io.web.console.contents import Message
@@ -62,6 +63,20 @@ class Outcomes:
             for partition, offset, outcome in _outcomes(client, producers):
                 outcomes[partition.partition, offset] = outcome
         return [message._replace(outcome=outcomes.get((message.partition, message.offset), "")) for message in messages]
+
+
+def committed_among(client: Client, topic: str, messages: list[Message]) -> list[Message]:
+    """Return the marked messages that are committed. Unknown outcomes are read from the markers in the log. Raises
+    `ClientError`."""
+    unknown: dict[TopicPartition, set[int]] = {}
+    for message in messages:
+        if message.outcome == UNKNOWN:
+            unknown.setdefault(TopicPartition(topic, message.partition), set()).add(message.offset)
+    committed: set[tuple[int, int]] = set()
+    for partition, end in offsets_at(client, dict.fromkeys(unknown, LATEST)).items():
+        for offsets in committed_batches(client, partition, range(min(unknown[partition]), end)):
+            committed.update((partition.partition, offset) for offset in unknown[partition].intersection(offsets))
+    return [message for message in messages if not message.outcome or (message.partition, message.offset) in committed]
 
 
 def _outcomes(client: Client, producers: dict[TopicPartition, dict[int, int]]) -> Iterator[_Outcome]:

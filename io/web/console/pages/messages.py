@@ -24,7 +24,7 @@ from odradek.io.web.console.decoding import DECODERS, page_lens
 from odradek.io.web.console.downloads import CSV_HEAD, csv_lines, json_lines
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.filters import compiled
-from odradek.io.web.console.outcomes import Outcomes
+from odradek.io.web.console.outcomes import Outcomes, committed_among
 from odradek.io.web.console.pages.topics import is_other_topic, observed, topic_of
 from odradek.io.web.console.previews import field_columns, letter_source, suggestions
 from odradek.io.web.console.replayed import Position, Sending
@@ -127,7 +127,8 @@ def tail(visit: Visit) -> Response:
 
 
 def download(visit: Visit) -> Response:
-    """Stream one page, or all matches up to the current ends of the logs, as a file.
+    """Stream one page, or all matches up to the current ends of the logs, as a file. A file cannot mark its
+    messages, so it has only the committed ones.
 
     A failure on the way breaks the connection, so the browser does not take a partial file for a complete one.
     """
@@ -147,10 +148,10 @@ def download(visit: Visit) -> Response:
         yield head + lines(topic.name, found.messages)
         while complete and _count(found.left):
             visit.renew()
-            found = _find(visit, plan, found.left)
+            found = _committed(visit, plan, found.left)
             yield lines(topic.name, found.messages)
 
-    first = _find(visit, plan, ranges)
+    first = _committed(visit, plan, ranges)
     return StreamingResponse(parts(first), media_type=media_type, headers=_saved_as(f"{topic.name}.{suffix}"))
 
 
@@ -232,6 +233,13 @@ def _before_until(visit: Visit, plan: Plan) -> dict[int, range]:
         return plan.ahead
     backward = plan.search.backward
     return _from(plan.ahead, _fronts(plan.ahead, backward) | until, not backward)
+
+
+def _committed(visit: Visit, plan: Plan, ranges: Ranges) -> Found:
+    """Read one page of messages, without those of aborted and open transactions."""
+    found = _marked(visit, plan, ranges)
+    with visit.client() as client:
+        return found._replace(messages=committed_among(client, plan.topic, found.messages))
 
 
 def _plan(visit: Visit, topic: Topic) -> Plan:

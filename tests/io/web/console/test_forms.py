@@ -44,6 +44,10 @@ def test_aborted_and_open_messages_are_marked_and_no_others(world):
         rows = ask(f"{world.url}/messages?topic=ledger&from=oldest").body.decode().split('<td class="place">')[1:]
         return ["".join(re.findall(r"badge outcome[^>]*>([^<]*)", row)) for row in rows]
 
+    def downloaded():
+        lines = ask(f"{world.url}/download?topic=ledger&from=oldest&scope=all").body.splitlines()
+        return [json.loads(line)["offset"] for line in lines]
+
     def send(producer):
         producer.begin_transaction()
         producer.produce("ledger", b"entry")
@@ -64,9 +68,12 @@ def test_aborted_and_open_messages_are_marked_and_no_others(world):
     wait_until(
         lambda: marks() == ["", "aborted", "", "open", "", "outcome unknown"], "the marks of the open transactions"
     )
+    send(other)
+    other.commit_transaction(WAIT_S)
+    wait_until(lambda: downloaded() == [0, 3, 6, 9], "the committed messages, also behind the open transaction")
     assert "was aborted" in ask(f"{world.url}/message?topic=ledger&partition=0&offset=1").text
     one.commit_transaction(WAIT_S)
-    wait_until(lambda: marks() == ["", "aborted", "", "", "", "aborted"], "the marks of the ended transactions")
+    wait_until(lambda: marks() == ["", "aborted", "", "", "", "aborted", ""], "the marks of the ended transactions")
 
 
 def test_a_topic_is_purged_after_a_confirmation(world, capsys):
