@@ -5,7 +5,7 @@ import re
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from odradek.io.base.errors import Usage
+from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import shown
 from odradek.io.cli.records.decoder_options import DECODERS_HELP, decoder_options
 from odradek.io.cli.records.sql import chosen_decoder, load
@@ -25,7 +25,7 @@ EXAMPLES = f"""examples:
 {DECODERS_HELP}"""
 DIRECTORY_INTERVAL_S = 60.0
 ICEBERG_INTERVAL_S = 300.0
-ICEBERG_OPTIONS = ("catalog", "partition_column", "allow_undecoded", "keep_offsets", "resume_at")
+ICEBERG_OPTIONS = ("catalog", "partition_column", "keep_offsets", "resume_at")
 
 
 def main(argv: list[str]) -> int:
@@ -50,7 +50,7 @@ def export(argv: list[str]) -> int:
     parser.add_argument("--catalog", metavar="NAME", help=text)
     text = "with --iceberg: the name of the column with the partition (_kafka_partition; Spark cannot read _partition)"
     parser.add_argument("--partition-column", metavar="NAME", type=_column_name, help=text)
-    text = "with --iceberg: export a record whose schema is not available, with NULL in its fields"
+    text = "export a record whose schema is not available, with NULL in its fields"
     parser.add_argument("--allow-undecoded", action="store_true", help=text)
     decision = parser.add_mutually_exclusive_group()
     text = "with --iceberg, if the export cannot verify where the table ends: continue at the stored offsets"
@@ -68,28 +68,42 @@ def export(argv: list[str]) -> int:
     if (chosen.home is None) == (chosen.iceberg is None):
         raise Usage("name either a directory DIR or --iceberg NAMESPACE.TABLE")
     if chosen.iceberg is not None:
-        _into_iceberg(chosen)
+        has_gaps = _into_iceberg(chosen)
     elif given := [name for name in ICEBERG_OPTIONS if getattr(chosen, name) not in (None, False)]:
         raise Usage(f"--{given[0].replace('_', '-')} needs --iceberg NAMESPACE.TABLE")
     else:
-        _into_directory(chosen)
+        has_gaps = _into_directory(chosen)
+    if has_gaps:
+        raise Failed(f"records of {shown(chosen.topic)} were deleted before their export; the others are exported")
     return 0
 
 
-def _into_directory(chosen: argparse.Namespace) -> None:
+def _into_directory(chosen: argparse.Namespace) -> bool:
+    """Export into Parquet files, and return whether deleted records were passed over."""
     load("odradek export", "odradek.io.tools.sql.export")
     from odradek.io.tools.sql.export import Export  # noqa: PLC0415 - after the check for its packages
 
     decoder = chosen_decoder(chosen)
     decoders = _decoders(chosen)
     with client(chosen) as connected:
-        job = Export(connected, chosen.topic, chosen.home, decoder, strict=chosen.strict, decoders=decoders, warn=_warn)
+        job = Export(
+            connected,
+            chosen.topic,
+            chosen.home,
+            decoder,
+            strict=chosen.strict,
+            decoders=decoders,
+            warn=_warn,
+            allow_undecoded=chosen.allow_undecoded,
+        )
         for path, records, warnings in job.run((chosen.interval or DIRECTORY_INTERVAL_S) if chosen.follow else None):
             show_result(chosen.output, f"{path}: {_counted(records)}", file=str(path), records=records)
             warn(map(shown, warnings))
+    return job.has_gaps
 
 
-def _into_iceberg(chosen: argparse.Namespace) -> None:
+def _into_iceberg(chosen: argparse.Namespace) -> bool:
+    """Export into an Iceberg table, and return whether deleted records were passed over."""
     require("iceberg", "odradek export --iceberg")
     load("odradek export", "odradek.io.tools.iceberg.export")
     from odradek.io.tools.iceberg.destination import open_catalog  # noqa: PLC0415 - after the check for its packages
@@ -119,6 +133,7 @@ def _into_iceberg(chosen: argparse.Namespace) -> None:
             line = f"{table}: {_counted(records)}"
             show_result(chosen.output, line, table=table, snapshot=str(snapshot), records=records)
             warn(map(shown, warnings))
+    return job.has_gaps
 
 
 def _table_name(text: str) -> str:

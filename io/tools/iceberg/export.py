@@ -78,6 +78,8 @@ class IcebergExport:
         allow_undecoded: bool = False,
         decision: Decision = Decision(),  # noqa: B008
     ) -> None:
+        self.has_gaps = False
+        """Whether this run has passed over records that were deleted before their export."""
         self._client = client
         self._topic = topic
         self._decoder = decoder
@@ -144,6 +146,7 @@ class IcebergExport:
                 sleep(uniform(0, BACKOFF_S * failures))
             else:
                 self._decision = Decision()
+                self.has_gaps |= bool(self._gaps)
                 for gap in self._gaps:
                     self._warn(gap)
                 if committed.records:
@@ -187,11 +190,6 @@ class IcebergExport:
         columns = self._destination.columns()
         reader = self._reader_for(database, columns)
         read, next_offsets = self._read(reader, spans)
-        if reader.reader.unknown_schema and not self._allow_undecoded:
-            raise Failed(
-                f"the schema of a record is not available ({reader.reader.unknown_schema}), so its columns would be "
-                "NULL for ever: name its registry with --registry, or accept such rows with --allow-undecoded"
-            )
         evolution = Evolution(columns)
         evolution.add_record_columns(_record_columns(database, self._source.decoders), self._partition_column)
         batches = self._fitted(reader, read, evolution)
@@ -259,7 +257,14 @@ class IcebergExport:
             for partition, span in spans.items():
                 watched = reader.watched
                 found = pieces(
-                    self._client, reader, partition, span, bytes_max=budget_bytes, strict=self._strict, warn=self._gap
+                    self._client,
+                    reader,
+                    partition,
+                    span,
+                    bytes_max=budget_bytes,
+                    strict=self._strict,
+                    allow_undecoded=self._allow_undecoded,
+                    warn=self._gap,
                 )
                 piece = next(found, None)
                 if read and reader.watched != watched:

@@ -7,7 +7,6 @@ each record keeps its own schema, and types are inferred only from the records t
 from typing import NamedTuple
 
 import duckdb
-import numpy as np
 from arro3.core import RecordBatch
 
 from odradek.io.client import TopicPartition
@@ -17,11 +16,8 @@ from odradek.io.tools.sql.documents import Documents, Origin, Problems, RecordDe
 from odradek.io.tools.sql.last_records import LastRecord
 from odradek.io.tools.sql.table import TopicTable
 from odradek.io.tools.values.decoders import Decoders
-from odradek.io.tools.values.losses import location
 from odradek.io.tools.values.schemas import ValueSchema
 from odradek.io.tools.values.shapes import JSON, UNKNOWN, ListOf, MapOf, Shape
-
-SCHEMA_HEADER = b"__value_schema_id"
 
 
 class BatchDetails(NamedTuple):
@@ -58,8 +54,6 @@ class TopicReader(TopicTable):
             self._declare(schema)
 
     def batch(self, partition: TopicPartition, records: RecordArrays, problems: Problems) -> RecordBatch:
-        if self.reader.reads_schemas and self.reader.value_schemas is None and (offsets := _naming_a_schema(records)):
-            self.reader.unknown_schema = f"{location(*partition, offsets[0])}: no registry is named"
         self._decoded = [], []
         batch = super().batch(partition, records, problems)
         self.details[id(batch)] = BatchDetails(*self._decoded, LastRecord.of(records, records.size - 1))
@@ -73,21 +67,6 @@ class TopicReader(TopicTable):
     def _check_declared(self, partition: TopicPartition, documents: Documents, problems: Problems) -> None:
         """Leave the check to `Fitting`, which knows the columns of the Iceberg table."""
         self._decoded = documents.origins, documents.schemas
-
-
-def _naming_a_schema(records: RecordArrays) -> list[int]:
-    """The offsets of the records whose value has the id of a schema, as a prefix or in a header."""
-    named = {headers for headers in set(records.headers) if SCHEMA_HEADER in dict(headers)}
-    if not named and np.all(records.values.first_bytes()):
-        return []
-    return [
-        offset
-        for offset, value, headers in zip(
-            records.offsets.tolist(), records.values.as_list(), records.headers, strict=True
-        )
-        if value
-        and ((len(value) >= 5 and 0 < int.from_bytes(value[:5]) < 2**31) or (headers in named and value[:1] != b"{"))
-    ]
 
 
 def _outline(shape: Shape) -> Shape:

@@ -26,13 +26,21 @@ from odradek.io.client.errors import ClientError
 from odradek.io.tools.sql.cells import cell, valid_json
 from odradek.io.tools.sql.database import QueryError, connect, interruptible
 from odradek.io.tools.sql.documents import RecordDecoder
-from odradek.io.tools.sql.narrowing import FUNCTIONS, Call, Window, wanted
+from odradek.io.tools.sql.narrowing import FUNCTIONS, Call, Wanted, Window, wanted
 from odradek.io.tools.sql.scan import Spans, chunks, narrowed, open_transaction_warning, spans_of
 from odradek.io.tools.sql.table import SCHEMA, Mask, Problems, TopicTable, changed_fields
 from odradek.io.tools.values.decoders import Decoders
 from odradek.io.tools.values.model import parse_json
 from odradek.io.tools.values.names import checked_name
-from odradek.io.tools.values.shapes import BRANCH, JSON, MIXED_SCALARS, WIDE_DECIMAL, identifier, mixed_fields
+from odradek.io.tools.values.shapes import (
+    BRANCH,
+    JSON,
+    MIXED_SCALARS,
+    WIDE_DECIMAL,
+    column_names,
+    identifier,
+    mixed_fields,
+)
 
 __all__ = ["Answer", "QueryError", "Rows", "Session", "bounded_query"]
 
@@ -86,7 +94,7 @@ class TopicStream:
     problems of the last scan."""
 
     def __init__(
-        self, session: "Session", table: TopicTable, spans: Spans, columns: set[str] | None, compared: set[str]
+        self, session: "Session", table: TopicTable, spans: Spans, columns: set[str] | None, statement: Wanted
     ) -> None:
         self.table = table
         self.spans = spans
@@ -106,7 +114,7 @@ class TopicStream:
         self.counts_when_stale = False
         """Whether the scan counts the records that do not fit the view's columns, for a warning, and continues. This is
         set when the statement can no longer be run again with wider columns."""
-        self._compared = compared
+        self._statement = statement
         self._session = session
 
     def changed_fields(self) -> list[str]:
@@ -126,12 +134,23 @@ class TopicStream:
         for path, shape in mixed_fields(self.fields):
             # A schema declares a column of JSON, so that is no news, unless the statement takes it for text.
             steps = path.lower().split(".")
-            if steps[-1] in self._compared or (shape != JSON and steps[0] in (self.columns or ())):
+            if steps[-1] in self._statement.compared or (shape != JSON and steps[0] in (self.columns or ())):
                 is_text = shape in (MIXED_SCALARS, WIDE_DECIMAL)
                 cause = "more digits than a DECIMAL" if shape == WIDE_DECIMAL else "values of different types"
                 effect = "text: cast it to compare numbers" if is_text else "JSON: ->> '$' gives its text"
                 warnings.append(f"field {path} of {self.table.topic} has {cause}, so it is {effect}")
-        return warnings + self.table.hints()
+        return [*warnings, *self._ambiguous_names(), *self.table.hints()]
+
+    def _ambiguous_names(self) -> Iterator[str]:
+        """Yield a warning for each field that the statement may mean by a name which reads another field."""
+        columns = column_names(self.table.fields)
+        owners = {column.lower(): field for field, column in columns.items()}
+        for field, column in columns.items():
+            if field.lower() in self._statement.named and (owner := owners.get(field.lower(), field)) != field:
+                yield (
+                    f"SQL ignores case, so the name {field} reads the field {owner} of {self.table.topic}: "
+                    f"its field {field} is in the column {column}"
+                )
 
     def __arrow_c_schema__(self) -> object:
         return SCHEMA.__arrow_c_schema__()
@@ -423,7 +442,8 @@ class Session:
             self.database.execute(f"drop view if exists temp.{identifier(name)}")
             self.database.unregister(f"records:{name}")
         self._streams = {}
-        tables, calls, columns, compared = wanted(self.database, text)
+        statement = wanted(self.database, text)
+        tables, calls, columns = statement.tables, statement.calls, statement.columns
         if not tables and not calls:
             return
         self._wait_for_reader()
@@ -461,7 +481,7 @@ class Session:
                     whole = spans_of(self.client, alike[0])[0]
                     self._sample_into(table, whole, whole)
             used = columns | {"_key"} if columns is not None and call.function == "latest" else columns
-            self._streams[view] = stream = TopicStream(self, table, part, used, compared)
+            self._streams[view] = stream = TopicStream(self, table, part, used, statement)
             self.database.register(f"records:{view}", stream)
             self._create_view(view, stream)
 

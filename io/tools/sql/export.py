@@ -72,7 +72,7 @@ class Written(NamedTuple):
 class Export:
     """The export of one topic into the directory `home`. A file ends when its records take `file_bytes` of memory. With
     `strict`, a record that is not exported exactly raises `Failed`. `warn` gets the warnings that concern no new
-    file."""
+    file. With `allow_undecoded`, a record whose schema is not available does not stop the export."""
 
     def __init__(
         self,
@@ -85,7 +85,11 @@ class Export:
         file_bytes: int = FILE_BYTES,
         decoders: Decoders = Decoders(),  # noqa: B008 - it is immutable
         warn: Callable[[str], None] = lambda warning: None,
+        allow_undecoded: bool = False,
     ) -> None:
+        self.has_gaps = False
+        """Whether this run has passed over records that were deleted before their export."""
+        self._allow_undecoded = allow_undecoded
         self._client = client
         self._topic = topic
         self._home = home
@@ -131,6 +135,7 @@ class Export:
                 span,
                 bytes_max=self._file_bytes,
                 strict=self._strict,
+                allow_undecoded=self._allow_undecoded,
                 warn=self._skipped,
             ):
                 # The history may have changed during this round, and the new file would hide that from later checks.
@@ -157,6 +162,7 @@ class Export:
         """Report records that were deleted before they were exported."""
         if self._strict:
             raise Failed(f"{warning}: run once without --strict to go on")
+        self.has_gaps = True
         self._notes.append(warning)
 
     def _files(self, database: duckdb.DuckDBPyConnection) -> Iterator[tuple[Path, Layout]]:

@@ -66,6 +66,8 @@ class Wanted(NamedTuple):
     without naming them, as with `*`."""
     compared: set[str]
     """The names of the columns and fields that the statement compares with a string constant, in lower case."""
+    named: set[str]
+    """The names of the columns and fields that the statement spells out, in lower case."""
 
 
 def wanted(database: duckdb.DuckDBPyConnection, statement: str) -> Wanted:
@@ -83,7 +85,7 @@ def wanted(database: duckdb.DuckDBPyConnection, statement: str) -> Wanted:
                     prefixes = [[(table["alias"] or table["table_name"]).lower()]]
                     prefixes += [[]] if table is node["from_table"] else []
                     _narrow(database, tables[table["table_name"]], node["where_clause"], prefixes)
-    return Wanted(tables, list(dict.fromkeys(calls)), _columns(nodes), set(_compared_with_text(nodes)))
+    return Wanted(tables, list(dict.fromkeys(calls)), _columns(nodes), set(_compared_with_text(nodes)), _named(nodes))
 
 
 def _call(node: Node) -> Call:
@@ -118,8 +120,11 @@ def _columns(nodes: list[Node]) -> set[str] | None:
             return None
         if node.get("ref_type") == "NATURAL" or node.get("type") == "PIVOT":
             return None
-    joined = {name.lower() for node in nodes for name in node.get("using_columns", ())}
-    return joined.union(*references)
+    return _named(nodes)
+
+
+def _named(nodes: list[Node]) -> set[str]:
+    return {name.lower() for node in nodes for key in ("column_names", "using_columns") for name in node.get(key) or ()}
 
 
 def _tree(database: duckdb.DuckDBPyConnection, statement: str) -> Any:

@@ -7,12 +7,18 @@ types that the table has when the piece is returned.
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
+import numpy as np
 from arro3.core import RecordBatch
 
+from odradek.io.base.errors import Failed
 from odradek.io.client import Client, TopicPartition
+from odradek.io.tools.sql.arrays import RecordArrays
 from odradek.io.tools.sql.last_records import LastRecord
 from odradek.io.tools.sql.scan import chunks
 from odradek.io.tools.sql.table import Problems, TopicTable
+from odradek.io.tools.values.losses import location
+
+SCHEMA_HEADER = b"__value_schema_id"
 
 
 class Piece(NamedTuple):
@@ -40,11 +46,13 @@ def pieces(
     *,
     bytes_max: int,
     strict: bool,
+    allow_undecoded: bool,
     warn: Callable[[str], None],
 ) -> Iterator[Piece]:
     """Read the offsets `span` of a partition, and yield the records in pieces. A piece has at least one record, and
     ends when its records take `bytes_max` of memory. `warn` is called for records that were deleted before they were
-    read. With `strict`, a record that cannot be read exactly raises `QueryError`."""
+    read. With `strict`, a record that cannot be read exactly raises `QueryError`. Without
+    `allow_undecoded`, a record whose schema is not available raises `Failed`."""
     while span:
         watched = table.watched
         piece = Piece(partition, span, [], Problems(strict))
@@ -59,9 +67,38 @@ def pieces(
                 piece = Piece(partition, span, [], Problems(strict))
                 size = 0
             piece.batches.append(table.batch(partition, records, piece.problems))
+            if not allow_undecoded:
+                _require_schemas(table, partition, records)
             piece = piece._replace(last=LastRecord.of(records, len(records.offsets) - 1))
             size += piece.batches[-1].nbytes
         if table.watched == watched:  # Otherwise a late record has changed a type, and the piece is read again.
             if piece.batches:
                 yield piece
             return
+
+
+def _require_schemas(table: TopicTable, partition: TopicPartition, records: RecordArrays) -> None:
+    """Raise `Failed` if a value that the table has read names a schema that is not available."""
+    cause = table.reader.unknown_schema
+    if table.reader.reads_schemas and table.reader.value_schemas is None and (offsets := _naming_a_schema(records)):
+        cause = f"{location(*partition, offsets[0])}: no registry is named"
+    if cause is not None:
+        raise Failed(
+            f"the schema of a record is not available ({cause}), so its columns would be NULL for ever: name its "
+            "registry with --registry, or accept such rows with --allow-undecoded"
+        )
+
+
+def _naming_a_schema(records: RecordArrays) -> list[int]:
+    """The offsets of the records whose value has the id of a schema, as a prefix or in a header."""
+    named = {headers for headers in set(records.headers) if SCHEMA_HEADER in dict(headers)}
+    if not named and np.all(records.values.first_bytes()):
+        return []
+    return [
+        offset
+        for offset, value, headers in zip(
+            records.offsets.tolist(), records.values.as_list(), records.headers, strict=True
+        )
+        if value
+        and ((len(value) >= 5 and 0 < int.from_bytes(value[:5]) < 2**31) or (headers in named and value[:1] != b"{"))
+    ]

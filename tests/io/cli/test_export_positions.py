@@ -89,8 +89,24 @@ def test_deleted_records_of_a_partition_without_a_file_are_reported_once(scene, 
 
     warning = f"offsets 0 to 1 of {name}-{partition} were deleted"
     assert warning in scene.failure("--strict")
-    assert warning in odradek.ok("export", name, scene.home).err
-    assert scene.export() == [1, 2, 3]
+    scene.write(6)
+    assert warning in scene.failure()
+    assert len(list(scene.home.glob("*.parquet"))) == 2
+    assert scene.export() == [1, 2, 3, 6]
+
+
+def test_a_first_export_that_begins_at_the_start_of_a_shortened_log_succeeds(scene, odradek, name, tmp_path):
+    scene.delete_records(2)
+
+    assert odradek.ok("export", name, tmp_path / "other").err == ""
+
+
+def test_a_record_whose_schema_is_not_available_stops_the_export_before_it(scene, odradek, name):
+    odradek.ok("produce", name, "-p", 0, stdin=b"\0\0\0\0\7\2\n")
+
+    assert "--registry" in scene.failure()
+    assert len(list(scene.home.glob("*.parquet"))) == 1
+    assert "1 record did not decode" in odradek.ok("export", name, scene.home, "--allow-undecoded").err
 
 
 def test_another_record_with_the_same_offset_and_time_stops_the_export(scene):

@@ -223,7 +223,8 @@ def test_an_export_names_the_records_that_were_deleted_before_it_read_them(odrad
 
     assert "run once without --strict" in odradek("export", name, tmp_path, "--strict").err
     assert exported(tmp_path) == [0]
-    assert f"offsets 1 to 2 of {name}-0 were deleted" in odradek.ok("export", name, tmp_path).err
+    passed = odradek("export", name, tmp_path)
+    assert (passed.code, f"offsets 1 to 2 of {name}-0 were deleted" in passed.err) == (1, True)
     odradek.ok("export", name, tmp_path, "--strict")
     assert exported(tmp_path) == [0, 3]
 
@@ -244,3 +245,16 @@ def test_an_export_that_was_killed_before_it_had_named_its_topic_begins_again(od
     odradek.ok("export", name, tmp_path)
 
     assert exported(tmp_path) == [0]
+
+
+@pytest.mark.usefixtures("at_broker")
+def test_a_name_that_fits_two_fields_is_reported_with_the_column_of_the_other(odradek, name):
+    odradek.ok("produce", name, stdin=b'{"Status": "legacy", "status": "paid", "Total": 1}\n')
+
+    def result(query):
+        return odradek.ok("sql", query.replace("TOPIC", f'"{name}"'), "-o", "json")
+
+    assert "status_1" in result("select status from TOPIC").err
+    assert "status_1" in result("select * from TOPIC where status = 'paid'").err
+    exact = result("select status_1, total from TOPIC")
+    assert (list(exact.objects[0].values()), exact.err, result("from TOPIC").err) == (["paid", 1], "", "")
