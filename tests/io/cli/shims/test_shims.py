@@ -425,7 +425,7 @@ def test_a_controller_is_added_and_removed(kafka, pair, monkeypatch):  # noqa: F
 def test_include_follows_topics_that_are_created_and_deleted(kafka, at_broker, name, monkeypatch, group):
     def replace_topic(output, chunks):
         write(output, chunks)
-        if any(chunk.place.topic == f"{name}-old" for chunk in chunks):
+        if any(chunk.records and chunk.place.topic == f"{name}-old" for chunk in chunks):
             scene.topic(other, f"unrelated-{name}", [scene.record(b"unrelated")])
             scene.topic(other, f"{name}-new", [scene.record(b"second")])
             delete_topics(other, [f"{name}-old"])
