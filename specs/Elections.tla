@@ -8,12 +8,13 @@
      leader, epoch   the leader, or None; the number of elections
      isr, elr        the in-sync replicas; replicas outside of the ISR that have every committed record (KIP-966)
      last            while there is no leader: the last leader, or the other replicas if its disk was replaced
-     risky           a leader was elected although it may lack records (KIP-704) *)
+     risky           a leader was elected although it may lack records (KIP-704)
+     adding          only if MinIsr = 0: the replicas that a reassignment is adding *)
 EXTENDS Integers, FiniteSets
 
 CONSTANTS
     None,       \* no broker
-    MinIsr,     \* min.insync.replicas
+    MinIsr,     \* min.insync.replicas; 0: it is not set, and each partition derives it
     Sync,       \* TRUE: durability sync; FALSE: replicated
     Unclean,    \* TRUE: unclean.leader.election.enable
     Acts,       \* what may happen in the small model; with "compare", logs are compared (see RestoredReplica)
@@ -21,12 +22,13 @@ CONSTANTS
 
 Min2(a, b) == IF a < b THEN a ELSE b
 
-(* How many of the replicas all must be in sync for a commit. *)
-Enough(all) == Min2(MinIsr, Cardinality(all))
+(* How many of the replicas all of the partition p must be in sync for a commit. *)
+Enough(p, all) ==
+    IF MinIsr # 0 THEN Min2(MinIsr, Cardinality(all)) ELSE IF Cardinality(all \ p.adding) >= 3 THEN 2 ELSE 1
 
 (* The eligible replicas outside of the new ISR isr.  The logs of lost may lack records. *)
 Eligible(p, isr, all, lost) ==
-    IF Cardinality(isr) >= Enough(all) /\ Bug # "kept" THEN {}
+    IF Cardinality(isr) >= Enough(p, all) /\ Bug # "kept" THEN {}
     ELSE (((p.isr \union p.elr) \ isr) \intersect all) \ (IF Bug = "R16" THEN {} ELSE lost)
 
 Whole(p, isr, all, lost) == IF isr # {} THEN isr ELSE Eligible(p, isr, all, lost)
@@ -68,7 +70,7 @@ Settled(p, isr, all, lost, l) ==
     IN  [p EXCEPT !.leader = l,
                   !.epoch  = IF l = p.leader THEN @ ELSE @ + 1,
                   !.isr    = IF l \in isr \union {None} THEN isr ELSE {l},
-                  !.elr    = IF l \in isr \union {None} THEN elr ELSE IF clean /\ Enough(all) > 1 THEN elr \ {l} ELSE {},
+                  !.elr    = IF l \in isr \union {None} THEN elr ELSE IF clean /\ Enough(p, all) > 1 THEN elr \ {l} ELSE {},
                   !.last   = IF l = None THEN LastLeaders(p) \intersect all ELSE {},
                   !.risky  = @ \/ ~clean]
 =============================================================================

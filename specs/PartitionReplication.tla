@@ -622,7 +622,7 @@ EpochStep ==
    had to acknowledge, an operator, or damage that cannot be detected. *)
 UncleanStep == (count'.unclean /\ ~count.unclean) =>
     \/ Unclean
-    \/ ~Sync /\ count.crashes + count.resigned >= Enough(Replicas)
+    \/ ~Sync /\ count.crashes + count.resigned >= Enough(Partition, Replicas)
     \/ NextOperator
     \/ "shorten" \in Acts /\ \E r \in Replicas : Shorten(r, 0)
 ToldStep == IsCut(told, told') \/ count.unclean

@@ -17,6 +17,7 @@ from odradek.core.base.machine import Out
 from odradek.core.cluster.internal_topics import FACTOR_SETTINGS, ReplicaShortfall, shortfalls
 from odradek.core.cluster.totals import of_cluster
 from odradek.core.config.broker import BROKER
+from odradek.core.config.derived import MIN_ISR, SAFE_MIN_ISR
 from odradek.core.config.node import BROKER_ROLE, CONTROLLER_ROLE
 from odradek.core.config.setting import ReadBy, Setting, safest
 from odradek.core.config.totals import NEARLY_FULL
@@ -109,7 +110,10 @@ def _weakened(image: Image, config: BrokerConfig) -> Iterator[LoggedWarning]:
     controller (see `controller.agreed`).
     """
     of_node = image.settings(BROKER_RESOURCE, str(config.node_id))
-    for name, in_force in image.settings(BROKER_RESOURCE, "").items():
+    of_cluster = dict(image.settings(BROKER_RESOURCE, ""))
+    if len(image.brokers) > 1:
+        of_cluster.setdefault(MIN_ISR, str(SAFE_MIN_ISR))  # It is derived, and this is the most that a topic gets.
+    for name, in_force in of_cluster.items():
         own = config.properties.get(name, "").strip()
         if not own or name in of_node or name not in BROKER or not _is_read(BROKER[name], config):
             continue

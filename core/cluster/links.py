@@ -109,7 +109,7 @@ class Greeter(Protocol):
     def introduction(self, link: "LinkKey") -> bytes:
         """Return the encoded introduction for a connection of this link."""
 
-    def accepts(self, link: "LinkKey", response: ApiVersionsResponse, out: Out) -> bool:
+    def accepts(self, link: "LinkKey", response: ApiVersionsResponse, now: Now, out: Out) -> bool:
         """Return whether requests may be sent to the node that has sent this response."""
 
 
@@ -563,7 +563,7 @@ class Links:
             # The response may be older than this node's era, and have the provisional id of the era's founder.
             self._greet(link, now, out)
             return
-        if self.greeter is not None and not self.greeter.accepts(link.address, body, out):
+        if self.greeter is not None and not self.greeter.accepts(link.address, body, now, out):
             self._drop(link, None, RequestFailure.DISCONNECTED, now, out)
             return
 

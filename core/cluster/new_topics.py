@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from odradek.core.cluster.internal_topics import DEFAULT_FACTOR, FACTOR_SETTINGS, configured_factor
+from odradek.core.config.derived import FACTOR
 from odradek.core.controller.partitions.placement import machine_count
 from odradek.core.controller.state.ports import ImageServices
 from odradek.core.controller.topics.topics import default_partitions_and_factor, internal_settings
@@ -25,7 +26,7 @@ def auto_created_topic(broker: ImageServices, name: str) -> CreatableTopic:
     count, factor = default_partitions_and_factor(name, config)
     if name not in FACTOR_SETTINGS:
         count = count if "num.partitions" in config.properties else -1
-        factor = factor if "default.replication.factor" in config.properties else -1
+        factor = factor if FACTOR in config.properties else -1
         return CreatableTopic(name=name, num_partitions=count, replication_factor=factor)
 
     # Kafka's default fails on fewer than three brokers.  The controller may know better: it may be the whole quorum.

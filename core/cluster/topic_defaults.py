@@ -11,20 +11,25 @@ from collections.abc import Iterator
 from odradek.core.cluster.internal_topics import FACTOR_SETTINGS
 from odradek.core.cluster.new_topics import auto_created_topic
 from odradek.core.config.broker import BROKER
+from odradek.core.config.derived import FACTOR, MIN_ISR
 from odradek.core.config.node import BROKER_ROLE, CONTROLLER_ROLE
 from odradek.core.config.setting import ReadBy, as_text
 from odradek.core.config.topic import TOPIC
 from odradek.core.config.values import BrokerConfig
 from odradek.core.controller.state.ports import ImageServices
 
-PARTITIONS, FACTOR = "num.partitions", "default.replication.factor"
+PARTITIONS = "num.partitions"
 
 
-def topic_defaults(broker: ImageServices) -> dict[str, str]:
-    """Return the value in force of each default for topics that this node uses, by the name of its broker setting."""
+def topic_defaults(broker: ImageServices, default_factor: int) -> dict[str, str]:
+    """Return the value in force of each default for topics that this node uses, by the name of its broker setting.
+    `default_factor` is the replication factor that this node has set, or derives."""
     config = broker.config
     names = [*_shape_settings(config), *_inherited_settings(config)]
     defaults = {name: as_text(getattr(config, BROKER[name].field)) or "" for name in names}
+    if FACTOR in defaults:
+        defaults[FACTOR] = str(default_factor)
+    defaults.pop(MIN_ISR, None)  # Brokers take it from the metadata, whatever their files say.
     if BROKER_ROLE in config.process_roles:
         defaults.update(_of_internal_topics(broker))
     return defaults

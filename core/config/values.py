@@ -321,6 +321,7 @@ class TopicConfig(NamedTuple):
     min_cleanable_dirty_ratio: float
     min_compaction_lag_ms: int
     min_insync_replicas: int
+    """Not what partitions go by, because the default depends on their replicas: see `Image.chosen_min_isr`."""
     preallocate: bool
     remote_copy_lag_bytes: int
     remote_copy_lag_ms: int

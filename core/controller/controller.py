@@ -22,6 +22,7 @@ from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE,
 from odradek.core.controller.state.log_ends import LogEnds
 from odradek.core.controller.state.view import Decision, DecisionAction, Reply, View
 from odradek.core.controller.topics import reassign, settings, topics
+from odradek.core.controller.topics.replication import default_factor
 from odradek.core.controller.topics.settings import AlterConfigsResult, ReplacedResource, ResourceChange
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.limits import Limits
@@ -134,6 +135,10 @@ class Controller:
     def topic_config(self, name: str) -> TopicConfig:
         """The settings of a topic in force."""
         return topic_config(self.image.settings(TOPIC_RESOURCE, name), self.config())
+
+    def default_factor(self) -> int:
+        """The replication factor of a topic that is created without one."""
+        return default_factor(self._view())
 
     def create_topics(
         self, wanted: Sequence[CreatableTopic], validate_only: bool = False, forwarding_id: bytes = b""
@@ -340,4 +345,5 @@ class Controller:
             stalled,
             self.stopping_brokers,
             self.withdrawn_brokers,
+            len(self._voters()),
         )

@@ -4,7 +4,7 @@ After a start, a node is ready only when it has caught up (`cluster/catch_up.py`
 on to stop the next node.
 
 A broker that has lost the quorum stays ready: it still serves the partitions that it leads, and a load balancer must
-not remove all brokers because the controllers are down.
+not remove all brokers because the controllers are down. That ends if it learns that it was fenced or replaced.
 """
 
 from odradek.core.config.node import BROKER_ROLE
@@ -23,6 +23,8 @@ def why_not_ready(node: ObservedNode) -> str:
         own = broker.metadata.image.brokers.get(NodeId(broker.config.node_id))
         if own is None or own.fenced:
             return "the controller has fenced this broker"
+        if broker.watchdog.is_superseded:
+            return "this broker is fenced or replaced, and cannot follow the metadata"
     elif not broker.metadata.has_quorum_leader:
         return "no controller leads the cluster"
     elif stage is Stage.JOINING:

@@ -16,6 +16,7 @@ from odradek.core.base.facts import HighWatermarkMoved, IsrProposed
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import ISR_CHANGE_REFUSED, ISR_CHANGE_REQUESTED
 from odradek.core.base.observations import Observed
+from odradek.core.config.derived import min_isr_in_force
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.config import SYNC
 from odradek.core.log.partition.log import Log
@@ -29,7 +30,17 @@ from odradek.core.replica.labels import label
 from odradek.core.replica.progress import NEVER, Progress, SessionClock
 from odradek.core.replica.throttle import Throttle
 from odradek.core.replica.view import ReadListener, check_leader_epoch, divergence
-from odradek.core.types import NO_EPOCH, NO_PRODUCER, ConnId, Instant, NodeId, Now, Offset, TopicPartition
+from odradek.core.types import (
+    NO_EPOCH,
+    NO_PRODUCER,
+    ConnId,
+    Instant,
+    NodeId,
+    Now,
+    Offset,
+    TopicPartition,
+    replication_factor,
+)
 from odradek.core.wire.fetch import FetchPartition
 
 ISR_UNCHANGED_ERRORS: Final = (ErrorCode.INELIGIBLE_REPLICA, ErrorCode.OPERATION_NOT_ATTEMPTED)
@@ -73,6 +84,8 @@ class Leader:
     """A leader serves one partition in one leader epoch. After an election there is a new object."""
 
     __slots__ = (
+        "adding",
+        "chosen_min_isr",
         "consumed_at",
         "consumer",
         "context",
@@ -91,11 +104,11 @@ class Leader:
         "listeners",
         "log",
         "low_watermark_waits",
-        "min_isr",
         "name",
         "partition",
         "partition_epoch",
         "predecessor",
+        "removing",
         "replicas",
         "reports_high_watermark",
         "sync_waits",
@@ -111,7 +124,7 @@ class Leader:
         log: Log,
         state: PartitionState,
         context: ReplicaContext,
-        min_isr: int = 1,
+        chosen_min_isr: int | None = 1,
     ) -> None:
         self.partition = partition
         self.name = name
@@ -120,11 +133,14 @@ class Leader:
         self.epoch = state.leader_epoch
         self.partition_epoch = state.partition_epoch
         self.replicas = state.replicas
+        self.adding = state.adding
+        self.removing = state.removing
         self.isr = state.isr
         """The ISR that the controller committed."""
         self.elr = state.elr
         """The eligible leader replicas in the metadata. A response to AlterPartition does not name them."""
-        self.min_isr = min_isr
+        self.chosen_min_isr = chosen_min_isr
+        """The `min.insync.replicas` of the topic or the cluster; None if it is derived."""
         self.under_min_isr = False
         """Whether the ISR is smaller than `min.insync.replicas`, or than the number of replicas if that is smaller.
         Then nothing is committed (KIP-966), and `acks=all` must be rejected."""
@@ -213,20 +229,27 @@ class Leader:
         label(self.log, out, "LearnLeader", state.partition_epoch, self.high_watermark)
         self.partition_epoch = state.partition_epoch
         self.replicas = state.replicas
+        self.adding = state.adding
+        self.removing = state.removing
         self.context.count_change(self.isr, state.isr)
         self.isr = state.isr
         self._settled(now, out)
 
-    def configure(self, min_isr: int, out: Out) -> None:
+    @property
+    def min_isr(self) -> int:
+        """The `min.insync.replicas` of this partition."""
+        return min_isr_in_force(self.chosen_min_isr, replication_factor(self.replicas, self.adding))
+
+    def configure(self, chosen_min_isr: int | None, out: Out) -> None:
         """Apply a change of the topic's `min.insync.replicas` or of its durability."""
-        self.min_isr = min_isr
+        self.chosen_min_isr = chosen_min_isr
         self._check_min_isr(out)
         self.moved(out)
 
-    def set_min_isr(self, min_isr: int, out: Out) -> None:
-        """Call `configure`, but only if `min_isr` differs from the current value."""
-        if min_isr != self.min_isr:
-            self.configure(min_isr, out)
+    def set_min_isr(self, chosen_min_isr: int | None, out: Out) -> None:
+        """Call `configure`, but only if `chosen_min_isr` differs from the current value."""
+        if chosen_min_isr != self.chosen_min_isr:
+            self.configure(chosen_min_isr, out)
 
     def _assigned(self, now: Now, out: Out) -> None:
         if self.predecessor is not None and self.predecessor[0] not in self.replicas:
@@ -377,6 +400,11 @@ class Leader:
         for queue in (self.write_waits, self.high_watermark_waits, self.low_watermark_waits, self.sync_waits):
             self._fail_waits(queue, lambda wait: True, code, out)
         self.poke(out)
+
+    def resume(self, now: Now, out: Out) -> None:
+        """Serve again after `fail`, because no other node has led meanwhile."""
+        self.failure = None
+        self._settled(now, out)
 
     def _fail_waits(self, queue: list[Wait], should_fail: Callable[[Wait], bool], code: ErrorCode, out: Out) -> None:
         kept = [wait for wait in queue if not should_fail(wait)]
@@ -574,6 +602,11 @@ class Leader:
             self.partition_epoch = partition_epoch
             self.context.count_change(self.isr, isr)
             self.isr = isr
+            if not self.removing and all(node in isr for node in self.adding):
+                # This change has completed the reassignment, which may raise a derived minimum. The controller keeps
+                # replicas eligible by the new one from now on, and its metadata may arrive only after the next change.
+                # A reassignment that removes replicas ends with a new leader epoch instead.
+                self.adding = ()
             self._settled(now, out)
 
     def isr_refused(self, proposal: IsrProposed, code: ErrorCode, now: Now, out: Out) -> None:

@@ -13,6 +13,7 @@ from itertools import islice
 from typing import Final, Protocol
 
 from odradek.core.base.machine import Out
+from odradek.core.config.derived import min_isr_in_force
 from odradek.core.errors import ErrorCode
 from odradek.core.log.partition.log import Log
 from odradek.core.replica.context import ReplicaContext
@@ -26,7 +27,7 @@ from odradek.core.replica.labels import REMOVE, label
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.leadership import Leadership
 from odradek.core.replica.throttle import Throttle
-from odradek.core.types import MS, Instant, NodeId, Now, TopicPartition
+from odradek.core.types import MS, Instant, NodeId, Now, TopicPartition, replication_factor
 
 REVIEWS_PER_LAG_MAX: Final = 30
 """Lagging followers cause at most this many checks of all ISRs within `replica.lag.time.max.ms`."""
@@ -93,10 +94,12 @@ class Replicas:
         now: Now,
         out: Out,
         *,
-        min_isr: int = 1,
+        min_isr: int | None = 1,
         reports_high_watermark: bool = False,
     ) -> Leader | Follower:
         """Apply the committed metadata of a partition that has a replica here, and return its `Leader` or `Follower`.
+
+        `min_isr` is None if `min.insync.replicas` is derived.
 
         With `reports_high_watermark`, a new `Leader` reports each change of its high watermark to the rest of the node.
         After assigning all changed partitions, call `Fetchers.send_due_fetches`, which sends the fetches of new
@@ -110,7 +113,9 @@ class Replicas:
         if current is not None and current.epoch == state.leader_epoch and not begins_to_lead:
             if isinstance(current, Leader):
                 # Nothing may be committed by an old ISR under a lower minimum, or by a new ISR under an old one.
-                current.set_min_isr(max(min_isr, current.min_isr), out)
+                if min_isr != current.chosen_min_isr:
+                    new = min_isr_in_force(min_isr, replication_factor(state.replicas, state.adding))
+                    current.set_min_isr(max(new, current.min_isr), out)
                 current.apply_metadata(state, now, out)
                 current.set_min_isr(min_isr, out)
                 self._schedule_review(current, now)

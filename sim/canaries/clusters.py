@@ -232,7 +232,7 @@ def no_comparison_of_logs() -> list[Patch]:
 def _last_replica_stands() -> list[Patch]:
     original = partitions.election_settings_of
     return [
-        Patch(partitions, "election_settings_of", lambda own, config: original(own, config)._replace(synced=True)),
+        Patch(partitions, "election_settings_of", lambda *given: original(*given)._replace(synced=True)),
         *no_comparison_of_logs(),
     ]
 

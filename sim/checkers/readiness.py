@@ -56,7 +56,8 @@ def _check_safe(name: str, node: Node, applied_at_start: Offset) -> None:
 
 def _is_unfenced_broker(node: Node) -> bool:
     registered = node.broker.metadata.image.brokers.get(NodeId(node.broker.config.node_id))
-    return registered is not None and registered.incarnation == node.life.incarnation and not registered.fenced
+    is_own = registered is not None and registered.incarnation == node.life.incarnation and not registered.fenced
+    return is_own and not node.broker.watchdog.is_superseded  # A peer has newer metadata than this node.
 
 
 def _out_of_sync(node: Node) -> list[str]:

@@ -7,6 +7,8 @@ that a late request cannot affect the next topic.
 
 In every other round the topic also grows. `AddedPartitionsBeginAtZero`: the group then has offset 0 in the new
 partition, whichever coordinator responds.
+
+`NamesakeBeginsAbove`: the new topic's leader epoch is above that of the deleted one, so that running consumers rewind.
 """
 
 from collections.abc import Generator
@@ -37,6 +39,7 @@ PARTITION: Final = (TOPIC.name, 0)
 ADDED: Final = (TOPIC.name, 1)
 ROUNDS: Final = 6
 RULE: Final = "OffsetsBelongToTheirTopic"
+EPOCH_RULE: Final = "NamesakeBeginsAbove"
 CHECKED: Final = "offsets of recreated topics checked"
 GROWTH_RULE: Final = "AddedPartitionsBeginAtZero"
 GROWTH_CHECKED: Final = "offsets of added partitions checked"
@@ -71,8 +74,11 @@ def attach(run: Simulation) -> None:
 
 def _recreate(client: Client, operator: Operator, may_expire: bool) -> Program:
     offset = 0
+    deleted_epoch = -1
     while True:
         topic_id = yield from _create(client, operator)
+        if (epoch := _leader_epoch(operator, topic_id)) <= deleted_epoch:
+            raise Violation(EPOCH_RULE, f"the new topic {TOPIC.name} has epoch {epoch}, a deleted one {deleted_epoch}")
         if (inherited := (yield from _fetch(client, operator, topic_id))) != NO_OFFSET:
             raise Violation(RULE, f"the new topic {TOPIC.name} has the offset {inherited} of a deleted one")
         client.world.count(CHECKED)
@@ -92,7 +98,12 @@ def _recreate(client: Client, operator: Operator, may_expire: bool) -> Program:
         yield client.gap()
         topics = (DeleteTopicState(name=None, topic_id=topic_id),)
         while topic_id in operator.evidence.image.topics_by_id:
+            deleted_epoch = _leader_epoch(operator, topic_id)
             yield from _send_to_any_node(client, DeleteTopicsRequest(topics=topics, timeout_ms=PROPAGATION_MS))
+
+
+def _leader_epoch(operator: Operator, topic_id: TopicId) -> int:
+    return operator.evidence.image.topics_by_id[topic_id].partitions[0].leader_epoch
 
 
 def _create(client: Client, operator: Operator) -> Generator[ClientOperation, Any, TopicId]:

@@ -77,7 +77,7 @@ def any_process_joins(patch: Patch) -> None:
 def the_last_replica_stands(patch: Patch) -> None:
     """Every broker that returns is taken for complete, whatever it lost."""
     terms = partitions.election_settings_of
-    patch.setattr(partitions, "election_settings_of", lambda own, config: terms(own, config)._replace(synced=True))
+    patch.setattr(partitions, "election_settings_of", lambda *given: terms(*given)._replace(synced=True))
 
 
 def coming_back_changes_nothing(patch: Patch) -> None:

@@ -19,7 +19,7 @@ WRONG = {
     "a new value is ignored": (
         "insync",
         insync.AS_SET,
-        Edit(LEADER, "self.min_isr = min_isr\n        self._check_min_isr(out)\n", "pass\n"),
+        Edit(LEADER, "self.chosen_min_isr = chosen_min_isr\n        self._check_min_isr(out)\n", "pass\n"),
     ),
 }
 

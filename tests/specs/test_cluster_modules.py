@@ -35,6 +35,7 @@ COUNTS = {
     "Elr": (38_577, 3726, 21),
     "Elr/sole_leader_stays": (348, 51, 8),
     "Elr/comparison_of_logs": (2859, 340, 12),
+    "Elr/derived_min_isr": (335, 38, 8),
     "Elr/deposed_leader": (6488, 557, 12),
     "Elr/forced_election": (3054, 386, 12),
     "Elr/full_disk": (1198, 152, 9),

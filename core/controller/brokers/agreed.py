@@ -5,15 +5,19 @@ watermark does not move then.  It also assumes that a broker that died has a com
 Both are wrong if the leader has another value in its own configuration file (KIP-966 does the same for
 min.insync.replicas).
 
-Invariant: from the registration of the second broker on, each of these settings has one value for the cluster and no
-value for a single broker.
+Invariant: from the registration of the second broker on, none of these settings has a value for a single broker, and
+each has one for the cluster. Only `min.insync.replicas` may have none, and then every node derives it.
 """
 
 from collections.abc import Mapping
 from typing import Final
 
 from odradek.core.config.broker import BROKER
-from odradek.core.config.setting import Scope, as_text, safest
+from odradek.core.config.derived import MIN_ISR
+from odradek.core.config.setting import Scope, Setting, as_text, safest
+from odradek.core.config.values import BrokerConfig
+from odradek.core.controller.brokers.features import Ranges
+from odradek.core.controller.state import level
 from odradek.core.controller.state import records as r
 from odradek.core.controller.state.image import BROKER_RESOURCE
 from odradek.core.controller.state.view import View
@@ -22,12 +26,24 @@ from odradek.core.types import NodeId
 
 _AGREED: Final = [BROKER[name] for name in sorted(BROKER) if BROKER[name].scope is Scope.AGREED]
 
+MIN_ISR_IN_FILE: Final = "odradek.min.insync.replicas"
+"""A broker whose file sets `min.insync.replicas` registers with that value as the level of this feature."""
+LEVEL_MAX: Final = 32_767
 
-def agree(view: View, newcomer: NodeId) -> list[r.MetadataRecord]:
+
+def min_isr_feature(config: BrokerConfig) -> Ranges:
+    """Return the features that a broker adds to its registration, to report the `min.insync.replicas` of its file."""
+    if MIN_ISR not in config.properties:
+        return ()
+    value = min(int(config.properties[MIN_ISR]), LEVEL_MAX)
+    return ((MIN_ISR_IN_FILE, value, value),)
+
+
+def agree(view: View, newcomer: NodeId, features: Ranges) -> list[r.MetadataRecord]:
     """Return the config records that give each agreed setting one value for the cluster, and none for single brokers.
 
-    That value is the cluster's, or else this controller's, unless a client has set a safer one for a broker. There are
-    no records if `newcomer`, the registering broker, is the only broker.
+    That value is the cluster's, or else that of the files, unless a client has set a safer one for a broker. There are
+    no records if `newcomer`, which registers with these `features`, is the only broker.
     """
     image = view.image
     others = [node_id for node_id in sorted(image.brokers) if node_id != newcomer]
@@ -39,8 +55,11 @@ def agree(view: View, newcomer: NodeId) -> list[r.MetadataRecord]:
     for setting in _AGREED:
         name = setting.name
         replaced = {broker: texts[name] for broker, texts in of_brokers.items() if name in texts}
-        default = cluster_settings.get(name) or as_text(getattr(view.config, setting.field)) or ""
-        value = safest(setting, [default, *replaced.values()])
+        registered = [features, *(image.brokers[node_id].features for node_id in others)]
+        defaults = [cluster_settings[name]] if name in cluster_settings else _in_files(view, setting, registered)
+        if not defaults and not replaced:
+            continue
+        value = safest(setting, [*defaults, *replaced.values()])
         if value != cluster_settings.get(name):
             records.append(r.ConfigRecord(resource_type=BROKER_RESOURCE, resource_name="", name=name, value=value))
         records += [
@@ -48,6 +67,19 @@ def agree(view: View, newcomer: NodeId) -> list[r.MetadataRecord]:
             for broker in replaced
         ]
     return records
+
+
+def _in_files(view: View, setting: Setting, brokers: list[Ranges]) -> list[str]:
+    """Return the values from which a cluster that has not stored this setting takes it. `brokers` has their features.
+
+    That is this controller's value. If its file has no `min.insync.replicas`, the files of the brokers count, but only
+    if all of them have it: one added broker must not change the minimum of the whole cluster.
+    """
+    may_be_derived = setting.name == MIN_ISR and level.reached(view.image, level.DERIVED_MIN_ISR)
+    if not may_be_derived or MIN_ISR in view.config.properties:
+        return [as_text(getattr(view.config, setting.field)) or ""]
+    values = [str(value) for features in brokers for name, value, _ in features if name == MIN_ISR_IN_FILE]
+    return values if len(values) == len(brokers) else []
 
 
 def check_scopes(view: View, broker: str, overrides: Mapping[str, str]) -> None:

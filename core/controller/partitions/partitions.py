@@ -20,6 +20,7 @@ from enum import Enum
 from functools import partial
 from typing import NamedTuple
 
+from odradek.core.config.derived import MIN_ISR, min_isr_in_force
 from odradek.core.config.values import BrokerConfig, topic_config, with_dynamic
 from odradek.core.controller.partitions.gate import holds_reassignment
 from odradek.core.controller.state import records as r
@@ -32,7 +33,7 @@ from odradek.core.controller.state.image import (
     TopicImage,
 )
 from odradek.core.controller.state.view import View
-from odradek.core.types import NodeId, TopicId, TopicPartition
+from odradek.core.types import NodeId, TopicId, TopicPartition, replication_factor
 
 LongestLog = Callable[[NodeId, Sequence[NodeId]], NodeId]
 """A function that takes the preferred replica and others, and returns the one that is known to have most records."""
@@ -53,7 +54,8 @@ class ElectionKind(Enum):
 class ElectionSettings(NamedTuple):
     """These are the settings of a topic that matter for its elections."""
 
-    min_insync: int
+    chosen_min_isr: int | None
+    """The value of `min.insync.replicas`; None if each partition derives it from its replication factor."""
     unclean: bool
     """The value of `unclean.leader.election.enable`."""
     synced: bool
@@ -82,7 +84,7 @@ class PartitionChanges:
         self._requested: dict[tuple[TopicId, int], NodeId] = {}
         """The successor of each leader from which this decision requests a hand-over."""
         self._settings_by_topic: dict[TopicId, ElectionSettings] = {}
-        self._default_settings = election_settings_of({}, view.config)
+        self._default_settings = election_settings_of(view.image, {}, view.config)
 
     def election_settings(self, topic: TopicImage) -> ElectionSettings:
         """Return the settings of the topic that matter for elections."""
@@ -90,9 +92,13 @@ class PartitionChanges:
         if settings is None:
             own = self._view.image.settings(TOPIC_RESOURCE, topic.name)
             settings = self._settings_by_topic[topic.topic_id] = (
-                election_settings_of(own, self._view.config) if own else self._default_settings
+                election_settings_of(self._view.image, own, self._view.config) if own else self._default_settings
             )
         return settings
+
+    def min_isr(self, topic: TopicImage, partition: PartitionImage) -> int:
+        """Return the `min.insync.replicas` of a partition of this topic."""
+        return min_isr_in_force(self.election_settings(topic).chosen_min_isr, partition.replication_factor)
 
     def label(self, topic: TopicImage, number: int, action: str, *witnesses: object) -> None:
         """Record which action of the TLA+ specification the next change of this partition corresponds to, so that a
@@ -131,7 +137,7 @@ class PartitionChanges:
             waits = holds_reassignment(image, TopicPartition(topic.topic_id, number), wanted)
             if waits:
                 live = _without_new_replicas(wanted, live, self._view.stalled_leaders)
-        new = derive_state(old, wanted, settings.min_insync, live, election, lost, longest_log, must_compare, waits)
+        new = derive_state(old, wanted, settings.chosen_min_isr, live, election, lost, longest_log, must_compare, waits)
         if new != old:
             first = topic.partitions[number]
             elected = new.leader_epoch > first.leader_epoch
@@ -241,11 +247,11 @@ def _without_new_replicas(
     return [*earlier, wanted.leader] if wanted.leader in live else earlier
 
 
-def election_settings_of(overrides: Mapping[str, str], config: BrokerConfig) -> ElectionSettings:
+def election_settings_of(image: Image, overrides: Mapping[str, str], config: BrokerConfig) -> ElectionSettings:
     """Return the election settings of a topic that has the settings `overrides`."""
     settings = topic_config(overrides, config)
     return ElectionSettings(
-        settings.min_insync_replicas, settings.unclean_leader_election_enable, settings.durability == "sync"
+        image.chosen_min_isr(overrides), settings.unclean_leader_election_enable, settings.durability == "sync"
     )
 
 
@@ -258,7 +264,7 @@ def changes_for_min_isr(view: View, records: Sequence[r.MetadataRecord]) -> list
     A higher value begins a new partition epoch, so a leader cannot change its ISR before it knows the value. Otherwise
     it would commit records under the old value, while a replica that lacks them stays eligible under the new one.
     """
-    if not any(isinstance(record, r.ConfigRecord) and record.name == "min.insync.replicas" for record in records):
+    if not any(isinstance(record, r.ConfigRecord) and record.name == MIN_ISR for record in records):
         return []
     image = view.image.copy()
     for record in records:
@@ -268,8 +274,8 @@ def changes_for_min_isr(view: View, records: Sequence[r.MetadataRecord]) -> list
     before, changes = PartitionChanges(view), PartitionChanges(view._replace(image=image, config=config))
     live = frozenset(image.live_brokers())
     for topic, number, partition in image.partitions():
-        needed = min(changes.election_settings(topic).min_insync, len(partition.replicas))
-        if partition.isr and needed > before.election_settings(topic).min_insync:
+        needed = min(changes.min_isr(topic, partition), len(partition.replicas))
+        if partition.isr and needed > before.min_isr(topic, partition):
             changes.bump_partition_epoch(topic, number)
         elif partition.isr and partition.elr:
             changes.label(topic, number, "Ease")
@@ -280,7 +286,7 @@ def changes_for_min_isr(view: View, records: Sequence[r.MetadataRecord]) -> list
 def derive_state(
     old: PartitionImage,
     wanted: PartitionImage,
-    min_insync: int,
+    chosen_min_isr: int | None,
     live: Container[NodeId],
     election: ElectionKind,
     lost: Container[NodeId],
@@ -291,7 +297,7 @@ def derive_state(
     """Return the new state of the partition `old` after its ISR, replicas or leader recovery state are changed to those
     of `wanted`.
 
-    A reassignment is completed if its new replicas are in sync. If the ISR falls below `min_insync`, the replicas that
+    A reassignment is completed if its new replicas are in sync. If the ISR falls below the minimum, the replicas that
     leave it become eligible leader replicas (ELR), except for those in `lost`, whose logs may lack records. The leader
     is chosen from the brokers in `live`. A change of the leader, or the removal of a replica, begins a new leader
     epoch. With `must_compare`, a partition without an ISR gets no leader until the logs were compared.
@@ -300,7 +306,7 @@ def derive_state(
     waits for a hand-over or for the gate.
     """
     isr, replicas, adding, removing = _reassigned(wanted, must_wait)
-    enough = min(min_insync, len(replicas))
+    enough = min(min_isr_in_force(chosen_min_isr, replication_factor(replicas, adding)), len(replicas))
     elr: tuple[NodeId, ...] = ()
     if len(isr) < enough:
         complete_replicas = (*old.isr, *wanted.elr)

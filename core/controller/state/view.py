@@ -56,6 +56,8 @@ class View(NamedTuple):
     """The brokers that hand over their partitions before a controlled shutdown. No leader may hand over to them."""
     withdrawn_brokers: frozenset[NodeId] = frozenset()
     """The brokers that are being taken out of their partitions (see `withdrawal`). They may join no ISR."""
+    voter_count: int = 0
+    """The number of voters of the quorum."""
 
     def label(self, partition: TopicPartition | None, action: str, *witnesses: object) -> None:
         """Record which action of `specs/Controller.tla` is being decided. Does nothing if `labels` is None."""

@@ -21,6 +21,7 @@ from odradek.core.controller.state.mirror_records import MirrorRecord
 from odradek.core.controller.state.names import INTERNAL_TOPICS
 from odradek.core.controller.state.view import Decision, View
 from odradek.core.controller.topics import topics
+from odradek.core.controller.topics.replication import default_factor
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.partition.tier import Tier
 from odradek.core.types import NodeId
@@ -107,7 +108,7 @@ def _forgotten_topic(view: View, wanted: RestorableTopic, reports: Reports) -> D
     count = 1 + max(copy.partition_index for copy in copies)
     epoch = max(0, *(copy.last_epoch for copy in copies)) + FORGOTTEN_EPOCHS
     holders = [[node for node in reports if number in reports[node]] for number in range(count)]
-    factor = max(view.config.default_replication_factor, *map(len, holders))
+    factor = max(default_factor(view), *map(len, holders))
     # A broker that has not reported may have a copy. As a replica it compares that with the leader's when it returns.
     others = sorted(view.image.brokers, key=lambda node: (node in reports, node))
     replicas = [tuple(dict.fromkeys([*(nodes or list(reports)[:1]), *others]))[:factor] for nodes in holders]

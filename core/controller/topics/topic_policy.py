@@ -10,8 +10,8 @@ is, and the internal topics are exempt.
 """
 
 from collections.abc import Mapping
-from typing import Final
 
+from odradek.core.config.derived import MIN_ISR, SAFE_FACTOR
 from odradek.core.config.schemas import REGISTRY_TOPIC
 from odradek.core.config.setting import ConfigError, shown
 from odradek.core.config.topic_policy import (
@@ -25,9 +25,8 @@ from odradek.core.config.values import BrokerConfig, with_dynamic
 from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE, PartitionImage, is_true
 from odradek.core.controller.state.names import INTERNAL_TOPICS, LAST_APPLIED_TOPIC
 from odradek.core.controller.state.view import View
+from odradek.core.controller.topics.replication import topic_min_isr
 from odradek.core.errors import ErrorCode, Refused
-
-MIN_ISR: Final = "min.insync.replicas"
 
 
 def check_new_topic(view: View, name: str, factor: int, overrides: Mapping[str, str]) -> None:
@@ -36,7 +35,7 @@ def check_new_topic(view: View, name: str, factor: int, overrides: Mapping[str, 
         return
     _check_name(view.config, name)
     _check_factor(view.config, f"Topic '{name}'", factor, "Use")
-    _check_min_isr(view.config, f"Topic '{name}'", _min_isr(view.config, overrides))
+    _check_min_isr(view.config, f"Topic '{name}'", topic_min_isr(view, overrides, factor))
 
 
 def check_restored_topic(view: View, old_name: str, name: str) -> None:
@@ -55,7 +54,12 @@ def check_reassignment(view: View, name: str, partition: PartitionImage, factor:
     """Check the move of a partition of topic `name` to `factor` replicas.  A partition with too few replicas may move
     if it loses none, or its broker could never be removed."""
     if name not in INTERNAL_TOPICS and factor < partition.replication_factor:
-        _check_factor(view.config, f"A partition of topic '{name}'", factor, "Use")
+        subject = f"A partition of topic '{name}'"
+        _check_factor(view.config, subject, factor, "Use")
+        overrides = view.image.settings(TOPIC_RESOURCE, name)
+        after = topic_min_isr(view, overrides, factor)
+        if after < topic_min_isr(view, overrides, partition.replication_factor):  # A derived value falls too.
+            _check_min_isr(view.config, subject, after)
 
 
 def check_deletion(view: View, name: str) -> None:
@@ -69,8 +73,9 @@ def check_topic_change(view: View, name: str, overrides: Mapping[str, str]) -> N
     """Check the settings that an existing topic would have after a change.  A deleted setting counts with the default
     that replaces it."""
     stored = view.image.settings(TOPIC_RESOURCE, name)
-    before = _min_isr(view.config, stored)
-    after = _min_isr(view.config, overrides)
+    factor = view.image.topics[name].replication_factor
+    before = topic_min_isr(view, stored, factor)
+    after = topic_min_isr(view, overrides, factor)
     # A topic that gets its own copy of a low default would stay behind when that default is raised.
     copies_default = after == before and MIN_ISR in overrides and MIN_ISR not in stored
     if name not in INTERNAL_TOPICS and (after < before or copies_default):
@@ -85,14 +90,10 @@ def check_broker_change(view: View, broker: str, overrides: Mapping[str, str]) -
     stored = view.image.settings(BROKER_RESOURCE, broker)
     if overrides.get(MIN_ISR) != stored.get(MIN_ISR):
         inherited = view.image.settings(BROKER_RESOURCE, "") if broker else {}
-        before = with_dynamic(view.config, inherited, stored)
+        before = topic_min_isr(view._replace(config=with_dynamic(view.config, inherited, stored)), stored, SAFE_FACTOR)
         after = with_dynamic(view.config, inherited, overrides)
-        if after.min_insync_replicas < before.min_insync_replicas:
+        if after.min_insync_replicas < before:
             _check_min_isr(after, "Topics without a value of their own", after.min_insync_replicas)
-
-
-def _min_isr(config: BrokerConfig, overrides: Mapping[str, str]) -> int:
-    return int(overrides[MIN_ISR].strip()) if MIN_ISR in overrides else config.min_insync_replicas
 
 
 def _check_name(config: BrokerConfig, name: str) -> None:

@@ -21,9 +21,10 @@ from collections.abc import Callable
 from odradek.core.base.facts import ReplicaDamaged
 from odradek.core.base.machine import Out
 from odradek.core.base.offset_ranges import OffsetInterval, OffsetSet, between, difference, union
+from odradek.core.config.derived import min_isr_in_force
 from odradek.core.controller.partitions.gate import has_more_records
 from odradek.core.controller.state.gate_records import CopyEvidence
-from odradek.core.controller.state.image import PartitionImage
+from odradek.core.controller.state.image import TOPIC_RESOURCE, PartitionImage
 from odradek.core.features.gate.gap_scan import GapScan
 from odradek.core.features.gate.ports import GateServices
 from odradek.core.log.partition.log import Log
@@ -141,5 +142,7 @@ class LocalGaps:
         if follower.fills_gaps or self._node not in state.isr:
             return True
         with_fewer_records = [node for node in state.isr if has_more_records(evidence, state.leader, node)]
-        topic = self._broker.topics_by_id[follower.partition.topic_id]
-        return with_fewer_records[:1] == [self._node] and len(state.isr) > topic.config.min_insync_replicas
+        image = self._broker.metadata.image
+        chosen = image.chosen_min_isr(image.settings(TOPIC_RESOURCE, follower.name))
+        has_spare_replica = len(state.isr) > min_isr_in_force(chosen, state.replication_factor)
+        return with_fewer_records[:1] == [self._node] and has_spare_replica

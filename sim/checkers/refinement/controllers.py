@@ -34,6 +34,8 @@ from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.values import Fn, Value, apply, boolean, function, with_value
 
 NO_ONE: Final = -1
+UNSET: Final = 0
+"""The `MinIsr` with which the specification derives the minimum."""
 
 DECISIONS_MAX: Final = 24
 """When the specification's state has more controller decisions than this in its log, those that every broker has
@@ -46,7 +48,7 @@ def module(brokers: frozenset[int], settings: ElectionSettings, is_gated: bool =
     `is_gated`, a reassignment may wait for evidence."""
     given = {"Brokers": set(brokers), "None": NO_ONE, "First": set(), "Sync": settings.synced}
     given |= {
-        "MinIsr": settings.min_insync,
+        "MinIsr": settings.chosen_min_isr or UNSET,
         "Unclean": settings.unclean,
         "Acts": {"compare", "gate"} if is_gated else {"compare"},
     }

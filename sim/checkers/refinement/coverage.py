@@ -103,7 +103,7 @@ UNSEEN: Final[dict[str, dict[str, str]]] = {
         **dict.fromkeys(("Learn", "Produce", "Flush", "Copy", "Commit"), "logs are tied to PartitionReplication"),
         "pos[l][f] # has[l] \\/ has[f] # has[l]": "a part of Copy",
         "has[f] # has[l]": "a part of Copy",
-        'Cardinality(seen[l].isr) >= MinReplicas \\/ Bug = "R20"': "a part of Commit",
+        'Cardinality(seen[l].isr) >= Enough(seen[l], Replicas) \\/ Bug = "R20"': "a part of Commit",
     },
     "PartitionReplication": {
         **dict.fromkeys(

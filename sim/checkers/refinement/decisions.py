@@ -431,7 +431,7 @@ class Decisions(Tie):
     def _terms(self, topic: TopicImage) -> ElectionSettings:
         assert self.config is not None
         config = with_dynamic(self.config, self.image.settings(BROKER_RESOURCE, ""), {})
-        return election_settings_of(self.image.settings(TOPIC_RESOURCE, topic.name), config)
+        return election_settings_of(self.image, self.image.settings(TOPIC_RESOURCE, topic.name), config)
 
     def _settings(self) -> None:
         """Pass the current settings of each topic to the checkers of its partitions."""

@@ -28,6 +28,7 @@ from collections.abc import Callable, Collection
 from functools import lru_cache
 from typing import Any, Final
 
+from odradek.core.config.derived import min_isr_in_force
 from odradek.core.controller.partitions.partitions import ElectionSettings, is_undecidable
 from odradek.core.controller.state.image import Image, PartitionImage
 from odradek.core.controller.state.view import DecisionAction
@@ -51,9 +52,10 @@ with the real controller. Only the specification's actions set them."""
 
 @lru_cache(maxsize=16)
 def module(brokers: frozenset[int], terms: ElectionSettings) -> Spec:
-    """The specification for some brokers and settings; its coverage counts over all runs of this process."""
+    """The specification for some brokers and settings, which name a minimum; its coverage counts over all runs of this
+    process."""
     given = {"Replicas": set(brokers), "None": NO_ONE, "Sync": terms.synced}
-    given |= {"MinIsr": terms.min_insync, "Unclean": terms.unclean, "Acts": {"compare"}}
+    given |= {"MinIsr": terms.chosen_min_isr, "Unclean": terms.unclean, "Acts": {"compare"}}
     return load_module("Elr", given)
 
 
@@ -84,23 +86,26 @@ class Eligible:
         self.replicas = frozenset(start.partition.replicas)
         self.ends = {broker: known.end for broker, known in start.brokers.items()}
         self.known = start.brokers
-        self.min_insync = start.terms.min_insync
+        self.terms = start.terms
+        self.factor = start.partition.replication_factor
+        self.min_insync = min_isr_in_force(self.terms.chosen_min_isr, self.factor)
+        """The minimum in force. It is passed to Elr as a number, because Controller checks how it is derived."""
         self.allows_unclean = start.terms.unclean
         self.vouched: set[bytes | None] = set()
         """The incarnation ids of processes that had lost nothing, and ended before they were registered."""
-        spec = module(self.brokers, start.terms)
+        spec = module(self.brokers, start.terms._replace(chosen_min_isr=self.min_insync))
         seen = self._shown(start.image, start.partition)
         up = frozenset([int(broker) for broker in start.image.brokers])
         ctl = Fn({**seen["ctl"], "epoch": start.partition.leader_epoch, "risky": FALSE})
         state = spec.state(spec.initial()[0], ctl=ctl, fenced=seen["fenced"], up=up, sure=up)
         # A partition that is created while brokers are fenced has as few candidates as one whose replicas crashed.
-        lacking = min(start.terms.min_insync, len(self.replicas)) - len({*start.partition.isr, *start.partition.elr})
+        lacking = min(self.min_insync, len(self.replicas)) - len({*start.partition.isr, *start.partition.elr})
         if lacking > 0:
             counts: Any = state[spec.index["count"]]
             state = spec.state(state, count=Fn({**counts, "crashes": lacking}))
         self.walk = Walk(spec, start.name, state, count)
-        self.past = [(start.upto, self.walk.state, self.replicas)]
-        """For each decision: its end offset, the state after it, and the partition's replicas."""
+        self.past = [(start.upto, self.walk.state, self.replicas, self.factor)]
+        """For each decision: its end offset, the state after it, and the partition's replicas and their factor."""
 
     def _shown(self, image: Image, partition: PartitionImage) -> Seen:
         brokers = registrations(image, self.brokers)
@@ -117,6 +122,7 @@ class Eligible:
         state."""
         seen = self._shown(image, partition)
         replicas, self.replicas = self.replicas, frozenset(partition.replicas)
+        self._set_factor(partition.replication_factor)
         if label.action in ("Replace", "GiveUp"):
             last = seen["ctl"]["last"] or frozenset([partition.leader])
             self.walk.set_variables({"ctl": Fn({**self.walk["ctl"], "last": last})})
@@ -131,7 +137,7 @@ class Eligible:
             self.walk.take([("Crash", (broker, frozenset()))], {})
         else:
             self._take(steps, seen, label)
-        self.past.append((upto, self.walk.state, self.replicas))
+        self.past.append((upto, self.walk.state, self.replicas, self.factor))
 
     def _assume(self, label: DecisionAction, seen: Seen) -> None:
         """Take over the result of a decision for which Elr has no action."""
@@ -248,8 +254,9 @@ class Eligible:
         that have ended since then stay ended."""
         while self.past[-1][0] > upto:
             self.past.pop()
+        _, state, self.replicas, factor = self.past[-1]
+        self._set_factor(factor)
         walk = self.walk
-        _, state, self.replicas = self.past[-1]
         was = dict(zip(walk.spec.variables, state, strict=True))
         lost = walk["up"] - was["up"]
         sure = (walk["sure"] - lost) | (was["sure"] & lost)
@@ -277,13 +284,21 @@ class Eligible:
     def leads(self, broker: int, epoch: int, life: int) -> None:
         """Does nothing: the specification Controller checks this."""
 
+    def _set_factor(self, factor: int) -> None:
+        """Follow the replication factor, on which a derived minimum depends."""
+        if factor != self.factor:
+            self.factor = factor
+            self.settings_changed(self.terms)
+
     def settings_changed(self, terms: ElectionSettings) -> None:
         """Switch to the instance of the specification for the topic's new settings. Raising `MinIsr` does not add
         electable replicas, so the increase is added to the specification's count of crashes, to account for those that
         are missing."""
-        spec, state = module(self.brokers, terms), self.walk.state
+        self.terms = terms
+        min_isr = min_isr_in_force(terms.chosen_min_isr, self.factor)
+        spec, state = module(self.brokers, terms._replace(chosen_min_isr=min_isr)), self.walk.state
         self.was_always_synced &= terms.synced
-        raised, self.min_insync = terms.min_insync - self.min_insync, terms.min_insync
+        raised, self.min_insync = min_isr - self.min_insync, min_isr
         if raised > 0:
             counts = self.walk["count"]
             state = spec.state(state, count=Fn({**counts, "crashes": counts["crashes"] + raised}))

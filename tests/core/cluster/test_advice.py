@@ -10,7 +10,7 @@ from odradek.core.wire.placement import AlterPartitionReassignmentsRequest, Reas
 from odradek.core.wire.topics import CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest
 from tests.support.exchanges import booted, coordinating, create
 from tests.support.lab import Lab
-from tests.support.lab_cluster import with_dedicated_controller
+from tests.support.lab_cluster import LabCluster, with_dedicated_controller
 
 
 def warned(lab: Lab, text: str) -> list[dict[str, Any]]:
@@ -38,11 +38,22 @@ def test_brokers_name_a_topic_with_too_few_replicas_once_and_until_it_is_mended(
 
 def test_settings_in_the_file_of_the_wrong_role_are_named() -> None:
     both = {"delete.topic.enable": "false", "auto.leader.rebalance.enable": "True", "offsets.topic.num.partitions": "7"}
-    cluster = with_dedicated_controller(2, both, both | {"min.insync.replicas": "2", "durability": "replicated"})
+    cluster = with_dedicated_controller(
+        2, both | {"min.insync.replicas": "1"}, both | {"min.insync.replicas": "2", "durability": "replicated"}
+    )
     assert warned(cluster.labs[1], NOT_READ) == [{"name": "offsets.topic.num.partitions", "read_by": "brokers"}]
     assert warned(cluster.labs[2], NOT_READ) == [{"name": "delete.topic.enable", "read_by": "controllers"}]
     run = "odradek broker alter --defaults -c min.insync.replicas=2"
     assert warned(cluster.labs[2], WEAKENED) == [{"name": "min.insync.replicas", "in_force": "1", "run": run}]
+
+
+def test_a_minimum_above_the_derived_one_in_the_file_of_one_broker_is_named() -> None:
+    cluster = LabCluster(3, own={4: {"min.insync.replicas": "3"}}, roles={4: "broker"})
+    assert cluster.run(20_000, lambda: cluster.ready)
+    cluster.files[4] = {}
+    lab = cluster.up(4)
+    assert cluster.run(20_000, lambda: warned(lab, WEAKENED))
+    assert warned(lab, WEAKENED)[0]["in_force"] == "2"
 
 
 def test_a_total_is_named_before_it_is_full_and_groups_still_get_their_topic() -> None:

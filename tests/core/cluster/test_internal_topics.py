@@ -53,7 +53,7 @@ FEW = {"offsets.topic.num.partitions": "2", "transaction.state.log.num.partition
     [
         (3, {}, OF_BROKERS, [(4, 2), (5, 3), (2, 3)], "3"),
         (3, OF_BROKERS, FEW, [(2, 3), (2, 3), (2, 3)], "2"),
-        (3, {}, FEW, [(2, 3), (2, 3), (1, 1)], "2"),
+        (3, {}, FEW, [(2, 3), (2, 3), (1, 3)], "2"),
         (1, {}, FEW, [(2, 1), (2, 1), (1, 1)], "1"),
     ],
 )

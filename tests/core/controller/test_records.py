@@ -54,6 +54,7 @@ EXAMPLES = [
     ),
     r.RemoveTopicRecord(topic_id=TOPIC_ID),
     r.EraseTopicRecord(topic_id=TOPIC_ID),
+    r.FormerTopicRecord(name="t", leader_epoch=3),
     r.FeatureLevelRecord(name="metadata.version", feature_level=25),
     r.ProducerIdsRecord(broker_id=1, broker_epoch=9, next_producer_id=1000),
     r.BrokerRegistrationChangeRecord(broker_id=1, broker_epoch=9, fenced=-1, in_controlled_shutdown=1),

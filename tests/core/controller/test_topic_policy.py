@@ -68,8 +68,9 @@ def result_of(cluster, request):
 
 
 def ruled_cluster():
-    """The topic `old` is older than the rules, and breaks them all.  `shop.a` follows them, and is protected."""
-    cluster = LabCluster(3)
+    """The topic `old` is older than the rules, and breaks them all.  `shop.a` follows them, and is protected. The
+    defaults break the rules too."""
+    cluster = LabCluster(3, default_replication_factor="1", min_insync_replicas="1")
     assert cluster.run(20_000, lambda: cluster.ready)
     for request in (
         new_topic("old", (1, 2)),

@@ -229,7 +229,7 @@ def test_a_topic_does_not_shrink(cluster: Any, count: int, sentence: str) -> Non
 
 def test_new_partitions_can_be_assigned(cluster_of: Callable[..., Any]) -> None:
     cluster = cluster_of(2)
-    cluster.commit(cluster.controller.create_topics([topic(partitions=1)]))
+    cluster.commit(cluster.controller.create_topics([topic(partitions=1, factor=1)]))
 
     def wanted(*replicas: tuple[int, ...]) -> CreatePartitionsTopic:
         given = tuple(CreatePartitionsAssignment(broker_ids=replica) for replica in replicas)

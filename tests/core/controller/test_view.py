@@ -25,7 +25,7 @@ class Judged(World):
         """The run of its process in which each broker knows itself."""
         super().__init__(durability, without)
         image = self.cluster.image
-        terms = ElectionSettings(min_insync=2, unclean=False, synced=durability == "sync")
+        terms = ElectionSettings(chosen_min_isr=2, unclean=False, synced=durability == "sync")
         self.lives = {replica.node: replica.epoch for replica in self.replicas}
         known = {node: Known(epoch, len(self.cluster.log)) for node, epoch in self.lives.items()}
         start = Start("t-0", terms, len(self.cluster.log), image, self.part(0), known)

@@ -71,7 +71,7 @@ def test_a_controller_whose_registration_has_gone_is_not_taken_for_a_starting_on
     link = LinkKey("quorum", "127.0.0.1", 1)
     response = ApiVersionsResponse(introduction=encode_struct(refusal, 0))
 
-    act(cluster, standby, lambda now, out: metadata.admission.accepts(link, response, out))
+    act(cluster, standby, lambda now, out: metadata.admission.accepts(link, response, now, out))
 
     assert cluster.labs[standby].halted is None
     assert (standby, "second-process") in node_of(cluster, standby).broker.observations.current

@@ -53,7 +53,7 @@ class Bench:
         durability: Durability = Durability.SYNC,
         epoch: int = 0,
         state: PartitionImage | None = None,
-        min_isr: int = 1,
+        min_isr: int | None = 1,
         records: int = 0,
         high: int = 0,
     ) -> None:

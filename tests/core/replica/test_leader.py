@@ -277,3 +277,15 @@ def test_no_fetch_waits_for_acknowledged_records_that_a_full_disk_has_undone() -
     assert bench.member.acked_uncommitted == {bench.leader: kept}
     bench.synced()
     assert bench.member.acked_uncommitted == {}
+
+
+@pytest.mark.parametrize(("removing", "minimum"), [((), 2), ((SECOND,), 1)])
+def test_a_derived_minimum_rises_with_the_response_that_completes_a_reassignment(removing, minimum) -> None:
+    """The metadata has not arrived yet. A reassignment that also removes a replica is not complete with it."""
+    bench = Bench(state=state(ME, SECOND)._replace(adding=(THIRD,), removing=removing), min_isr=None)
+    bench.fetches(THIRD, 0)
+    assert bench.leader.min_isr == 1
+
+    bench.leader.isr_settled(bench.wishes[-1], (ME, SECOND, THIRD), 1, bench.now, bench.out)
+
+    assert bench.leader.min_isr == minimum

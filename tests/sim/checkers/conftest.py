@@ -29,7 +29,7 @@ class Case:
         first = {"replicas": NODES, "isr": NODES, "leader": 1, "leader_epoch": 0, "partition_epoch": 0}
         self.image.apply(PartitionRecord(partition_id=0, topic_id=TOPIC, **first))
         known = {node: Known((lives or {}).get(node, node), 10) for node in NODES}
-        terms = ElectionSettings(min_insync=2, unclean=False, synced=False)
+        terms = ElectionSettings(chosen_min_isr=2, unclean=False, synced=False)
         self.judge = judge(Start("t-0", terms, 10, self.image, self.partition, known), self.counted.append)
 
     @property

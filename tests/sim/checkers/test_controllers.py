@@ -162,7 +162,7 @@ def test_nobody_is_eligible_any_more_when_fewer_must_be_in_sync(case, elr):
         case.broker(node, fenced=True)
         case.becomes(isr=isr, elr=out)
         case.decided("Fence", node)
-    case.judge.settings_changed(ElectionSettings(min_insync=1, unclean=False, synced=False))
+    case.judge.settings_changed(ElectionSettings(chosen_min_isr=1, unclean=False, synced=False))
     case.becomes(elr=elr)
 
     if elr:
@@ -174,7 +174,7 @@ def test_nobody_is_eligible_any_more_when_fewer_must_be_in_sync(case, elr):
 
 @pytest.mark.parametrize("last", [(2, 3), (1,)])
 def test_a_partition_does_not_wait_for_a_last_leader_with_an_empty_disk(case, last):
-    case.judge.settings_changed(ElectionSettings(min_insync=1, unclean=False, synced=False))
+    case.judge.settings_changed(ElectionSettings(chosen_min_isr=1, unclean=False, synced=False))
     case.becomes(isr=(1,))
     case.decided("AlterIsr", 1, 0, case.asked((1,)))
     for node in (2, 3):
