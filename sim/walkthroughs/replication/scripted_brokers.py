@@ -110,7 +110,7 @@ class ScriptedBroker:
 
     def hand_over(self, name: str, index: int, successor: int) -> None:
         """As the leader of a partition, have another member of its ISR elected."""
-        isr = dict.fromkeys(self.controller.image.topics[name].partitions[index].isr, NO_EPOCH)
+        isr: dict[int, int] = dict.fromkeys(self.controller.image.topics[name].partitions[index].isr, NO_EPOCH)
         request = self.isr_change(name, index, isr, version=3, successor=successor)
         self.caller.expect(request, ErrorCode.NEW_LEADER_ELECTED, version=3)
 
