@@ -9,13 +9,14 @@ from typing import NamedTuple
 
 from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed
-from odradek.io.client import Client, TopicPartition
+from odradek.io.client import Client, TopicPartition, missing
+from odradek.io.client.admin.activity import activity_at
 from odradek.io.client.admin.group_kinds import SHARE
 from odradek.io.client.admin.groups import EMPTY, group_state
-from odradek.io.client.admin.notes import note_hidden_topics
+from odradek.io.client.admin.notes import hides_topics
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.coverage import Coverage, ReportVanished, without_vanished
-from odradek.io.client.errors import ServerError
+from odradek.io.client.errors import ClientError, ServerError
 from odradek.io.tools.formats.moments import AT, START, TIME, Moment
 
 CURRENT = "current"
@@ -79,11 +80,21 @@ def require_empty(connected: Client, name: str, share: bool | None = False, *, m
 def covering_all_topics(connected: Client, group: IdleGroup, report: ReportVanished) -> Iterator[IdleGroup]:
     """Let the topics in which a group has offsets vanish during the block. Yields the group with its offsets read
     again, so that none belongs to an earlier topic of the same name."""
-    note_hidden_topics(connected)
+    if hides_topics(connected) and _may_have_hidden_topics(connected, group.name):
+        missing.note_hidden("topics")
     with Coverage(connected, (partition.topic for partition in group.offsets), report) as coverage:
         again = require_empty(connected, group.name, group.share, must_exist=bool(group.offsets))
         yield again._replace(offsets={at: offset for at, offset in again.offsets.items() if coverage.covers(at.topic)})
         coverage.remaining()
+
+
+def _may_have_hidden_topics(connected: Client, group: str) -> bool:
+    """Most teams see only their own topics, and need no warning if their group reads no other."""
+    try:
+        activity = activity_at(connected.coordinator(group), [group]).get(group)
+    except ClientError:
+        return True
+    return activity is None or activity.hidden_topics > 0
 
 
 def new_offsets(
