@@ -123,7 +123,7 @@ def test_without_notes_a_topic_says_what_ordinary_requests_show(admin, cluster, 
 
     assert causes_of(admin, "seconds") == [Cause.OLD_TIMESTAMPS]
     assert causes_of(admin, "ahead") == [Cause.FUTURE_TIMESTAMP]
-    assert observe_topics(admin, admin.topics(["t"]))["t"] == ((), (), "for 7 days", False)
+    assert observe_topics(admin, admin.topics(["t"]))["t"] == ((), (), "for 7 days", False, False)
 
 
 @pytest.mark.parametrize(("records_each", "causes"), [(1, [Cause.SHORT_LIVED_PRODUCERS]), (2, [])])
