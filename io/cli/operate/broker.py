@@ -8,7 +8,7 @@ from collections import Counter
 
 from odradek.io.base.errors import Usage
 from odradek.io.cli.shared.destructive import announce
-from odradek.io.cli.shared.listings import output_option, show_result, show_rows
+from odradek.io.cli.shared.listings import output_option, show_errors, show_result, show_rows
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, run, verbs
 from odradek.io.cli.shared.value_types import setting_pair
 from odradek.io.client import Client, missing
@@ -56,8 +56,7 @@ def listing(argv: list[str]) -> int:
     unreached = {
         node: error for node, error in log_dirs.errors.items() if node in misdirected or isinstance(error, Unreachable)
     }
-    for number, error in unreached.items():
-        missing.note(f"the sizes of broker {number}", error)
+    for number in unreached:
         del log_dirs[number]
     with missing.optional():
         dirs = log_dirs.available("sizes")
@@ -71,7 +70,7 @@ def listing(argv: list[str]) -> int:
         counts = replicas[node.id], leaders[node.id]
         rows.append((node.id, str(node.address), node.rack, *counts, size, sum(free) if free else None))
     show_rows(args.output, "BROKER ADDRESS RACK REPLICAS LEADERS BYTES FREE-BYTES", rows)
-    return 0
+    return show_errors(unreached.values())
 
 
 def _misdirected(connected: Client, nodes: list[Node], cluster_id: str | None) -> dict[int, ClientError]:
