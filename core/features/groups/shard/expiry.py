@@ -120,9 +120,9 @@ def _expired(ctx: ShardContext, group: AnyGroup, partitions: list[TopicAndPartit
 def overdue_topics(config: GroupConfig, group: AnyGroup, offsets: GroupOffsets, now: WallMs) -> set[str]:
     """Return the topics in which all offsets of a group are overdue, so that Kafka would have expired them."""
     candidates = _candidates(group, list(offsets.committed))
-    due = {where for where in candidates if _is_due(config, group, offsets.committed[where], now)}
-    in_use = (offsets.committed.keys() - due) | offsets.pending.keys()
-    return {topic for topic, _ in due} - {topic for topic, _ in in_use}
+    overdue = {where: None for where in candidates if _is_due(config, group, offsets.committed[where], now)}
+    in_use = {where[0] for where in offsets.committed if where not in overdue} | {topic for topic, _ in offsets.pending}
+    return {topic for topic, _ in overdue} - in_use
 
 
 def _note_expired(ctx: ShardContext, group_id: str, tombstones: list[StoredChange]) -> None:
