@@ -4,6 +4,7 @@
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Protocol
 
+from odradek.core.base.client_notes import ClientNotes
 from odradek.core.base.machine import Out
 from odradek.core.connections.backlog import Backlog
 from odradek.core.connections.session import Call, Parked, Session
@@ -70,6 +71,7 @@ class LoginServices(ImageServices, Protocol):
     """The identity of the data directory, with the users that it was formatted with."""
     ready: bool
     """Whether this node serves as a broker."""
+    client_notes: ClientNotes
 
     @property
     def metadata(self) -> CredentialMetadata: ...
