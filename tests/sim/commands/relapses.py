@@ -4,6 +4,7 @@ from unittest.mock import patch
 
 from odradek.io.tools.apply import settings
 from odradek.io.tools.apply.last_applied import LastApplied
+from odradek.io.tools.backup import cut
 from odradek.io.tools.backup.target import Target
 
 
@@ -24,3 +25,13 @@ def apply_takes_unknown_for_changed() -> None:
         return self._values.get(resource, {}).get(name) != declared if self._values else is_inherited
 
     patch.object(LastApplied, "has_changed", has_changed).start()
+
+
+def backup_takes_any_cut() -> None:
+    """A backup ends where the logs end, although a commit is under way."""
+    attempt = cut.CutFinder.attempt
+
+    def unchecked(*arguments, **options) -> cut.Cut:
+        return attempt(*arguments, **options)._replace(obstacle="")
+
+    patch.object(cut.CutFinder, "attempt", unchecked).start()

@@ -26,6 +26,7 @@ def test_a_disturbed_command_ends_like_an_undisturbed_one(name):
     ("name", "relapse", "fact"),
     [
         ("restore", "restore_rewinds_groups", "group r.billing r.shop.orders-0: 3 in place of 4"),
+        ("backup-transactions", "backup_takes_any_cut", "has a part of a transaction"),
         ("apply-prune", "apply_prunes_the_protection", "topic shop.ledger setting deletion.protection: None"),
         ("apply-unattended", "apply_takes_unknown_for_changed", "topic shop.ledger setting retention.ms: '604800000'"),
     ],

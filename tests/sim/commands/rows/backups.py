@@ -5,6 +5,7 @@ from contextlib import suppress
 from itertools import count
 from math import inf
 from pathlib import Path
+from threading import Thread
 
 from odradek.core.offline.restore.damage import DamageReport, PartitionDamage
 from odradek.core.security.acl import AclFilter
@@ -21,7 +22,8 @@ from tests.sim.commands.transfers import Transfers
 
 SHOP = (("user", "shop"),)
 DEBITS, CREDITS = "shop.debits", "shop.credits"
-BUSY_TRANSFERS = 40
+WRITERS = 3
+BUSY_TRANSFERS = 50
 """A producer slows down after so many transactions, so that a long outage does not cost much CPU time."""
 
 
@@ -90,7 +92,7 @@ def _records(directory: Path, manifest: Manifest, name: str, number: int, field:
 
 
 class BackupBesideTransactions(Backup):
-    """A backup while a producer commits without a pause, behind a transaction that stays open."""
+    """A backup while producers commit without a pause, behind a transaction that stays open."""
 
     changes = (*Backup.changes, "topic shop.debits *", "topic shop.credits *", "group writer-* *")
     expected = {"shop.orders-0": Backup.expected["shop.orders-0"], "omitted": (), "has the first transfer": True}
@@ -104,12 +106,19 @@ class BackupBesideTransactions(Backup):
         super().prepare()
 
     def accompany(self, command: Command) -> None:
+        for _ in range(WRITERS):
+            Thread(target=self._transfer, args=(command, f"writer-{next(self._numbers)}"), daemon=True).start()
+
+    def _transfer(self, command: Command, name: str) -> None:
         # A fault may end this producer, and leave its transaction open.
         with suppress(ClientError), self.client.twin(inf, self.client.patience_s) as client:
-            writer = Transfers(client, f"writer-{next(self._numbers)}")
+            writer = Transfers(client, name)
             while command.is_running:
-                writer.transfer([DEBITS, CREDITS])
-                time.sleep(0 if writer.committed < BUSY_TRANSFERS else 2)
+                # To save CPU time, the producers are busy only from shortly before the first cut on.
+                is_near_cut = sum("ListGroups" in step.name for step in command.steps) > len(self.stage.nodes)
+                if is_near_cut:
+                    writer.transfer([DEBITS, CREDITS])
+                time.sleep(0.02 if not is_near_cut else 0 if writer.committed < BUSY_TRANSFERS else 2)
 
     def _content(self, directory: Path) -> Facts:
         facts = super()._content(directory)
