@@ -53,7 +53,7 @@ def check_expiry(
     for name in shortened:
         target.reporter.warn(
             f"Warning: topic {name} has records that are older than its retention and will be deleted: to keep them, "
-            f"run `odradek topic alter {name} -c retention.ms=-1` now, or restore with that setting."
+            "restore with -c retention.ms=-1."
         )
 
 
