@@ -32,7 +32,7 @@ from odradek.io.base.text import shown
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.acls import rights_on_cluster
 from odradek.io.client.admin.txns import TransactionListing, describe_transactions, listing_of, may_describe_all_ids
-from odradek.io.client.errors import ClientError
+from odradek.io.client.errors import ClientError, Unreachable
 from odradek.io.client.retries import Results
 from odradek.io.client.tasks import both, sleep, together
 from odradek.io.tools.backup.copying import read_logs
@@ -90,10 +90,13 @@ class CutFinder:
         self._reporter = reporter
         self._nodes: list[int] = []
         self._next_hold_at = 0.0
+        self.unreachable: dict[int, ClientError] = {}
+        """The brokers that have not responded in the latest attempt. Each request to a hung one costs a timeout."""
 
     def attempt(self, spool: BinaryIO, *, holds_commits: bool) -> Cut:
         """Read a cut, and check it. The tails keep their batches in `spool`."""
         plan = self._plan
+        self.unreachable = {}
         coordinators = self._coordinators()
         with self._commits_held() if holds_commits else nullcontext():
             quiet_from = plan.read_ends(plan.readable)
@@ -216,7 +219,11 @@ class CutFinder:
 
     def _list(self, request: ListTransactionsRequest) -> Results[int, TransactionListing]:
         """Send a request to every broker. Nothing is retried, because commits may be waiting."""
-        return together(self._nodes, lambda node: listing_of(node, self._client.node(node), request))
+        nodes = [node for node in self._nodes if node not in self.unreachable]
+        results = together(nodes, lambda node: listing_of(node, self._client.node(node), request))
+        self.unreachable |= {node: error for node, error in results.errors.items() if isinstance(error, Unreachable)}
+        results.update(self.unreachable)
+        return results
 
     def _coordinators(self) -> list[int]:
         """Look up the brokers, and return the leader of each partition of `__transaction_state`, or -1."""

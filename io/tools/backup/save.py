@@ -129,7 +129,7 @@ def _copy_to_cut(
         with TemporaryFile(dir=home) as spool:
             # Most clusters have a moment without commits by themselves, and then no producer has to wait.
             cut = finder.attempt(spool, holds_commits=attempt > 1)
-            if cut.obstacle and (backoff.pause() or attempt < ATTEMPTS_MIN):
+            if cut.obstacle and (backoff.pause() or (attempt < ATTEMPTS_MIN and not finder.unreachable)):
                 reporter.show(f"waiting for a consistent cut: {cut.obstacle}")
                 connected.forget()
                 continue
