@@ -6,14 +6,14 @@ A state has two parts: why the log must go, and who knows that it will. The log 
 * For a damaged log, or one with gaps, the leader must know too, in this epoch. It may have proposed an ISR with this
   replica, or may have no data itself, because a broker that has lost its disk stays electable until it registers again.
 
-Damage is no `Need`, because the log itself records it (`Log.quarantined`).
+Damage is no `EmptyingNeed`, because the log itself records it (`Log.quarantined`).
 """
 
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
 
-class Need(Enum):
+class EmptyingNeed(Enum):
     """Why an undamaged log must be emptied."""
 
     NONE = auto()
@@ -52,7 +52,7 @@ class EmptyingEvent(Enum):
 class Emptying(NamedTuple):
     """The state of one follower."""
 
-    need: Need
+    need: EmptyingNeed
     informed: Informed
 
     def after(self, event: EmptyingEvent) -> "Emptying":
@@ -61,11 +61,20 @@ class Emptying(NamedTuple):
         return Emptying(needs.get(self.need, self.need), informed.get(self.informed, self.informed))
 
 
-TRANSITIONS: Final[dict[EmptyingEvent, tuple[dict[Need, Need], dict[Informed, Informed]]]] = {
-    EmptyingEvent.COMPACTED_RECORDS_NEEDED: ({Need.NONE: Need.COMPACTION, Need.GAPS: Need.BOTH}, {}),
-    EmptyingEvent.LOG_EMPTIED: ({Need.COMPACTION: Need.NONE, Need.BOTH: Need.GAPS}, {}),
-    EmptyingEvent.FILLING_BEGUN: ({Need.NONE: Need.GAPS, Need.COMPACTION: Need.BOTH}, {}),
-    EmptyingEvent.FILLING_ENDED: ({Need.GAPS: Need.NONE, Need.BOTH: Need.COMPACTION}, {}),
+TRANSITIONS: Final[dict[EmptyingEvent, tuple[dict[EmptyingNeed, EmptyingNeed], dict[Informed, Informed]]]] = {
+    EmptyingEvent.COMPACTED_RECORDS_NEEDED: (
+        {EmptyingNeed.NONE: EmptyingNeed.COMPACTION, EmptyingNeed.GAPS: EmptyingNeed.BOTH},
+        {},
+    ),
+    EmptyingEvent.LOG_EMPTIED: ({EmptyingNeed.COMPACTION: EmptyingNeed.NONE, EmptyingNeed.BOTH: EmptyingNeed.GAPS}, {}),
+    EmptyingEvent.FILLING_BEGUN: (
+        {EmptyingNeed.NONE: EmptyingNeed.GAPS, EmptyingNeed.COMPACTION: EmptyingNeed.BOTH},
+        {},
+    ),
+    EmptyingEvent.FILLING_ENDED: (
+        {EmptyingNeed.GAPS: EmptyingNeed.NONE, EmptyingNeed.BOTH: EmptyingNeed.COMPACTION},
+        {},
+    ),
     EmptyingEvent.CONTROLLER_RESPONDED: ({}, {Informed.NOBODY: Informed.CONTROLLER, Informed.LEADER: Informed.BOTH}),
     EmptyingEvent.BECAME_ELECTABLE: ({}, {Informed.CONTROLLER: Informed.NOBODY, Informed.BOTH: Informed.LEADER}),
     EmptyingEvent.LEADER_RESPONDED: ({}, {Informed.NOBODY: Informed.LEADER, Informed.CONTROLLER: Informed.BOTH}),
