@@ -175,6 +175,8 @@ FILLED_IN = {
     "odradek topic alter {} --replicas {}": "odradek topic alter t --replicas 1",
     "odradek topic alter {} -c cleanup.policy=compact": "odradek topic alter _schemas -c cleanup.policy=compact",
     "odradek topic alter TOPIC -c max.message.bytes=N": "odradek topic alter t -c max.message.bytes=2000000",
+    "odradek topic alter {} -c retention.ms=-1": "odradek topic alter t -c retention.ms=-1",
+    "odradek topic create {} -c retention.ms=-1": "odradek topic create copied -c retention.ms=-1",
     "odradek topic delete-records {} --before {} --execute": "odradek topic delete-records t:0 --before 1 --execute",
     "odradek topic replay": "odradek topic replay t --to retries",
     "odradek txn abort ID": "odradek txn abort billing",

@@ -148,11 +148,13 @@ class CopyTargets:
         return f"records {retention._replace(compacts=False).text}{caveat}"
 
     def _refusal(self, topic: str, records: str) -> Failed:
-        verb = "create" if self._look_up(topic) is None and topic not in self._prepared else "alter"
+        remedy = f"`odradek topic alter {topic} -c retention.ms=-1`"
+        if self._look_up(topic) is None and topic not in self._prepared:
+            remedy = f"`odradek topic create {topic} -c retention.ms=-1` with the original's number of partitions (-p)"
         written = "The copy is incomplete" if self._has_written else "Nothing was written"
         return Failed(
             f"topic {topic} keeps {self._kept(topic)}, so retention would delete {records} within minutes: first run "
-            f"`odradek topic {verb} {topic} -c retention.ms=-1`, or pass --allow-expired. {written}"
+            f"{remedy}, or pass --allow-expired. {written}"
         )
 
     # -- creation and partitions
