@@ -21,7 +21,7 @@ from odradek.io.base.text import plural
 from odradek.io.client import Client
 from odradek.io.client.admin.configs import BROKER, TOPIC, describe_configs
 from odradek.io.client.admin.topics import create_topics, grow_topic
-from odradek.io.client.errors import ServerError, Unsupported
+from odradek.io.client.errors import ClientError, ServerError, Unsupported
 from odradek.io.client.producer import Producer
 from odradek.io.tools.formats.jsonlines import Wanted
 from odradek.io.tools.topics.retention import Retention, retention_of_new
@@ -137,7 +137,7 @@ class CopyTargets:
             elif source is not None and source.retention is not None:
                 retention = source.retention
             else:
-                with suppress(ServerError, Unsupported):
+                with suppress(ClientError):  # Not every user may read the settings of brokers.
                     retention = retention_of_new(self._client, {})
             self._retentions[topic] = retention or ASSUMED
         return self._retentions[topic]
@@ -197,7 +197,7 @@ class CopyTargets:
     def _creates_topics(self) -> bool:
         """False if the operator is known to have turned off the creation of topics on demand."""
         broker = str(min(self._client.nodes(), default=-1))
-        with suppress(ServerError, Unsupported):
+        with suppress(ClientError):  # Not every user may read the settings of brokers.
             entries = describe_configs(self._client, BROKER, [broker], keys=(AUTO_CREATE,))[broker]
             return all(entry.value != "false" for entry in entries if entry.name == AUTO_CREATE)
         return True
