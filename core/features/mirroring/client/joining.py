@@ -138,6 +138,8 @@ def _decide_on_copy(state: MirrorState, copy: PartitionCopy, log: SourceLog | st
         cut = log.high_watermark
     if cut != NO_OFFSET:
         why = f"the source has lost its records from offset {cut} on, and the copy has them up to {copy.position}"
+        if cut == 0 and copy.topic.source_id == NO_TOPIC_ID:  # Odradek begins a recreated topic in a higher epoch.
+            why += ", so it has probably made the topic anew"
         state.make_idle(copy, f"{why}: {DIVERGENCE_ADVICE}", halt=True)
     elif not state.knows_settings(copy.topic):
         state.make_idle(copy, "the settings of the topic cannot be read: the mirror's log says why")

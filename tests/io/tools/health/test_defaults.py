@@ -38,7 +38,7 @@ def differences(cluster, older=()):
 @pytest.mark.parametrize(
     ("setting", "value", "expected"),
     [
-        (FACTOR, "3", f"{FACTOR}: 3 on nodes 1 and 2; 1 on node 3"),
+        (FACTOR, "2", f"{FACTOR}: 2 on nodes 1 and 2; 3 on node 3"),
         ("num.partitions", "6", "num.partitions: 6 on nodes 1 and 2; 1 on node 3"),
         ("log.retention.hours", "1", "log.retention.ms: 3600000 on nodes 1 and 2; 604800000 on node 3"),
         ("log.cleanup.policy", "compact", "log.cleanup.policy: compact on nodes 1 and 2; delete on node 3"),
@@ -62,12 +62,16 @@ def test_files_that_differ_without_an_effect_are_not_reported():
     assert differences(cluster) == []
 
 
+def test_a_file_that_names_the_derived_values_does_not_differ():
+    assert differences(started({1: {FACTOR: "3", "min.insync.replicas": "2"}})) == []
+
+
 def test_a_broker_that_creates_topics_automatically_is_compared_with_the_controller():
-    files = {2: {FACTOR: "2"}, 3: {FACTOR: "2", "auto.create.topics.enable": "false"}}
+    files = {2: {FACTOR: "1"}, 3: {FACTOR: "1", "auto.create.topics.enable": "false"}}
 
     cluster = started(files, {1: "controller", 2: "broker", 3: "broker"})
 
-    assert differences(cluster) == [f"{FACTOR}: 1 on node 1; 2 on node 2"]
+    assert differences(cluster) == [f"{FACTOR}: 2 on node 1; 1 on node 2"]
 
 
 def test_a_default_of_the_cluster_ends_a_difference(monkeypatch):
