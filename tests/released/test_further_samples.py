@@ -61,8 +61,9 @@ def test_an_export_goes_on_at_its_positions_and_notices_deleted_records(archive,
     lake = str(tmp_path / exported.LAKE)
     with Broker(home=str(tmp_path)) as broker:
         servers = broker.bootstrap_servers
-        with pytest.raises(subprocess.CalledProcessError):
-            command(servers, "export", exported.TOPIC, lake, "--strict")
+        for options in (["--strict"], []):  # The second run goes on after the deleted records, and still fails.
+            with pytest.raises(subprocess.CalledProcessError):
+                command(servers, "export", exported.TOPIC, lake, *options)
         command(servers, "export", exported.TOPIC, lake)
         rows = command(servers, "sql", f"select n from read_parquet('{lake}/*.parquet') order by n", "-o", "csv")
 
