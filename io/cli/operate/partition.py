@@ -9,6 +9,7 @@ import argparse
 import json
 import sys
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import nullcontext
 from time import monotonic, sleep
 from typing import Any
 
@@ -32,7 +33,7 @@ from odradek.io.client.admin.partitions import (
     reassignments,
 )
 from odradek.io.client.admin.throttles import throttled
-from odradek.io.client.errors import ClientError, is_denied
+from odradek.io.client.errors import ClientError, Unsupported, is_denied
 from odradek.io.client.retries import Results
 from odradek.io.tools.balance.cancelling import cancel_reassignments
 from odradek.io.tools.balance.throttling import Throttle
@@ -93,7 +94,8 @@ def listing(argv: list[str]) -> int:
         except ClientError as error:
             if args.reassigning:
                 raise
-            with missing.optional():
+            # If the controller does not respond, the leaders and the replicas may be out of date too.
+            with missing.optional() if is_denied(error) or isinstance(error, Unsupported) else nullcontext():
                 missing.note("reassignments", error)
             moves, knows_moves = {}, False
     rows = []
