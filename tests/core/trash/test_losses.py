@@ -53,6 +53,7 @@ def kill(cluster, node):
 
 def one_holder(value=b"record", **settings):
     """Node 1 is the controller.  Broker 2 has five records, 3 and 4 have the first two, and all three are down."""
+    settings = {"min_insync_replicas": "1"} | settings
     cluster = LabCluster(4, {1: "controller", 2: "broker", 3: "broker", 4: "broker"}, boot_id="boot", **settings)
     assert cluster.run(20_000, lambda: cluster.ready)
     replicas = (CreatableReplicaAssignment(partition_index=0, broker_ids=(2, 3, 4)),)
