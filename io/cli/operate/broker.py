@@ -1,4 +1,4 @@
-"""The command `odradek broker` lists brokers, and describes and alters their settings.
+"""The command `odradek broker` lists brokers and their connections, and describes and alters their settings.
 
 Invariant: a value that a broker does not report is shown as `-`.
 """
@@ -6,14 +6,16 @@ Invariant: a value that a broker does not report is shown as `-`.
 import argparse
 from collections import Counter
 
-from odradek.io.base.errors import Usage
+from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors, show_result, show_rows
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, run, verbs
 from odradek.io.cli.shared.value_types import setting_pair
 from odradek.io.client import Client, missing
+from odradek.io.client.admin.activity import Connection
 from odradek.io.client.admin.cluster import Node, brokers
 from odradek.io.client.admin.configs import ALL_BROKERS, BROKER, change_configs, read_configs
+from odradek.io.client.admin.connections import ConnectedClient, by_client, list_connections
 from odradek.io.client.admin.fenced import note_fenced
 from odradek.io.client.admin.identity import reaches_another_node
 from odradek.io.client.admin.logs import read_log_dirs
@@ -29,6 +31,7 @@ def main(argv: list[str]) -> int:
     """Run `odradek broker …`; returns the exit code."""
     table = {
         "list": (listing, "show replicas, leaders and disk of each broker"),
+        "connections": (connections, "show who is connected: user, host, client id, library and bytes"),
         "describe": (describe, "show settings, and where each comes from"),
         "alter": (alter, "change settings while the brokers run"),
     }
@@ -84,6 +87,48 @@ def _misdirected(connected: Client, nodes: list[Node], cluster_id: str | None) -
         for node in nodes
         if is_other.succeeded.get(node)
     }
+
+
+def connections(argv: list[str]) -> int:
+    """Run `odradek broker connections`, which lists the open connections to the brokers."""
+    parser = Parser(
+        f"{PROG} connections",
+        "Show the open connections to the brokers. Those of other users need DESCRIBE on the cluster.",
+        "examples:\n"
+        "  odradek broker connections --by-client\n"
+        "  odradek broker connections -o json | jq 'select(.user == \"User:shop\")'",
+    )
+    parser.add_argument("ids", nargs="*", type=int_range(0, 2**31 - 1), metavar="ID", help="only these brokers")
+    parser.add_argument("--by-client", action="store_true", help="one row for each client, the most connections first")
+    output_option(parser)
+    add_cluster_options(parser)
+    args = parser.parse_args(argv)
+    with client(args) as connected:
+        live = connected.nodes()
+        if unknown := [node for node in args.ids if node not in live]:
+            raise Failed(f"broker {unknown[0]} is not live; `{PROG} list` shows those that are")
+        found = list_connections(connected, args.ids or live)
+    identity = "USER HOST CLIENT-ID SOFTWARE SOFTWARE-VERSION"
+    rows: list[tuple[object, ...]]
+    if args.by_client:
+        head = f"{identity} CONNECTIONS AGE-SECONDS BYTES-IN BYTES-OUT"
+        rows = [(*_identity(one), one.connections, one.age_ms // 1000, *_bytes(one)) for one in by_client(found)]
+    else:
+        head = f"BROKER {identity} PORT LISTENER AGE-SECONDS IDLE-SECONDS BYTES-IN BYTES-OUT"
+        rows = [
+            (one.node, *_identity(one), one.port, one.listener, one.age_ms // 1000, one.idle_ms // 1000, *_bytes(one))
+            for one in found
+        ]
+    show_rows(args.output, head, rows)
+    return 0
+
+
+def _identity(row: Connection | ConnectedClient) -> list[str | None]:
+    return [text or None for text in (row.user, row.host, row.client_id, row.software, row.software_version)]
+
+
+def _bytes(row: Connection | ConnectedClient) -> tuple[int, int]:
+    return row.bytes_in, row.bytes_out
 
 
 def describe(argv: list[str]) -> int:

@@ -23,7 +23,7 @@ COMMANDS_BY_TASK = {
     },
     "Operate a cluster": {
         "cluster": ("odradek.io.cli.operate.cluster", "describe a cluster, or run one on this machine"),
-        "broker": ("odradek.io.cli.operate.broker", "list brokers; show and change their settings"),
+        "broker": ("odradek.io.cli.operate.broker", "list brokers and connections; show and change settings"),
         "partition": ("odradek.io.cli.operate.partition", "show and change the replicas and leaders of partitions"),
         "format": ("odradek.io.cli.operate.format", "format the data directory of a node in a cluster"),
         "random-uuid": ("odradek.io.cli.operate.random_uuid", "print a new id for a cluster or a directory"),

@@ -80,7 +80,7 @@ WITHOUT_ROW = {
     "It shows or changes what the cluster lists at one time, and sends no request about the listed items.": (
         *("topic list", "partition list", "partition losses", "partition elect", "broker list", "cluster describe"),
         *("mirror status", "txn list", "trash list", "trash empty", "kafka-log-dirs", "kafka-groups"),
-        *("kafka-leader-election", "/transactions", "/trash"),
+        *("kafka-leader-election", "broker connections", "/connections", "/transactions", "/trash"),
     ),
     "It shows the console's last reading, or its last examination of health.": (
         *("/", "/cluster", "/broker", "/topics", "/groups", "/mirrors"),

@@ -460,6 +460,16 @@ def test_the_production_check_shows_gaps_with_commands_and_takes_waivers(page):
     expect(page.locator("#verdict")).to_contain_text("1 waived")
 
 
+def test_connections_are_listed_by_client_and_one_by_one(page, world):
+    with Client(world.cluster.bootstrap_servers, client_id="<b>leaky</b>") as leaky:
+        leaky.metadata()
+        page.goto("cluster")
+        follow(page, "Connections")
+        look(page, "connections", "<b>leaky</b>", "User:ANONYMOUS")
+        submit(page, "Find", q="leaky", view="each")
+        expect(page.locator("main tbody tr").first).to_contain_text("port")
+
+
 def test_transactions_are_listed_and_their_messages_read(page, world):
     producer = Producer({"bootstrap.servers": world.cluster.bootstrap_servers, "transactional.id": "ledger-writer"})
     producer.init_transactions(WAIT_S)
