@@ -246,18 +246,24 @@ groups:
   # From the lag monitor. `odradek group describe GROUP --status` says why a group suffers.
   - name: odradek-groups
     rules:
-      # The part after `or` is for a consumer that crashes again and again, so that its group has no member in between.
-      # A group that never has a member raises no alert, because a nightly job looks the same.
+      # The monitor decides what a stall is, and counts crash loops too. A group without consumers raises no alert,
+      # because a nightly job looks the same.
       - alert: OdradekGroupStalled
-        expr: >-
-          max by (cluster, consumergroup) (odradek_group_stalled_partitions{job="odradek-lag"} > 0
-          or (max_over_time(odradek_group_stalled_partitions{job="odradek-lag"}[10m]) > 0
-          and min_over_time(odradek_group_status{job="odradek-lag"}[10m]) == 3))
+        expr: max by (cluster, consumergroup) (odradek_group_stalled_partitions{job="odradek-lag"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The group {{ $labels.consumergroup }} has members, and makes no progress in {{ $value }} partitions."
+          summary: "The consumers of {{ $labels.consumergroup }} make no progress in {{ $value }} partitions."
           runbook: docs/operating/health.md#a-group-has-stalled
+      - alert: OdradekGroupUnreadable
+        expr: >-
+          max by (cluster, consumergroup) (odradek_group_unreadable{job="odradek-lag"}) > 0
+          or max by (cluster) (odradek_lag_group_list_incomplete{job="odradek-lag"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The monitor cannot read {{ or $labels.consumergroup `some groups` }}, so alerts may be missing."
+          runbook: docs/operating/health.md#a-group-cannot-be-read
       - alert: OdradekGroupLostRecords
         expr: max by (cluster, consumergroup) (odradek_group_lost_records{job="odradek-lag"}) > 0
         for: 1m

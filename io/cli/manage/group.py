@@ -25,7 +25,8 @@ from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.lazily import verb_in
 from odradek.io.cli.shared.listings import output_option, show_errors, show_result, show_rows, show_vanished
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, positive, put, run, verbs, warn
-from odradek.io.client import Client, TopicPartition
+from odradek.io.client import Client, TopicPartition, missing
+from odradek.io.client.admin.activity import hidden_topics_of
 from odradek.io.client.admin.group_kinds import SHARE
 from odradek.io.client.admin.groups import (
     EMPTY,
@@ -179,7 +180,8 @@ def _prepared(args: argparse.Namespace, connected: Client, state: GroupState) ->
     if args.state or args.members:
         return partial(_show_group, args, state)
     ends = log_ends(connected, state.group, state.positions, args.read_committed, show_vanished)
-    return partial(_show_offsets, args, state, ends, read_waiting_briefly(connected, state, ends.succeeded))
+    waiting = read_waiting_briefly(connected, state, ends.succeeded)
+    return partial(_show_offsets, args, state, ends, waiting, hidden_topics_of(connected, state.group.name))
 
 
 def _show_group(args: argparse.Namespace, state: GroupState) -> None:
@@ -195,7 +197,7 @@ def _show_group(args: argparse.Namespace, state: GroupState) -> None:
 
 
 def _watch_option(parser: Parser) -> None:
-    text = "with --status: for how many seconds groups with a lag are watched; more than two of their commits (12)"
+    text = "with --status: for how many seconds groups with a lag are watched (12)"
     parser.add_argument("--watch", type=positive, default=12.0, metavar="S", help=text)
 
 
@@ -209,8 +211,8 @@ def _verdicts(args: argparse.Namespace, connected: Client, names: list[str] | No
     else:
         show_rows(args.output, *glance.of_partitions(report))
         glance.show_causes(report)
-    missing = [name for name in names or () if name not in report.groups and report.reading.all_groups]
-    return show_errors(ServerError(ErrorCode.GROUP_ID_NOT_FOUND, f"group {shown(name)}") for name in missing)
+    gone = [name for name in names or () if name not in report.groups and report.reading.all_groups]
+    return show_errors(ServerError(ErrorCode.GROUP_ID_NOT_FOUND, f"group {shown(name)}") for name in gone)
 
 
 def _title(state: GroupState) -> str:
@@ -218,12 +220,18 @@ def _title(state: GroupState) -> str:
 
 
 def _show_offsets(
-    args: argparse.Namespace, state: GroupState, ends: Results[TopicPartition, int], waiting: Waiting
+    args: argparse.Namespace,
+    state: GroupState,
+    ends: Results[TopicPartition, int],
+    waiting: Waiting,
+    hidden_topics: int,
 ) -> None:
     group, committed = state.group, state.positions
     if state.caveat:
         warn([shown(state.caveat)])
-    if group.state == EMPTY and not committed:
+    if hidden_topics:
+        missing.note_hidden("topics of the group")
+    if group.state == EMPTY and not committed and not hidden_topics:
         print(f"{_title(state)} has no committed offsets and no members.", file=sys.stderr)
     elif group.state == EMPTY:
         print(f"{_title(state)} has no active members.", file=sys.stderr)

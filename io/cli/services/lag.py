@@ -28,8 +28,9 @@ from odradek.io.tools.health import metrics as health_metrics
 from odradek.io.tools.health.watch import HealthWatch
 from odradek.io.tools.lag import burrow
 from odradek.io.tools.lag.metrics import exposition
-from odradek.io.tools.lag.monitor import GroupLag, Monitor, Report
-from odradek.io.tools.lag.verdict import Status
+from odradek.io.tools.lag.monitor import Monitor
+from odradek.io.tools.lag.report import GroupLag, Report
+from odradek.io.tools.lag.verdict import MEANING, Status
 
 GROUPS_PER_POLL = 100
 CAUSES_S = 2.0
@@ -44,7 +45,9 @@ def lag(argv: list[str]) -> int:
     """Parse the options of `odradek lag`, then poll the cluster and serve the reports until a signal arrives."""
     args = _options(argv)
     sock = listening(args.listen)
-    monitor = Monitor(only=args.group, seconds=not args.no_seconds, stable=args.read_committed)
+    monitor = Monitor(
+        only=args.group, seconds=not args.no_seconds, stable=args.read_committed, interval_s=args.interval
+    )
     causes = CauseWatch(GROUPS_PER_POLL, CAUSES_S, reads_records=False)
     with client(args) as connected, missing.ignored():  # Each report has its own problems.
 
@@ -53,16 +56,17 @@ def lag(argv: list[str]) -> int:
 
         pages = LagPages(read_report(), args.name, args.interval, HealthWatch(connected))
         notes = Notes(sys.stderr, "info", args.log_format)
+        changes = ChangeLog(notes)
         address = shown(sock)
         Thread(target=trio.run, args=(pages.server(notes).run, sock), daemon=True).start()
         try:
             print(f"lag monitor ready on http://{address}, pages /metrics and {burrow.PREFIX}", flush=True)
-            _log_changes(None, pages.report, notes)
+            changes.log(pages.report)
             spent = 0.0
             while True:
                 sleep(max(args.interval - spent, args.interval / 2))
                 began = monotonic()
-                _poll(read_report, pages, notes)
+                _poll(read_report, pages, changes)
                 spent = monotonic() - began
         except (KeyboardInterrupt, SystemExit):
             return 0
@@ -111,7 +115,32 @@ class LagPages:
         return self._failed() or Page(code, (json.dumps(body).encode(),), "application/json")
 
 
-def _poll(read_report: Callable[[], Report], pages: LagPages, notes: Notes) -> None:
+class ChangeLog:
+    """This logs the problems and the verdicts of a report that differ from those logged before."""
+
+    def __init__(self, notes: Notes) -> None:
+        self.notes = notes
+        self._problems: tuple[str, ...] = ()
+        self._statuses: dict[str, Status | None] = {}
+
+    def log(self, report: Report) -> None:
+        for problem in report.reading.problems:
+            if problem not in self._problems:
+                self.notes.tell("a part of the cluster cannot be read", level="warning", why=problem)
+        self._problems = report.reading.problems
+        self._statuses = {name: self._statuses.get(name, Status.OK) for name in report.groups}
+        for name, group in report.groups.items():
+            status = group.overall_status
+            # It is often too early for a verdict, so a group is logged as unknown only if it cannot be examined.
+            if status is not self._statuses[name] and (status or group.unreadable or group.unexamined):
+                self._statuses[name] = status
+                fields = {"status": status.name if status else "unknown", "lag": group.total_lag, "why": _why(group)}
+                level = "info" if status is Status.OK else "warning"
+                self.notes.tell("verdict changed", level=level, group=name, **fields)
+
+
+def _poll(read_report: Callable[[], Report], pages: LagPages, changes: ChangeLog) -> None:
+    notes = changes.notes
     try:
         report = read_report()
     except ClientError as error:
@@ -121,29 +150,15 @@ def _poll(read_report: Callable[[], Report], pages: LagPages, notes: Notes) -> N
         return
     if pages.failure:
         notes.tell("the cluster can be read again")
-    _log_changes(pages.report, report, notes)
+    changes.log(report)
     pages.report, pages.failure = report, ""
-
-
-def _log_changes(before: Report | None, report: Report, notes: Notes) -> None:
-    for problem in report.reading.problems:
-        if before is None or problem not in before.reading.problems:
-            notes.tell("a part of the cluster cannot be read", level="warning", why=problem)
-    for name, group in report.groups.items():
-        old = before.groups[name].overall_status if before is not None and name in before.groups else Status.OK
-        if (status := group.overall_status) is not old:
-            level = "info" if status is Status.OK else "warning"
-            notes.tell("verdict changed", level=level, group=name, status=status.name, lag=group.lag, why=_why(group))
 
 
 def _why(group: GroupLag) -> str:
     """The reason for a group's status, without users, hosts or keys."""
     worst = group.worst
-    is_news = worst is not None and (worst.status is not Status.OK or not group.warns)
-    reasons = [f"{worst.place}: {worst.meaning}"] if worst is not None and is_news else []
-    return "; ".join(
-        [*reasons, *(observation.public_fact for observation in group.observations if observation.is_recent)]
-    )
+    where = f"{worst.place}: " if worst is not None and worst.is_troubled else ""
+    return where + (group.public().reason or MEANING[Status.OK])
 
 
 def _options(argv: list[str]) -> argparse.Namespace:

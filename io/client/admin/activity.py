@@ -2,7 +2,7 @@
 consumers, and the open connections.
 
 The request is DescribeNodeState from version 2 on. Apache Kafka and Odradek 0.10 lack it: then these functions raise
-`Unsupported`. Nothing is retried.
+`Unsupported` unless they say otherwise. Nothing is retried.
 
 Invariant: texts of clients are passed on unchanged, so the caller must escape them. Times are converted to this
 machine's clock, unless a field says otherwise.
@@ -18,7 +18,7 @@ from odradek.core.base.commit_progress import NEVER, CommitProgress, Mover, Visi
 from odradek.core.types import batched
 from odradek.core.wire import node_state
 from odradek.core.wire.node_state import DescribeNodeStateRequest
-from odradek.io.client import TopicPartition
+from odradek.io.client import Client, TopicPartition, missing
 from odradek.io.client.errors import ClientError, Unsupported, check
 from odradek.io.client.link import Link
 from odradek.io.client.tasks import together
@@ -50,8 +50,6 @@ class GroupActivity(NamedTuple):
     """The times of the last few rebalances, and replacements of static members."""
     hidden_topics: int
     """The number of the group's topics that this user may not describe."""
-    is_overdue: bool
-    """Whether the group has been empty for longer than `offsets.retention.minutes`."""
 
 
 class LastFetch(NamedTuple):
@@ -113,6 +111,20 @@ def activity_at(link: Link, groups: Iterable[str]) -> dict[str, GroupActivity]:
     return {name: activity for batch in batches.checked().values() for name, activity in batch.items()}
 
 
+def hidden_topics_of(client: Client, group: str) -> int:
+    """Return how many topics of a group this user may not describe; 0 if its coordinator does not report that. Requests
+    for the offsets of a group leave such topics out without a word."""
+    try:
+        activity = activity_at(client.coordinator(group), [group]).get(group)
+    except Unsupported:
+        return 0
+    except ClientError as error:
+        with missing.optional():
+            missing.note("any topics that are hidden from this user", error)
+        return 0
+    return 0 if activity is None else activity.hidden_topics
+
+
 def _activity(entry: Mapping[str, Any], clock_offset_ms: int) -> GroupActivity:
     def local(at: int) -> int:
         return NEVER if at == NEVER else at + clock_offset_ms
@@ -132,7 +144,7 @@ def _activity(entry: Mapping[str, Any], clock_offset_ms: int) -> GroupActivity:
         )
     members = {member: MemberOrigin(*origin[:2]) for member, origin in entry["members"].items()}
     changes_at = [local(at) for at in entry["changes_at"]]
-    return GroupActivity(partitions, members, changes_at, entry["hidden_topics"], entry["is_overdue"])
+    return GroupActivity(partitions, members, changes_at, entry["hidden_topics"])
 
 
 def fetches_at(link: Link, topics: Iterable[str], groups: Iterable[str]) -> Fetches:

@@ -6,12 +6,13 @@ of a newer API are imported only if a group needs them.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
 from typing import NamedTuple, Protocol
 
 from odradek.core.errors import ErrorCode
 from odradek.core.types import batched
-from odradek.core.wire.embedded import ConsumerProtocolAssignment
-from odradek.core.wire.groups import DescribeGroupsRequest
+from odradek.core.wire.embedded import ConsumerProtocolAssignment, ConsumerProtocolSubscription
+from odradek.core.wire.groups import DescribedGroup, DescribeGroupsRequest
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.structs import decode_embedded
 from odradek.io.client import TopicPartition
@@ -57,6 +58,9 @@ class Group(NamedTuple):
     members: tuple[Member, ...]
     epoch: int | None = None
     assignment_epoch: int | None = None
+    subscribed: tuple[str, ...] = ()
+    """The topics to which the members of a stable classic group subscribe. Its members make the assignment, so it may
+    lack partitions of these topics."""
 
 
 class _DescribedGroup(Protocol):
@@ -87,6 +91,8 @@ def describe_at(link: Link, types: Mapping[str, str]) -> Results[str, Group]:
                 ordered = tuple(sorted(members, key=lambda member: member.id))
                 epochs = getattr(entry, "group_epoch", None), getattr(entry, "assignment_epoch", None)
                 group = Group(entry.group_id, entry.group_state, strategy, str(link.address), ordered, *epochs)
+                if isinstance(entry, DescribedGroup):
+                    group = group._replace(subscribed=_subscribed(entry))
                 groups[entry.group_id] = _error(entry, kind) or group
         except Unsupported as error:
             groups.update({name: _undescribed(name, kind, error) for name in names})
@@ -115,6 +121,14 @@ def _describe_classic(link: Link, names: tuple[str, ...]) -> _Descriptions:
             for m in group.members
         ]
         yield group, group.protocol_data, members
+
+
+def _subscribed(group: DescribedGroup) -> tuple[str, ...]:
+    topics: set[str] = set()
+    for member in group.members if group.protocol_type == "consumer" else ():
+        with suppress(WireError):
+            topics.update(decode_embedded(ConsumerProtocolSubscription, bytes(member.member_metadata)).topics)
+    return tuple(sorted(topics))
 
 
 def _assigned(data: bytes) -> tuple[TopicPartition, ...] | None:

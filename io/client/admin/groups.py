@@ -44,6 +44,7 @@ BY_NAME = 9
 still have offsets for deleted topics."""
 
 EMPTY = "Empty"
+STABLE = "Stable"
 
 LISTS_TYPES = 5
 """The first version of ListGroups that reports the type of a group."""

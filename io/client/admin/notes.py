@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from types import MappingProxyType
 from typing import Any, Final, NamedTuple
 
-from odradek.core.base.client_notes import MAY_BE_COMMIT, NO_PARTITION, NoteKind, OffsetChange
+from odradek.core.base.client_notes import MAY_BE_COMMIT, NO_PARTITION, NOT_REPLACED, NoteKind, OffsetChange
 from odradek.core.wire.node_state import ABOUT_CLIENTS_SINCE, DescribeNodeStateRequest
 from odradek.io.client import Client, missing
 from odradek.io.client.admin.fenced import note_fenced
@@ -20,7 +20,8 @@ from odradek.io.client.link import Link
 from odradek.io.client.tasks import together
 
 __all__ = [
-    "MAY_BE_COMMIT", "ClientNote", "NodeNotes", "NoteKind", "OffsetChange", "Writer", "describe_notes", "read_notes"
+    "MAY_BE_COMMIT", "NOT_REPLACED", "ClientNote",
+    "NodeNotes", "NoteKind", "OffsetChange", "Writer", "describe_notes", "read_notes"
 ]  # fmt: skip
 
 RESPONSE_TIMEOUT_S: Final = 5.0

@@ -1,8 +1,8 @@
 """This module decides to which group a note about a consumer belongs.
 
-A Fetch names no group, and many clients share an id such as `rdkafka`. So a note belongs to a group only if its host,
-its client id and its partition match that group alone. A member that has left since the note counts too: otherwise the
-note would pass to an innocent group with the same client id as soon as its real sender stops.
+A Fetch names no group, and many clients share an id such as `rdkafka`. So a note belongs to a group only if its user,
+its host, its client id and its partition match that group alone. A member that has left since the note counts too:
+otherwise the note would pass to an innocent group with the same client id as soon as its real sender stops.
 
 Invariant: a note belongs to at most one group.
 """
@@ -10,10 +10,13 @@ Invariant: a note belongs to at most one group.
 from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
+from odradek.core.base.client_notes import ClientIdentity
 from odradek.io.client import TopicPartition
+from odradek.io.client.admin.activity import MemberOrigin
 from odradek.io.client.admin.groups import Group, Member
 from odradek.io.client.admin.notes import ClientNote, NoteKind
 from odradek.io.tools.causes.note_sentences import PRODUCER_QUOTA
+from odradek.io.tools.lag.fetching import Owner, is_same_client
 
 DEPARTURES = (NoteKind.MEMBER_LEFT, NoteKind.MEMBER_REMOVED)
 
@@ -24,8 +27,8 @@ class ReadingGroup(NamedTuple):
     group: Group
     partitions: Collection[TopicPartition]
     """The partitions that are assigned to its members, or in which it has offsets."""
-    joined_at: Mapping[str, int]
-    """When its members joined, in milliseconds since 1970 by member id, as far as its history is known."""
+    origins: Mapping[str, MemberOrigin]
+    """When its members joined and who they are, by member id, as far as that is known."""
 
 
 def is_about_a_consumer(note: ClientNote) -> bool:
@@ -36,12 +39,17 @@ def is_about_a_consumer(note: ClientNote) -> bool:
         return note.reason not in (PRODUCER_QUOTA, "controller_mutation_rate")
     if note.kind is NoteKind.ACCESS_DENIED:
         return bool(note.topic) and note.reason in ("READ", "DESCRIBE")
-    return note.kind in (NoteKind.READ_BELOW_START, NoteKind.READ_BEYOND_END)
+    return note.kind in (NoteKind.READ_BELOW_START, NoteKind.READ_BEYOND_END, NoteKind.LOGIN_FAILED)
 
 
-def is_sender(member: Member, note: ClientNote) -> bool:
-    """Whether a member has the host and the client id of a note. Kafka writes a slash before a member's host."""
-    return (member.host.removeprefix("/"), member.client_id) == (note.host, note.client_id)
+def is_sender(member: Member, note: ClientNote, user: str = "") -> bool:
+    """Whether a member has the host and the client id of a note, and its user too if that is known."""
+    return is_same_client(Owner(member, user).client, _sender(note))
+
+
+def _sender(note: ClientNote) -> ClientIdentity:
+    user = f"User:{note.reason}" if note.kind is NoteKind.LOGIN_FAILED else note.user
+    return ClientIdentity(user, note.host, note.client_id)
 
 
 def notes_by_group(notes: Collection[ClientNote], readers: Iterable[ReadingGroup]) -> dict[str, list[ClientNote]]:
@@ -67,7 +75,9 @@ def notes_by_group(notes: Collection[ClientNote], readers: Iterable[ReadingGroup
         former = {
             departure.group
             for departure in departures.get(client, ())
-            if _is_after(departure, note) and _includes(by_name[departure.group].partitions, note)
+            if _is_after(departure, note)
+            and is_same_client(_sender(departure), _sender(note))
+            and _includes(by_name[departure.group].partitions, note)
         }
         if len(candidates := present | former) == 1:
             found.setdefault(candidates.pop(), []).append(note)
@@ -79,7 +89,8 @@ def _is_after(later: ClientNote, earlier: ClientNote) -> bool:
 
 
 def _may_have_sent(reader: ReadingGroup, member: Member, note: ClientNote) -> bool:
-    if reader.joined_at.get(member.id, 0) > note.last_at:
+    origin = reader.origins.get(member.id, MemberOrigin(0, ""))
+    if origin.joined_at > note.last_at or not is_sender(member, note, origin.user):
         return False
     # A member that lacks DESCRIBE on a topic loses its partitions of it, and every member does in an eager rebalance.
     # Then the partitions of its whole group count.

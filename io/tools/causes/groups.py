@@ -20,9 +20,9 @@ from odradek.io.tools.causes.note_sentences import LOSS_MS, PER_KIND_MAX, is_ong
 from odradek.io.tools.causes.pending import PendingOffsets
 from odradek.io.tools.causes.wording import client_named
 from odradek.io.tools.groups.rebalances import RECENT_MS, Rebalances, Turnover
-from odradek.io.tools.lag.monitor import GroupLag, PartitionLag
 from odradek.io.tools.lag.observation import HOLDS_BACK_MEMBERS, Cause, Observation
-from odradek.io.tools.lag.verdict import Status
+from odradek.io.tools.lag.report import GroupLag, PartitionLag
+from odradek.io.tools.lag.verdict import CRASH_LOOP_VISITS, Status
 
 RETURNS_MIN = 2
 """Members keep leaving if this many have joined after another had left."""
@@ -62,12 +62,7 @@ class Transactions(NamedTuple):
 
 def stuck_partitions(group: GroupLag) -> list[PartitionLag]:
     """The partitions in which the group makes no progress, although it has lost no record there."""
-    return [
-        lag
-        for lag in group.partitions.values()
-        if not lag.lost
-        and (lag.status in (Status.STALL, Status.STOP) or (lag.status is Status.WARN and not lag.committed))
-    ]
+    return [lag for lag in group.partitions.values() if not lag.lost and lag.status in (Status.STALL, Status.STOP)]
 
 
 def lone_backlog(group: GroupLag) -> PartitionLag | None:
@@ -102,7 +97,7 @@ def observe(
 ) -> list[Observation]:
     """Return the group's sentences, except that about its recent losses. `notes` are those that belong to it."""
     keeps_rebalancing = evidence.rebalances is not None and evidence.rebalances.keeps_rebalancing
-    is_in_trouble = keeps_rebalancing or group.status is not Status.OK
+    is_in_trouble = keeps_rebalancing or group.is_troubled
     stuck = stuck_partitions(group)
     found = [
         *_behind_transactions(group, transactions, now_ms),
@@ -127,8 +122,9 @@ def observe(
         for lag in stuck
         if lag.age.open_transaction is None and not any(observation.concerns(lag.place) for observation in holds)
     ]
-    found += _stuck_offsets(group, unexplained, now_ms, members_return=members_return)
-    found += _no_commits(group, unexplained, now_ms)
+    kept = list(_kept_partitions(unexplained))
+    found += kept or _stuck_offsets(group, unexplained, now_ms, members_return=members_return)
+    found += _no_commits(group)
     key, backlog = evidence.frequent_key, lone_backlog(group)
     if key and backlog and key.partition == backlog.place and SAMPLE_MIN <= key.sampled < 2 * key.records:
         found.append(sentences.hot_key(*key))
@@ -162,7 +158,7 @@ def _pending(
 
 
 def _of_notes(group: GroupLag, notes: Sequence[ClientNote], bounds: LogBounds) -> Iterator[Observation]:
-    """Recent losses are left to `PastLosses`."""
+    """Recent losses are left to `LossLedger`."""
     subscribed = {partition.topic for member in group.group.members for partition in member.assigned or ()}
     others = [note for note in notes if note.kind not in LOSS_KINDS or note.age_ms > LOSS_MS]
     for note, observation in observations_of(others, bounds):
@@ -199,14 +195,24 @@ def _shared_instance_ids(summary: Rebalances, notes: Sequence[ClientNote]) -> It
 
 
 def _outlasted_poll_interval(turnover: Turnover, notes: Sequence[ClientNote]) -> int | None:
-    """The `max.poll.interval.ms` of the members that have left, if each had stayed for at least that long."""
+    """The `max.poll.interval.ms` of the members that have left, if their successors have left too, each soon after that
+    time. Every healthy member stays longer than that interval, so a long stay proves nothing."""
     intervals = [
         note.numbers.get("rebalance_timeout_ms", 0)
         for note in notes
         if note.kind is NoteKind.MEMBER_LEFT and note.age_ms <= RECENT_MS
     ]
     interval = max(intervals, default=0)
-    return interval if turnover.shortest_stay_ms is not None and 0 < interval <= turnover.shortest_stay_ms else None
+    stays_ms = turnover.successor_stays_ms
+    return interval if stays_ms and all(0 < interval <= stay_ms <= 2 * interval for stay_ms in stays_ms) else None
+
+
+def _kept_partitions(stuck: Sequence[PartitionLag]) -> Iterator[Observation]:
+    """Name the members that make no progress, and whose assignment exceeds their target (KIP-848)."""
+    for member in list(dict.fromkeys(lag.owner for lag in stuck if lag.owner))[:PER_KIND_MAX]:
+        if member.target is not None and (kept := sorted(set(member.assigned or ()) - set(member.target))):
+            client = client_named(member.client_id, "", member.host.removeprefix("/"))
+            yield sentences.partition_kept(client, kept, [lag.place for lag in stuck if lag.owner is member])
 
 
 def _stuck_offsets(
@@ -218,14 +224,16 @@ def _stuck_offsets(
         for lag in group.partitions.values()
         if lag.owner and len(lag.window.commits) > 1 and lag.status is Status.OK
     }
+    members_return |= any(lag.progress.visit_count >= CRASH_LOOP_VISITS for lag in stuck)
     lags = [lag for lag in stuck if lag.committed and (members_return or (lag.owner and lag.owner.id in working))]
     if lags:
         offsets = {lag.place: lag.window.commits[-1].offset for lag in lags}
-        yield sentences.stuck_offset(offsets, now_ms - lags[0].window.commits[-1].at_ms, members_return=members_return)
+        yield sentences.stuck_offset(offsets, now_ms - lags[0].window.waiting_since, members_return=members_return)
 
 
-def _no_commits(group: GroupLag, stuck: Sequence[PartitionLag], now_ms: int) -> Iterator[Observation]:
-    """Only STALL shows that records have arrived for the member; at WARN it may rightly wait at the end of the log."""
-    stalled = [lag for lag in stuck if lag.status is Status.STALL]
-    if stalled and not group.share and not any(lag.committed for lag in group.partitions.values()):
-        yield sentences.no_commits([lag.place for lag in stalled], now_ms - stalled[0].window.commits[-1].at_ms)
+def _no_commits(group: GroupLag) -> Iterator[Observation]:
+    """Every group begins without a commit, so that is only worth a sentence after ten readings."""
+    lags = group.partitions.values()
+    watched = [lag.place for lag in lags if lag.window.complete == 1]
+    if watched and not group.share and not any(lag.committed for lag in lags):
+        yield sentences.no_commits(watched)

@@ -1,41 +1,92 @@
-"""This module remembers the records that groups have lost, after the groups have gone on.
+"""This module keeps one record of the offsets that a group has lost in each partition.
 
 A running consumer commits within seconds after it has jumped over deleted records, and its lag then shows nothing. The
-loss is known from a node's note, or because an earlier reading found the group's offset below the start of the log.
+loss is known from a node's note, or because a reading has found the group's offset below the start of the log. Several
+nodes and readings may report the same offsets, so the record has ranges, and not a count.
 
-Invariant: a loss is kept for `LOSS_MS`, also if the node that noted it restarts, and there is at most one entry for
-each group and partition.
+Invariant: an offset counts once, and a record only grows until it lapses, `LOSS_MS` after its last new loss. That holds
+also if the node that noted it restarts.
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
 from odradek.io.client import TopicPartition
 from odradek.io.client.admin.notes import ClientNote, NodeNotes, NoteKind
 from odradek.io.tools.causes import sentences
-from odradek.io.tools.causes.note_sentences import LOSS_MS, merged
-from odradek.io.tools.lag.monitor import GroupLag
+from odradek.io.tools.causes.note_sentences import LOSS_MS
+from odradek.io.tools.causes.wording import client_named
 from odradek.io.tools.lag.observation import Observation
+from odradek.io.tools.lag.report import GroupLag, PartitionLag
 
 LOSS_KINDS = (NoteKind.READ_BELOW_START, NoteKind.SHARE_RECORDS_LOST)
 
+RANGES_MAX = 256
 
-class _Loss(NamedTuple):
-    records: int
-    at_ms: int
+
+class LostOffsets(NamedTuple):
+    """The offsets that one group has lost in one partition."""
+
+    ranges: tuple[range, ...] = ()
+    """In ascending order, with gaps between them."""
+    at_ms: int = 0
+    """When the last of them was lost."""
     reader: str = ""
-    """The client that has missed the records, if a note names it."""
-    may_have_been_read: bool = False
+    """The client that has missed the last of them, if a note names it."""
+
+    @property
+    def records(self) -> int:
+        return sum(map(len, self.ranges))
+
+    def with_range(self, added: range, at_ms: int, reader: str = "") -> "LostOffsets":
+        """Return this record with the offsets `added`, which were lost at the time `at_ms`."""
+        ranges: list[range] = []
+        for offsets in sorted(filter(None, (*self.ranges, added)), key=lambda offsets: offsets.start):
+            if ranges and offsets.start <= ranges[-1].stop:
+                ranges[-1] = range(ranges[-1].start, max(ranges[-1].stop, offsets.stop))
+            else:
+                ranges.append(offsets)
+        if len(ranges) > RANGES_MAX:  # The oldest offsets are not reported again, so only their number matters.
+            ranges[:2] = [range(ranges[1].start - len(ranges[0]), ranges[1].stop)]
+        if sum(map(len, ranges)) == self.records:
+            return self._replace(reader=self.reader or reader)
+        return LostOffsets(tuple(ranges), max(at_ms, self.at_ms), reader)
+
+    def with_note(self, note: ClientNote, now_ms: int) -> "LostOffsets":
+        """Return this record with the loss that a node has noted."""
+        if note.kind is NoteKind.READ_BELOW_START:
+            latest = range(note.numbers["offset"], note.numbers["start"])
+        else:
+            latest = range(note.numbers["first"], note.numbers["last"] + 1)
+        at_ms = now_ms - note.age_ms
+        reader = client_named(note.client_id, note.user, note.host) if note.host else ""
+        lost = self.with_range(latest, at_ms, reader)
+        # A note has the offsets of its latest occurrence only. Earlier ones that are not known yet go right before it.
+        first = latest.start
+        while (unknown := note.total - lost._records_before(latest.stop)) > 0:
+            lost = lost.with_range(range(first - unknown, first), at_ms, reader)
+            first -= unknown
+        return lost
+
+    def _records_before(self, end: int) -> int:
+        return sum(len(range(offsets.start, min(offsets.stop, end))) for offsets in self.ranges)
+
+
+class _Present(NamedTuple):
+    """A loss that the last reading has shown, because the group had not gone on yet."""
+
+    offsets: range
+    may_have_been_read: bool
     """Whether a member had the partition, and so may have read the records without having committed them yet."""
+    is_over: bool
 
 
-class PastLosses:
+class LossLedger:
     """The recent losses of all groups. Call `update` for each group after each reading."""
 
     def __init__(self) -> None:
-        self._present: dict[str, dict[TopicPartition, _Loss]] = {}
-        """The losses that the last reading showed, because the group had not gone on yet."""
-        self._past: dict[str, dict[TopicPartition, _Loss]] = {}
+        self._present: dict[str, dict[TopicPartition, _Present]] = {}
+        self._past: dict[str, dict[TopicPartition, LostOffsets]] = {}
 
     def keep_only(self, groups: Collection[str]) -> None:
         self._present = {name: losses for name, losses in self._present.items() if name in groups}
@@ -44,47 +95,71 @@ class PastLosses:
     def update(
         self, group: GroupLag, own_notes: Iterable[ClientNote], all_notes: NodeNotes, now_ms: int
     ) -> list[Observation]:
-        """Take in a reading of the group and the notes that belong to it. Returns the sentence about its past losses,
-        if it has any. A partition whose offset is still below the start of the log is left to its verdict."""
+        """Take in a reading of the group and the notes that belong to it. Returns the sentence about all its losses,
+        unless the verdicts of its partitions say all."""
         name = group.group.name
-        present = {
-            partition: _Loss(lag.lost, now_ms, may_have_been_read=lag.owner is not None and not group.share)
-            for partition, lag in group.partitions.items()
-            if lag.is_loss_certain
-        }
+        before = self._present.pop(name, {})
+        present = {lag.place: _present(lag, group.share) for lag in group.partitions.values() if lag.counts_as_loss}
         past = self._past.pop(name, {})
-        for partition, loss in self._present.pop(name, {}).items():
-            has_ended = partition in group.partitions and partition not in present
-            if has_ended and not (loss.may_have_been_read and _no_reader_jumped(partition, all_notes)):
-                past[partition] = loss
-        past |= _noted_losses(own_notes, now_ms)
-        past = {partition: loss for partition, loss in sorted(past.items()) if now_ms - loss.at_ms <= LOSS_MS}
+        for partition, offsets in _passed(before, present, group, all_notes).items():
+            past[partition] = past.get(partition, LostOffsets()).with_range(offsets, now_ms)
+        for note in sorted(own_notes, key=lambda note: -note.age_ms):
+            if _proves_a_loss(note, group, now_ms):
+                partition = TopicPartition(note.topic, note.partition)
+                past[partition] = past.get(partition, LostOffsets()).with_note(note, now_ms)
+        ahead = {partition: loss.offsets for partition, loss in present.items() if not loss.is_over}
+        past = {at: lost for at, lost in past.items() if at in ahead or now_ms - lost.at_ms <= LOSS_MS}
         if present:
             self._present[name] = present
         if past:
             self._past[name] = past
 
-        over = {partition: loss for partition, loss in past.items() if partition not in present}
-        if not over:
+        losses = dict(past)
+        for partition, offsets in ahead.items():
+            losses[partition] = past.get(partition, LostOffsets()).with_range(offsets, now_ms)
+        if sum(lost.records for lost in losses.values()) == sum(map(len, ahead.values())):
             return []
-        readers = {loss.reader for loss in over.values()}
-        age_ms = now_ms - max(loss.at_ms for loss in over.values())
-        records = {partition: loss.records for partition, loss in over.items()}
+        readers = {lost.reader for lost in losses.values()}
+        age_ms = now_ms - max(lost.at_ms for lost in losses.values())
+        records = {partition: losses[partition].records for partition in sorted(losses)}
         return [sentences.past_loss(records, age_ms, readers.pop() if len(readers) == 1 else "")]
 
 
-def _noted_losses(notes: Iterable[ClientNote], now_ms: int) -> dict[TopicPartition, _Loss]:
-    """Sum up the notes of each partition. A single offset is no loss: it may have held the marker of a transaction."""
-    by_partition: dict[TopicPartition, list[ClientNote]] = {}
-    for note in notes:
-        if note.kind in LOSS_KINDS and note.age_ms <= LOSS_MS and note.total > 1:
-            by_partition.setdefault(TopicPartition(note.topic, note.partition), []).append(note)
-    losses = {}
-    for partition, some in by_partition.items():
-        latest, *others = merged(some)
-        reader = latest.client if latest.note.host and not others else ""
-        losses[partition] = _Loss(sum(note.total for note in some), now_ms - latest.note.age_ms, reader)
-    return losses
+def _present(lag: PartitionLag, is_share: bool) -> _Present:
+    offsets = range(lag.unread_from, lag.unread_from + lag.lost)
+    return _Present(offsets, may_have_been_read=lag.owner is not None and not is_share, is_over=lag.is_loss_over)
+
+
+def _passed(
+    before: Mapping[TopicPartition, _Present],
+    present: Mapping[TopicPartition, _Present],
+    group: GroupLag,
+    notes: NodeNotes,
+) -> dict[TopicPartition, range]:
+    """Return the lost offsets that the group has passed since the previous reading."""
+    passed = {}
+    for partition, loss in before.items():
+        lag = group.partitions.get(partition)
+        has_gone_on = lag is not None and not lag.is_former and lag.unread_from != loss.offsets.start
+        if has_gone_on and not loss.is_over and not (loss.may_have_been_read and _no_reader_jumped(partition, notes)):
+            passed[partition] = loss.offsets
+    for partition, loss in present.items():
+        is_new = loss.is_over and before.get(partition) != loss
+        if is_new and not (loss.may_have_been_read and _no_reader_jumped(partition, notes)):
+            passed[partition] = loss.offsets
+    return passed
+
+
+def _proves_a_loss(note: ClientNote, group: GroupLag, now_ms: int) -> bool:
+    """A single offset is no loss: it may have held the marker of a transaction."""
+    if note.kind not in LOSS_KINDS or note.age_ms > LOSS_MS or note.total <= 1:
+        return False
+    lag = group.partitions.get(TopicPartition(note.topic, note.partition))
+    if lag is None or not lag.committed or note.kind is not NoteKind.READ_BELOW_START:
+        return True
+    # A group whose commit was past these offsets beforehand has read them. Another reader looks like its member.
+    first_at = now_ms - note.age_ms - (note.last_at - note.first_at)
+    return not (lag.offset >= note.numbers["start"] and lag.progress.moved_at < first_at)
 
 
 def _no_reader_jumped(partition: TopicPartition, notes: NodeNotes) -> bool:

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from odradek.core.errors import ErrorCode
 from odradek.io.base.text import plural, sized
 from odradek.io.client import TopicPartition
-from odradek.io.client.admin.notes import MAY_BE_COMMIT, ClientNote, NoteKind
+from odradek.io.client.admin.notes import MAY_BE_COMMIT, NOT_REPLACED, ClientNote, NoteKind
 from odradek.io.tools.causes.former_offsets import NO_BOUNDS, LogBounds, way_back
 from odradek.io.tools.causes.sentences import FUTURE_ADVICE, LOSS_ADVICE, SECONDS_ADVICE
 from odradek.io.tools.causes.timestamps import SECONDS_BELOW
@@ -164,6 +164,12 @@ def _denied(noted: Noted) -> Observation | None:
     return Observation(Cause.ACCESS_DENIED, fact, advice, f"a client was denied {note.reason} on a {kind} {noted.when}")
 
 
+def _login_failed(noted: Noted) -> Observation:
+    fact = f"{noted.client} failed to log in as {escaped(noted.note.reason)} {noted.when}"
+    advice = "check its password or token, which may have been changed; the node's log has the reason"
+    return Observation(Cause.LOGIN_FAILED, fact, advice, f"a client failed to log in {noted.when}")
+
+
 def _request_refused(noted: Noted) -> Observation:
     note = noted.note
     predicate = f"was refused {noted.when}, because a limit of the broker is reached"
@@ -201,9 +207,11 @@ def _records_rejected(noted: Noted) -> Observation | None:
 
 
 def fenced_producers(notes: Iterable[ClientNote]) -> Iterator[tuple[str, Observation]]:
-    """Yield each transactional id whose producers were fenced lately, with its sentence."""
+    """Yield each transactional id whose producers were fenced lately, with its sentence. A producer that its
+    transaction's timeout has fenced is left to the sentence about that timeout."""
+    replaced = [note for note in notes if note.kind is NoteKind.PRODUCER_FENCED and note.reason != NOT_REPLACED]
     by_id: dict[str, list[Noted]] = {}
-    for noted in merged(note for note in notes if note.kind is NoteKind.PRODUCER_FENCED and not _is_over(note)):
+    for noted in merged(note for note in replaced if not _is_over(note)):
         by_id.setdefault(noted.note.transactional_id, []).append(noted)
     for name, fenced in by_id.items():
         clients = " and ".join(noted.client for noted in fenced[:PER_KIND_MAX])
@@ -341,6 +349,19 @@ def _share_delivery_failed(noted: Noted) -> Observation:
     return noted.of_cluster(Cause.DELIVERY_LIMIT, fact, advice)
 
 
+def _share_locks_expired(noted: Noted) -> Observation:
+    note = noted.note
+    fact = (
+        f"{plural(note.total, 'lock')} on records of {noted.where} expired after "
+        f"{duration(note.numbers.get('lock_ms', 0))} without an acknowledgement, last {ago(note.age_ms)}"
+    )
+    advice = (
+        "such a record is delivered again: finish it sooner, renew its lock, or raise share.record.lock.duration.ms"
+    )
+    # The locks of one member that has crashed expire at once, and that is no reason for a warning.
+    return noted.of_cluster(Cause.LOCKS_EXPIRED, fact, advice)._replace(warns=note.count >= REPEATED_MIN)
+
+
 def _share_limit_reached(noted: Noted) -> Observation:
     setting = escaped(noted.note.reason)
     fact = f"the group got no further records of {noted.where} {noted.when}, because it had reached {setting}"
@@ -378,6 +399,7 @@ def _old_timestamps_deleted(noted: Noted) -> Observation | None:
 _SENTENCES: Mapping[NoteKind, Callable[[Noted], Observation | None]] = {
     NoteKind.THROTTLED: _throttled,
     NoteKind.ACCESS_DENIED: _denied,
+    NoteKind.LOGIN_FAILED: _login_failed,
     NoteKind.REQUEST_REFUSED: _request_refused,
     NoteKind.TOPIC_NOT_CREATED: _topic_not_created,
     NoteKind.RECORDS_REJECTED: _records_rejected,
@@ -392,6 +414,7 @@ _SENTENCES: Mapping[NoteKind, Callable[[Noted], Observation | None]] = {
     NoteKind.SHARE_RECORDS_LOST: _share_records_lost,
     NoteKind.SHARE_RECORDS_SKIPPED: _share_records_skipped,
     NoteKind.SHARE_DELIVERY_FAILED: _share_delivery_failed,
+    NoteKind.SHARE_LOCKS_EXPIRED: _share_locks_expired,
     NoteKind.SHARE_LIMIT_REACHED: _share_limit_reached,
     NoteKind.RETENTION_BLOCKED: _retention_blocked,
     NoteKind.OLD_TIMESTAMPS_DELETED: _old_timestamps_deleted,

@@ -118,7 +118,7 @@ def shared_instance_id(instance: str, count: int, clients: Collection[str], *, w
 
 
 def members_leave(turnover: Turnover, poll_interval_ms: int | None) -> Observation:
-    """`poll_interval_ms` is given if the members that left had stayed for at least their `max.poll.interval.ms`."""
+    """`poll_interval_ms` is given if the successors of members have left too, after their `max.poll.interval.ms`."""
     events = ", ".join(f"{count} x {event}" for event, count in turnover.removals.items())
     public = f"members keep leaving and joining again ({events} in the last {duration(RECENT_MS)})"
     hints = [f"{event} means that {ADVICE[event]}" for event in turnover.removals if event in ADVICE]
@@ -128,6 +128,13 @@ def members_leave(turnover: Turnover, poll_interval_ms: int | None) -> Observati
     reason = f'; the last reason given was "{escaped(turnover.reason)}"' if turnover.reason else ""
     advice = "; ".join(["read the consumers' logs", *hints[:1]])
     return Observation(Cause.MEMBERS_LEAVE, public + reason, advice, public)
+
+
+def partition_kept(client: str, kept: Sequence[TopicPartition], stuck: Sequence[TopicPartition]) -> Observation:
+    """The member `client` should have given up the partitions `kept`, and makes no progress in those of `stuck`."""
+    rest = f"has not given up {first_few(kept)}, which the group has assigned to another member"
+    advice = "look at that consumer's callback for revoked partitions; it is removed after its max.poll.interval.ms"
+    return Observation(Cause.PARTITION_KEPT, f"{client} {rest}", advice, f"a member {rest}", partitions=tuple(stuck))
 
 
 def stuck_offset(offsets: Mapping[TopicPartition, int], watched_ms: int, *, members_return: bool) -> Observation:
@@ -144,8 +151,8 @@ def stuck_offset(offsets: Mapping[TopicPartition, int], watched_ms: int, *, memb
     return _public(Cause.STUCK_OFFSET, fact, advice, offsets)
 
 
-def no_commits(partitions: Sequence[TopicPartition], watched_ms: int) -> Observation:
-    fact = f"the group has no committed offset at all, and has made no commit in the last {duration(watched_ms)}"
+def no_commits(partitions: Sequence[TopicPartition]) -> Observation:
+    fact = "the group has no committed offset at all, so only its fetches can show progress"
     advice = (
         "after a restart it begins again by auto.offset.reset: unless it keeps its offsets elsewhere, check "
         "enable.auto.commit and its calls of commit"

@@ -99,8 +99,8 @@ class Turnover(NamedTuple):
     """The number of members that joined in place of one that was removed before."""
     reason: str
     """The reason that the last member to leave gave; many clients give none."""
-    shortest_stay_ms: int | None
-    """The shortest time for which a member that left had been in the group; None if none is known."""
+    successor_stays_ms: Sequence[int]
+    """For each member that has joined in place of a removed one, and has then left too: how long it stayed."""
     joined_at: Mapping[str, int]
     """When each member joined that has not been removed, by member id. It covers the whole history."""
 
@@ -109,21 +109,27 @@ def turnover(history: Explanation) -> Turnover:
     """Follow the members through the events that the coordinator has kept."""
     joined_at: dict[str, int] = {}
     removals = Counter[str]()
+    successors: set[str] = set()
     returns, reason, stays = 0, "", []
+    vacant = 0
     for event in history.events:
         is_recent = history.now - event.at <= RECENT_MS
         if event.event == JOINED:
             joined_at[event.member or ""] = event.at
+            if vacant:
+                vacant -= 1
+                successors.add(event.member or "")
             if is_recent and returns < removals.total():
                 returns += 1
         elif event.event in REMOVALS:
             since = joined_at.pop(event.member or "", None)
+            vacant += 1
             if is_recent:
                 removals[event.event] += 1
             if is_recent and event.event == LEFT:
                 reason = str(event.details.get("reason") or "")
-                stays += [] if since is None else [event.at - since]
-    return Turnover(dict(removals.most_common()), returns, reason, min(stays, default=None), joined_at)
+                stays += [event.at - since] if since is not None and event.member in successors else []
+    return Turnover(dict(removals.most_common()), returns, reason, stays, joined_at)
 
 
 def _recent_events(history: Explanation) -> Iterator[HistoryEvent]:

@@ -13,6 +13,7 @@ from odradek.io.client.errors import ClientError
 from odradek.io.client.fetcher import fetch_first_record
 from odradek.io.client.link import Link
 from odradek.io.client.tasks import together
+from odradek.io.tools.lag.fetching import Key
 from odradek.io.tools.lag.reading import Reading
 
 LOOKUPS_MAX = 200
@@ -21,9 +22,6 @@ LOOKUPS_S_MAX = 3.0
 FIRST_WAVE = 8
 """How many records are fetched together before the size of any batch is known."""
 WAVE_GROWTH = 5
-
-Key = tuple[str, TopicPartition]
-"""The name of a group, and a partition that it consumes."""
 
 
 class Age(NamedTuple):

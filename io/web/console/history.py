@@ -12,9 +12,9 @@ from typing import TypeVar
 
 from odradek.io.client import TopicPartition
 from odradek.io.client.admin.logs import LogDir
-from odradek.io.tools.lag.monitor import Report
 from odradek.io.tools.lag.reading import Reading
-from odradek.io.tools.lag.verdict import WINDOW
+from odradek.io.tools.lag.report import Report
+from odradek.io.tools.lag.window import WINDOW
 from odradek.io.web.console.series import DAY_S, Series
 
 HOUR_S = 3600

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from contextlib import ExitStack, suppress
 
 from confluent_kafka import Consumer, KafkaException, Producer
+from confluent_kafka import TopicPartition as Offset
 
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.offsets import EARLIEST
@@ -23,6 +24,7 @@ SETTINGS = {
     "offsets.retention.check.interval.ms": "1000",
     "log.retention.check.interval.ms": "1000",
     "group.min.session.timeout.ms": "1000",
+    "group.share.min.record.lock.duration.ms": "1000",
     "broker.session.timeout.ms": "60000",
     "controller.quorum.fetch.timeout.ms": "60000",
 }
@@ -51,6 +53,10 @@ class Stage:
 
     def stop(self) -> None:
         self._stopping.set()
+
+    @property
+    def is_stopping(self) -> bool:
+        return self._stopping.is_set()
 
     def close(self) -> None:
         self.stop()
@@ -119,6 +125,13 @@ class Stage:
         usual = {"group.id": self.name, "enable.auto.commit": False, "auto.offset.reset": "earliest"}
         consumer = Consumer(self.settings(usual | more))
         consumer.subscribe([self.name])
+        self._clients.callback(_close, consumer)
+        return consumer
+
+    def standalone(self) -> Consumer:
+        """A consumer that assigns its partition itself, and so is no member of its group."""
+        consumer = Consumer(self.settings({"group.id": self.name, "enable.auto.commit": False}))
+        consumer.assign([Offset(*self.partition, 0)])
         self._clients.callback(_close, consumer)
         return consumer
 

@@ -83,6 +83,17 @@ def shared_transactional_id(stage):
             fenced.commit_transaction(BOUND_S)
 
 
+def transaction_times_out(stage):
+    stage.create()
+    producer = stage.producer(transactional_id=stage.name, transaction_timeout_ms=2000)
+    producer.init_transactions(BOUND_S)
+    producer.begin_transaction()
+    stage.write(1, producer=producer)
+    wait_until(lambda: "CompleteAbort" in stage.must(f"txn describe {stage.name}"), "the timeout", 2)
+    with pytest.raises(KafkaException):
+        producer.commit_transaction(BOUND_S)
+
+
 def short_transactions(stage):
     stage.create()
     consumer = stage.joined()
@@ -198,19 +209,28 @@ def share_poison(stage):
     keep_sharing(stage, AcknowledgeType.RELEASE)
 
 
-def keep_sharing(stage: Stage, outcome: AcknowledgeType) -> None:
+def keep_sharing(stage: Stage, outcome: AcknowledgeType, work_s: float = 0.0) -> None:
     consumer = ShareConsumer(stage.settings({"group.id": stage.name, "share.acknowledgement.mode": "explicit"}))
     consumer.subscribe([stage.name])
 
     def work():
         records = [record for record in consumer.poll(POLL_S) if not record.error()]
         for record in records:
+            stage.pause(work_s)
             consumer.acknowledge(record, outcome)
         if records:
             consumer.commit_sync()
 
     stage.repeat(work)
     stage.at_end(consumer.close)
+
+
+def share_locks_expire(stage):
+    stage.create()
+    stage.write(1)
+    settings = {"share.auto.offset.reset": "earliest", "share.record.lock.duration.ms": "1000"}
+    change_configs(stage.admin, GROUP, stage.name, settings)
+    keep_sharing(stage, AcknowledgeType.ACCEPT, work_s=2)
 
 
 def offsets_reset(stage):
@@ -254,6 +274,18 @@ def slow_work(stage):
                 consumer.commit(record, asynchronous=False)
 
     stage.repeat(work)
+
+
+def keeps_a_partition(stage):
+    stage.create(partitions=2)
+    first = stage.joined(client_id="pod-that-hangs", max_poll_interval_ms=900_000, **KIP_848)
+    for partition in (0, 1):
+        stage.write(1, partition=partition)
+    for _ in (0, 1):
+        stage.read(first, 1)
+    stage.keep_working(stage.consumer(**KIP_848))  # The first member no longer polls, and so revokes nothing.
+    for partition in (0, 1):
+        stage.write(5, partition=partition)
 
 
 def static_restarts(stage, restarts):
@@ -387,7 +419,7 @@ class Row(NamedTuple):
     needs_acls: bool = False
 
 
-BLAME = "its offset does not move|stayed at offset"
+BLAME = "its offset does not move|stayed at offset|its member (reads|fetches|does not)"
 QUIET = {GROUP_STATUS: "", TOPIC_DESCRIBE: ""}
 LOST = r"WARN .*{} records of NAME-0 were deleted before client NAME \(User:ANONYMOUS at 127.0.0.1\) had read them"
 PENDING = (
@@ -440,7 +472,7 @@ INCIDENTS = [
     Row(
         "never-commits",
         never_commits,
-        {GROUP_STATUS: "STALL .*the group has no committed offset at all.*enable.auto.commit"},
+        {GROUP_STATUS: "OK .*the group has no committed offset at all.*enable.auto.commit"},
     ),
     Row(
         "slow-work",
@@ -546,6 +578,13 @@ RELATIVES = [
         needs_java=True,
     ),
     Row("poison-share", share_poison, {GROUP_STATUS: "1 record of NAME-0 reached the limit of 5 deliveries"}),
+    Row(
+        "locks-expire", share_locks_expire, {GROUP_STATUS: "locks on records of NAME-0 expired after 1 s.*share.record"}
+    ),
+    Row(
+        "keeps-partition", keeps_a_partition, {GROUP_STATUS: "STALL .*client pod-that-hangs .* has not given up NAME-"}
+    ),
+    Row("txn-timeout", transaction_times_out, {TOPIC_DESCRIBE: "aborted at its timeout of 2 s"}, "its own"),
     Row(
         "too-large",
         record_too_large,

@@ -52,6 +52,7 @@ def test_both_spellings_print_only_json(odradek, at_broker, name, tmp_path, spel
         f"group delete {name}",
         f"topic delete {name}",
         "broker list",
+        "broker connections",
         "cluster describe",
     ):
         assert odradek.ok(*words.split(), *spelling.split()).objects, words
@@ -87,7 +88,11 @@ def test_a_missing_right_costs_its_rows_or_columns_and_is_named(odradek, tmp_pat
 
         admin("acl add --allow-principal User:app --operation Describe --cluster")
         done = app("group list --status --watch 0.1 -o json")
-        assert ([listed_row["group"] for listed_row in done.objects], "group theirs" in done.err) == (["mine"], True)
+        assert [(listed_row["group"], listed_row["lag"]) for listed_row in done.objects] == [
+            ("mine", 1),
+            ("theirs", None),
+        ]
+        assert (done.code, done.objects[1]["status"], "group theirs" in done.err) == (1, None, True)
         done = app(f"backup {tmp_path}/saved")
         assert (done.code, "topic theirs was not saved" in done.err, "group theirs was" in done.err) == (1, True, True)
 

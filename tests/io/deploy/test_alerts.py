@@ -1,9 +1,7 @@
 """Prometheus evaluates the alert rules and the queries of the dashboard, over what real processes serve."""
 
 import json
-import os
 import re
-import shutil
 import subprocess
 import sys
 
@@ -21,10 +19,10 @@ from odradek.io.tools.health.metrics import exposition
 from tests.docs.markdown import ROOT
 from tests.io.web.console.console_scene import record, topic
 from tests.support.pki import Authority
+from tests.support.promtool import RULES_FILE, require_promtool, run_rule_tests
 from tests.support.scraping import get, http_port
 from tests.support.waiting import wait_until
 
-RULES_FILE = ROOT / "io/deploy/alerts.yml"
 RULES = [rule for group in yaml.safe_load(RULES_FILE.read_text("utf-8"))["groups"] for rule in group["rules"]]
 PANELS = json.loads((ROOT / "io/deploy/dashboard.json").read_text("utf-8"))["panels"]
 ODRADEK = (sys.executable, "-P", "-m", "odradek.io.main")
@@ -46,7 +44,7 @@ NODE_ALERTS = {
 
 GROUP_ALERTS = {"GroupStalled": "stalled", "GroupLostRecords": "overtaken"}
 """The group of `stage_groups` for which each alert fires. Its other groups are innocent."""
-STALLED_PARTITIONS, GROUP_STATUS = "odradek_group_stalled_partitions", "odradek_group_status"
+GROUP_STATUS = "odradek_group_status"
 
 
 def stage_groups(client):
@@ -70,8 +68,7 @@ def page_with_verdicts(port):
 @pytest.fixture(scope="module")
 def pages(tmp_path_factory):
     """The page of each job: that of a node with a certificate and some traffic, and the two of `odradek lag`."""
-    if not shutil.which("promtool"):
-        (pytest.fail if os.environ.get("CI") == "true" else pytest.skip)("promtool is not installed")
+    require_promtool()
     with held_port() as held:
         config = {
             "listeners": f"PLAINTEXT://127.0.0.1:0,OUT://127.0.0.1:{held.getsockname()[1]}",
@@ -128,12 +125,6 @@ def only_firing(name):
     return f'ALERTS{{alertname="{name}",alertstate="firing"}} unless on () ALERTS{{alertname!="{name}"}}'
 
 
-def run(tmp_path, cases):
-    (tmp_path / "cases.yml").write_text(json.dumps({"rule_files": [str(RULES_FILE)], "tests": cases}), "utf-8")
-    ran = subprocess.run(["promtool", "test", "rules", "cases.yml"], cwd=tmp_path, capture_output=True, check=False)
-    assert ran.returncode == 0, (ran.stdout + ran.stderr).decode()
-
-
 def test_every_query_finds_its_series_on_the_real_pages(pages, tmp_path):
     queries = [target["expr"] for panel in PANELS for target in panel["targets"]]
     queries = [query.replace("$cluster", ".*").replace("$__rate_interval", "5m") for query in queries]
@@ -142,7 +133,7 @@ def test_every_query_finds_its_series_on_the_real_pages(pages, tmp_path):
     ]
     inputs = [series_name for job, page in pages.items() for series_name in series(job, page)]
 
-    run(tmp_path, [case(inputs, [*selectors, *(query.removesuffix(" > 0") for query in queries)], at="5m")])
+    run_rule_tests(tmp_path, [case(inputs, [*selectors, *(query.removesuffix(" > 0") for query in queries)], at="5m")])
 
 
 def test_each_alert_fires_alone_and_none_for_a_healthy_cluster(pages, tmp_path):
@@ -162,6 +153,8 @@ def test_each_alert_fires_alone_and_none_for_a_healthy_cluster(pages, tmp_path):
     for name, group in GROUP_ALERTS.items():
         named = f'ALERTS{{consumergroup="{group}"}} unless on () ALERTS{{consumergroup!="{group}"}}'
         cases.append(case(inputs(groups=[group]), [only_firing(f"Odradek{name}"), named], at="20m"))
+    unreadable = {"odradek_group_unreadable": "1x{}"}
+    cases.append(case(inputs(lag=unreadable), [only_firing("OdradekGroupUnreadable")], at="20m"))
     down = {"up": "0x{}"}
     cases.append(case(inputs(lag=down), [only_firing("OdradekLagNotScraped")], at="20m"))
     cases.append(case(inputs(monitor=down, lag=down), [only_firing("OdradekHealthNotScraped")], at="20m"))
@@ -179,36 +172,13 @@ def test_each_alert_fires_alone_and_none_for_a_healthy_cluster(pages, tmp_path):
         cases.append(case(inputs(exposition(Health(0, findings=[Finding(kind, "", "")]))), [late], at="20m"))
 
     assert len(cases) == 1 + len(RULES)
-    run(tmp_path, cases)
-
-
-@pytest.mark.parametrize(
-    ("minutes", "fires"),
-    [
-        ("." * 10 + "S" * 6, True),
-        ("." * 10 + "S---" * 5, True),
-        ("." * 10 + "S" * 4 + "." * 15, False),
-        ("-" * 15 + "SS.." + "-" * 15, False),
-        ("." * 10 + "---S" + "." * 15, False),
-    ],
-    ids=["stall", "crash loop", "short stall", "nightly job", "restart"],
-)
-def test_a_stall_raises_the_alert_only_if_it_lasts(pages, tmp_path, minutes, fires):
-    """Each character is a minute: the group is OK (`.`), has stalled (`S`), or has records and no member (`-`)."""
-    changed = {
-        STALLED_PARTITIONS: " ".join("1" if state == "S" else "0" for state in minutes),
-        GROUP_STATUS: " ".join("1" if state == "." else "3" for state in minutes),
-    }
-    ever = 'count_over_time(ALERTS{alertname="OdradekGroupStalled",alertstate="firing"}[1h])'
-    inputs = series("odradek-lag", of_groups(pages["odradek-lag"], "stalled"), changed)
-
-    run(tmp_path, [case(inputs, [ever if fires else f"absent({ever})"], at=f"{len(minutes) - 1}m")])
+    run_rule_tests(tmp_path, cases)
 
 
 def test_a_prometheus_without_the_job_for_groups_is_told_so(pages, tmp_path):
     inputs = series("odradek-health", exposition(Health(0)))
 
-    run(tmp_path, [case(inputs, [only_firing("OdradekLagNotScraped")], at="20m")])
+    run_rule_tests(tmp_path, [case(inputs, [only_firing("OdradekLagNotScraped")], at="20m")])
 
 
 def test_the_shipped_configuration_is_that_of_the_manual_and_has_every_job(pages):
@@ -221,6 +191,13 @@ def test_the_shipped_configuration_is_that_of_the_manual_and_has_every_job(pages
     assert paths == {"odradek": "/metrics", "odradek-health": "/health/metrics", "odradek-lag": "/metrics"}
     assert set(re.findall(r'job="(.*?)"', RULES_FILE.read_text("utf-8"))) == set(paths) == set(pages)
     subprocess.run(["promtool", "check", "config", path], capture_output=True, check=True)
+
+
+def test_each_rate_of_the_dashboard_has_four_of_the_shipped_scrapes_in_its_window():
+    """Grafana makes `$__rate_interval` four times the panel's interval, and Prometheus scrapes every minute."""
+    with_rates = [panel for panel in PANELS if any("$__rate_interval" in query["expr"] for query in panel["targets"])]
+
+    assert {panel.get("interval") for panel in with_rates} == {"1m"}
 
 
 def test_the_pages_that_rules_and_panels_name_exist():

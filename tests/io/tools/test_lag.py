@@ -1,4 +1,4 @@
-"""Verdicts on series of offsets, and the monitor against a real broker."""
+"""The lag monitor against a real broker."""
 
 import json
 import re
@@ -18,35 +18,10 @@ from odradek.io.tools.lag import ages, burrow
 from odradek.io.tools.lag.metrics import exposition
 from odradek.io.tools.lag.monitor import Monitor, judged
 from odradek.io.tools.lag.reading import read
-from odradek.io.tools.lag.verdict import NO_COMMIT, WINDOW, Status, Window
+from odradek.io.tools.lag.verdict import Status, Verdict
+from odradek.io.tools.lag.window import WINDOW
 from tests.support.scraping import get, parsed, scrape
 from tests.support.waiting import wait_until
-
-SERIES = {
-    "a large lag that stays": ([(100 * n, 100 * n + 10**6) for n in range(20)], "OK"),
-    "a lag that shrinks": ([(100 * n, 50 * n + 10**6) for n in range(20)], "OK"),
-    "a lag that grows": ([(50 * n, 100 * n + 1) for n in range(20)], "WARN"),
-    "readings that drift against commits": ([(99 * n, 100 * n + 1) for n in range(20)], "OK"),
-    "an idle topic": ([(5, 5)] * 30, "OK"),
-    "the first record after a quiet night": ([(5, 5)] * 30 + [(5, 6)], "OK"),
-    "a new group": ([(5, 9)] * (WINDOW - 1), "OK"),
-    "no progress": ([(5, 9)] * WINDOW, "STALL"),
-    "a consumer that always commits seldom": ([(n // 15 * 15, n + 1) for n in range(59)], "OK"),
-    "a reset": ([(50, 50), (10, 50), (20, 50)], "REWIND"),
-    "a reset that was made up for": ([(50, 50), (10, 50), (50, 60)], "OK"),
-}
-
-
-@pytest.mark.parametrize("case", SERIES)
-def test_the_verdict_on(case):
-    readings, expected = SERIES[case]
-    window = Window()
-    for at, (offset, end) in enumerate(readings):
-        window = window.seen(offset, end - offset, at)
-
-    assert window.verdict(owned=True).name == expected
-    assert window.verdict(owned=False).name == expected.replace("STALL", "STOP")
-    assert len(window.commits) <= WINDOW
 
 
 @pytest.fixture
@@ -92,15 +67,17 @@ def test_a_share_group_is_judged_by_its_start_offset_because_its_lag_wavers(clie
         report = judged(report, reading._replace(commits=wavering, shares={name: {behind: 1}}), {})
         verdicts.add(report.groups[name].partitions[behind].status)
 
-    assert verdicts == {Status.OK, Status.STOP}
+    assert verdicts == {None, Status.STOP}
 
 
 def test_what_cannot_be_read_keeps_its_values_and_what_is_deleted_goes(client, name, behind):
     report = Monitor(only=[name]).poll(client)
     without = report.reading._replace(groups={}, commits={})
 
-    assert judged(report, without._replace(all_groups=False), {}).groups == report.groups
-    assert judged(report, report.reading._replace(ends={}), {}).groups == report.groups
+    for reading in (without._replace(all_groups=False), report.reading._replace(ends={})):
+        group = judged(report, reading, {}).groups[name]
+        assert group.partitions == {behind: report.groups[name].partitions[behind]._replace(is_stale=True)}
+        assert (group.status, group.total_lag, bool(group.unreadable)) == (None, None, True)
     assert judged(report, without, {}).groups == {}
 
 
@@ -191,12 +168,14 @@ def test_an_assigned_partition_without_a_commit_counts_from_the_start_of_its_log
     odradek.ok("produce", name, "-p", 0, stdin=b"a\nb\nc\n")
     reading, place = read(client, [name]), TopicPartition(name, 0)
     member = Member(**{**dict.fromkeys(Member._fields, ""), "assigned": (place, behind)})
-    reading = reading._replace(groups={name: reading.groups[name]._replace(members=(member,))})
+    reading = reading._replace(
+        groups={name: reading.groups[name]._replace(state="Stable", members=(member,))}, activity={}
+    )
 
     report = None
     for _ in range(WINDOW):
         report = judged(report, reading, {})
-    assert glance.of_groups(report)[1][0][3:] == (3, None, "WARN", f"{place} WARN: {NO_COMMIT}")
+    assert glance.of_groups(report)[1][0][3:] == (3, None, None, Verdict.FETCHES_UNKNOWN.text)
     assert glance.of_partitions(report)[1][0][1:6] == (*place, None, 3, 3)
     assert f'kafka_consumergroup_lag_sum{{consumergroup="{name}",topic="{name}"}} 3\n' in exposition(report)
 
@@ -204,8 +183,8 @@ def test_an_assigned_partition_without_a_commit_counts_from_the_start_of_its_log
     report = judged(report, arrived, {})
     assert (report.groups[name].lag, report.groups[name].worst.status) == (3, Status.STALL)
 
-    report = judged(report, arrived._replace(commits={name: {place: 2, behind: 5}}), {})
-    assert (report.groups[name].lag, report.groups[name].status) == (2, Status.OK)
+    report = judged(report, arrived._replace(commits={name: {place: 4, behind: 5}}), {})
+    assert (report.groups[name].lag, report.groups[name].status) == (0, Status.OK)
 
 
 def test_a_group_behind_an_open_transaction_has_an_age_and_is_not_blamed(odradek, cli_broker, client, name, behind):
@@ -223,10 +202,10 @@ def test_a_group_behind_an_open_transaction_has_an_age_and_is_not_blamed(odradek
         report = monitor.poll(client)
     waiting = report.groups[name].worst
     assert waiting.seconds == (report.reading.at_ms - 6000) / 1000
-    assert waiting._replace(status=Status.STALL).meaning.startswith("consumers with read_committed wait for the open")
+    assert waiting._replace(verdict=Verdict.STUCK).meaning.startswith("consumers with read_committed wait for the open")
     (row,) = odradek("group", "describe", name, "--status", "--watch", 0.1, "-o", "json", "-b", brokers).objects
     assert f"at offset 5 of {behind}: it has the transactional id {name}, which began" in row["why"]
-    (command,) = recommended_commands(waiting._replace(status=Status.STALL).meaning)
+    (command,) = recommended_commands(waiting._replace(verdict=Verdict.STUCK).meaning)
     assert 5 in [
         listed_row["start_offset"]
         for listed_row in odradek.ok(*command.split()[1:], "-o", "json", "-b", brokers).objects

@@ -3,11 +3,15 @@
 import pytest
 
 from odradek.io.client import TopicPartition
+from odradek.io.client.admin.notes import ClientNote, NoteKind
 from odradek.io.client.member import GroupMember
+from odradek.io.tools.causes.losses import RANGES_MAX, LostOffsets
+from odradek.io.tools.lag import reading
 from odradek.io.tools.lag.ages import Age
 from odradek.io.tools.lag.monitor import Monitor, judged
 from odradek.io.tools.lag.reading import read
-from odradek.io.tools.lag.verdict import WINDOW, Status
+from odradek.io.tools.lag.verdict import Status
+from odradek.io.tools.lag.window import WINDOW
 from tests.io.web.console.console_scene import record, topic, write
 from tests.support.lab_cluster import LabCluster
 from tests.support.lab_sockets import connect, wall_ms
@@ -32,9 +36,8 @@ def watch(monitor, client):
     [
         (lambda client: client.commit("g", {PARTITION: 0}), Status.STOP),
         (lambda client: client.set_share_offsets("g", {PARTITION: 0}), Status.STOP),
-        (lambda client: GroupMember(client, "g", ("t",)).join(), Status.STALL),
     ],
-    ids=["stopped", "queue", "never committed"],
+    ids=["stopped", "queue"],
 )
 def test_an_alert_outlasts_the_deletion_of_the_records(admin, begin, status):
     begin(admin)
@@ -79,3 +82,62 @@ def test_an_alert_outlasts_the_truncation_of_the_log(admin):
     report = judged(monitor.report, read(admin)._replace(ends={PARTITION: 5}), {})
 
     assert (report.groups["g"].status, report.groups["g"].worst.lost) == (Status.ERR, 4)
+
+
+def test_a_member_that_never_commits_loses_nothing_without_a_note(admin):
+    GroupMember(admin, "g", ("t",)).join()
+    monitor = Monitor()
+    watch(monitor, admin)
+
+    admin.delete_records({PARTITION: 8}).checked()
+
+    assert {(lag.status, lag.lost) for lag in watch(monitor, admin)} == {(Status.STALL, 0)}
+
+
+def test_a_commit_and_a_purge_between_two_requests_are_no_loss(admin, monkeypatch):
+    admin.commit("g", {PARTITION: 2})
+    read_logs = reading._read_logs
+
+    def after_a_purge(*arguments):
+        admin.commit("g", {PARTITION: 8})
+        admin.delete_records({PARTITION: 8}).checked()
+        return read_logs(*arguments)
+
+    monkeypatch.setattr(reading, "_read_logs", after_a_purge)
+
+    assert Monitor().poll(admin).groups["g"].lost == 0
+
+
+def test_the_reason_of_a_group_counts_the_losses_of_all_its_partitions(admin):
+    topic(admin, "u", [record(b"x", ms=1)] * 10)
+    other = TopicPartition("u", 0)
+    admin.commit("g", {PARTITION: 2, other: 3})
+    admin.delete_records({PARTITION: 8, other: 8}).checked()
+
+    assert Monitor().poll(admin).groups["g"].reason == "in all, 11 records were deleted before they were read"
+
+
+def jump(offset, start, total):
+    return ClientNote(NoteKind.READ_BELOW_START, total=total, numbers={"offset": offset, "start": start})
+
+
+@pytest.mark.parametrize(
+    ("known", "notes", "records"),
+    [
+        ((), [jump(30, 40, 10), jump(30, 40, 10)], 10),
+        ((), [jump(130, 150, 120)], 120),
+        ((range(10, 110),), [jump(130, 150, 120)], 120),
+        ((range(10, 110),), [jump(130, 150, 20)], 120),
+        (tuple(range(3 * n, 3 * n + 2) for n in range(2 * RANGES_MAX)), [], 4 * RANGES_MAX),
+    ],
+    ids=["two nodes", "two losses in one note", "the first is known", "a node has restarted", "very many"],
+)
+def test_each_lost_offset_counts_once(known, notes, records):
+    lost = LostOffsets()
+    for offsets in known:
+        lost = lost.with_range(offsets, 0)
+    for note in notes:
+        lost = lost.with_note(note, 0)
+
+    assert lost.records == records
+    assert len(lost.ranges) <= RANGES_MAX

@@ -23,7 +23,7 @@ from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.kernel.broker import Broker
 from odradek.core.requests.gathering import GatheredPart
 from odradek.core.security.acl import Operation, ResourceType
-from odradek.core.types import Now, WallMs
+from odradek.core.types import Now
 from odradek.core.wire.node_state import PROGRESS_GROUPS_MAX, DescribeNodeStateRequest, DescribeNodeStateResponse
 
 _CHANGES: Final = (events.REBALANCE, events.REPLACED)
@@ -37,7 +37,7 @@ def describe_progress(broker: Broker, call: Call[DescribeNodeStateRequest], now:
 
     def run_on_shard(shard: Shard, name: str, ticket: GatheredPart, step: ShardOut) -> None:
         group = shard.groups.get(name) if shard.serving else None
-        step.reply(ticket, "" if group is None else _entry(shard, group, may_describe_topic, now.wall))
+        step.reply(ticket, "" if group is None else _entry(shard, group, may_describe_topic))
 
     def combine(_: Call[DescribeNodeStateRequest], entries: list[str]) -> DescribeNodeStateResponse:
         listed = ",".join(filter(None, entries))
@@ -46,7 +46,7 @@ def describe_progress(broker: Broker, call: Call[DescribeNodeStateRequest], now:
     run_for_each_group(broker, call, names, combine, lambda **_: "", run_on_shard, now, out)
 
 
-def _entry(shard: Shard, group: AnyGroup, may_describe_topic: Callable[[str], bool], now: WallMs) -> str:
+def _entry(shard: Shard, group: AnyGroup, may_describe_topic: Callable[[str], bool]) -> str:
     progress, committed = group.history.progress, shard.committed_offsets(group.id)
     topics = dict.fromkeys([*(topic for topic, _ in committed), *(group.topics() or ())])
     existing = shard.cluster.image.topics
@@ -57,14 +57,11 @@ def _entry(shard: Shard, group: AnyGroup, may_describe_topic: Callable[[str], bo
         for partition, value in committed.items()
         if may_describe_topic(partition[0])
     ]
-    retention_ms = shard.config.offsets_retention_ms
-    last_commit = max([value.commit_timestamp for value in committed.values()], default=now)
     entry = {
         "group": group.id,
         "partitions": partitions,
         "hidden_topics": len(hidden),
         "members": {member: origin for member, origin in progress.members.items() if member in group.members},
         "changes_at": [event.at for event in group.history if event.text in _CHANGES][-events.CHANGES_REPORTED :],
-        "is_overdue": group.is_empty and group.retention_start(last_commit) + retention_ms <= now,
     }
     return json.dumps(entry, separators=(",", ":"))

@@ -17,7 +17,7 @@ def overview(visit: Visit) -> Response:
     topics = [topic for topic in snapshot.topics.values() if not topic.internal]
     disks = [disk for node in snapshot.nodes for disk in node.disks]
     behind = [group for group in snapshot.groups.values() if group.lag or group.is_troubled]
-    behind.sort(key=lambda group: (group.status or group.detail.status, group.lag or 0), reverse=True)
+    behind.sort(key=lambda group: (group.status or 0, group.lag or 0), reverse=True)
     connect = visit.backend.kafka_connect
     return visit.render(
         "overview",

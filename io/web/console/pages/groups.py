@@ -67,7 +67,7 @@ def single(visit: Visit) -> Response:
         return visit.render("error", failure=error, observations=observations)
     rows = sorted(
         group.detail.partitions.values(),
-        key=lambda lag: (-URGENCY.get(group.detail.status_of(lag), 0), -lag.lag, lag.place),
+        key=lambda lag: (-URGENCY.get(group.detail.status_of(lag) or Status.OK, 0), -lag.lag, lag.place),
     )
     table = listing(visit, rows, ("place", "lag", "seconds") if visit.text("sort") else (), lambda lag: str(lag.place))
     readers = Counter(partition for member in group.detail.group.members for partition in member.assigned or ())
@@ -77,7 +77,7 @@ def single(visit: Visit) -> Response:
         table=table,
         by_topic=by_topic,
         readers=readers,
-        troubled=sum(group.detail.status_of(lag) is not Status.OK for lag in rows),
+        troubled=sum(group.detail.status_of(lag) not in (None, Status.OK) for lag in rows),
         **_history(visit, group),
         **_waiting(visit, group),
     )

@@ -6,7 +6,7 @@ from starlette.responses import JSONResponse, Response
 from odradek.io.tools.health import metrics as health_metrics
 from odradek.io.tools.lag.burrow import answer
 from odradek.io.tools.lag.metrics import exposition
-from odradek.io.tools.lag.monitor import Report
+from odradek.io.tools.lag.report import Report
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.visit import Visit
 

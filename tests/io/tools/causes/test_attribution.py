@@ -1,20 +1,21 @@
-"""A note about a consumer belongs to a group only if its host, client id and partition match that group alone."""
+"""A note about a consumer belongs to a group only if its user, host, client id and partition match that group alone."""
 
 import pytest
 
 from odradek.io.client import TopicPartition
+from odradek.io.client.admin.activity import MemberOrigin
 from odradek.io.client.admin.groups import Group, Member
 from odradek.io.client.admin.notes import ClientNote, NoteKind
 from odradek.io.tools.causes.attribution import ReadingGroup, notes_by_group
 
 PARTITION = TopicPartition("t", 0)
-CLIENT = {"host": "10.0.0.1", "client_id": "rdkafka"}
+CLIENT = {"host": "10.0.0.1", "client_id": "rdkafka", "user": "User:shop"}
 JUMP = ClientNote(NoteKind.READ_BELOW_START, last_at=5000, age_ms=2000, topic="t", partition=0, **CLIENT)
 
 
-def group(name, host="/10.0.0.1", client_id="rdkafka", assigned=PARTITION, joined_at=0):
+def group(name, host="/10.0.0.1", client_id="rdkafka", assigned=PARTITION, joined_at=0, user=""):
     member = Member("member", None, client_id, host, (assigned,))
-    return ReadingGroup(Group(name, "Stable", "", "", (member,)), {assigned}, {"member": joined_at})
+    return ReadingGroup(Group(name, "Stable", "", "", (member,)), {assigned}, {"member": MemberOrigin(joined_at, user)})
 
 
 def stopped(name):
@@ -28,6 +29,8 @@ def left(name, age_ms):
 CASES = {
     "the only match": ([group("a")], [], "a"),
     "two matches": ([group("a"), group("b")], [], None),
+    "another user": ([group("a", user="User:shop"), group("b", user="User:analyst")], [], "a"),
+    "only another user": ([group("a", user="User:analyst")], [], None),
     "another host": ([group("a"), group("b", host="/10.0.0.2")], [], "a"),
     "another client id": ([group("a"), group("b", client_id="other")], [], "a"),
     "another partition": ([group("a"), group("b", assigned=TopicPartition("t", 1))], [], "a"),

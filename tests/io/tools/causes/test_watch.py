@@ -7,17 +7,19 @@ import pytest
 from odradek.io.base.advice import recommended_commands
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin import notes
-from odradek.io.client.errors import ServerError
+from odradek.io.client.errors import ServerError, Unreachable
 from odradek.io.client.fetcher import fetch_batches
 from odradek.io.client.member import GroupMember
 from odradek.io.tools.causes.note_sentences import LOSS_MS
 from odradek.io.tools.causes.topics import SHORT_LIVED_MIN, observe_topics
 from odradek.io.tools.causes.watch import CauseWatch, observe_group, observe_missing_groups
+from odradek.io.tools.groups.rebalances import REBALANCES_MIN
 from odradek.io.tools.lag import burrow
 from odradek.io.tools.lag.metrics import exposition
 from odradek.io.tools.lag.monitor import Monitor
 from odradek.io.tools.lag.observation import Cause
 from odradek.io.tools.lag.verdict import Status
+from odradek.io.tools.lag.window import WINDOW
 from tests.io.web.console.console_scene import record, topic, write
 from tests.support.lab_cluster import LabCluster
 from tests.support.lab_sockets import connect, wall_ms
@@ -87,6 +89,68 @@ def test_a_past_loss_warns_for_15_minutes_and_leaves_the_status_of_burrow(admin,
     assert [(observation.cause, observation.is_recent) for observation in report.groups["g"].observations] == [
         (Cause.RECORDS_LOST, False)
     ]
+
+
+def test_a_second_loss_adds_to_the_first(admin, poll):
+    admin.commit("g", {PARTITION: 0})
+    admin.delete_records({PARTITION: 4}).checked()
+    consumer = application(admin)
+    member = joined(consumer)
+    jump(consumer, 0)
+    member.commit({PARTITION: 5})
+    assert poll().groups["g"].lost == 4
+
+    admin.delete_records({PARTITION: 8}).checked()
+
+    assert poll().groups["g"].lost == 7
+
+
+def test_a_member_at_an_emptied_log_has_no_stall_and_its_loss_lapses(admin, cluster, poll, monkeypatch):
+    monkeypatch.setattr("odradek.io.client.member.SESSION_TIMEOUT_MS", 2 * LOSS_MS)
+    admin.commit("g", {PARTITION: 2})
+    admin.delete_records({PARTITION: 10}).checked()
+    consumer = application(admin)
+    joined(consumer)
+    jump(consumer, 2)
+
+    group = [poll() for _ in range(WINDOW)][-1].groups["g"]
+    assert (group.overall_status, group.lost, group.stalled_partitions, group.lag) == (Status.WARN, 8, 0, 0)
+    cluster.run(LOSS_MS + 1000)
+    assert (poll().groups["g"].overall_status, poll().groups["g"].lost) == (Status.OK, 0)
+
+
+def test_a_reader_that_looks_like_a_member_is_no_loss_of_a_group_that_had_committed_those_records(admin, cluster, poll):
+    joined(application(admin)).commit({PARTITION: 10})
+    admin.delete_records({PARTITION: 8}).checked()
+    cluster.run(1000)
+
+    jump(application(admin), 0)
+
+    assert (poll().groups["g"].overall_status, poll().groups["g"].lost) == (Status.OK, 0)
+
+
+def test_only_groups_that_may_keep_rebalancing_need_a_turn_and_they_have_no_status_until_then(admin):
+    for name, restarts in {"calm": 1, "restless-1": REBALANCES_MIN, "restless-2": REBALANCES_MIN}.items():
+        admin.commit(name, {PARTITION: 10})
+        for _ in range(restarts):
+            member = GroupMember(admin, name, ("t",))
+            member.join()
+            member.leave()
+
+    report = CauseWatch(groups_per_poll=1, seconds_per_poll=5.0).poll(admin, Monitor().poll(admin))
+
+    assert [group.overall_status for group in report.groups.values()] == [Status.OK, Status.WARN, None]
+
+
+def test_no_group_is_ok_while_the_notes_cannot_be_read(admin, poll, monkeypatch):
+    admin.commit("g", {PARTITION: 10})
+
+    def time_out(*arguments):
+        raise Unreachable("no response")
+
+    monkeypatch.setattr(notes, "_of_node", time_out)
+
+    assert poll().groups["g"].overall_status is None
 
 
 def test_without_notes_a_loss_that_the_watch_has_seen_outlasts_the_next_commit(admin, poll, without_notes):

@@ -218,6 +218,7 @@ def test_the_overview_names_failed_connectors_while_there_are_any(serve, mock):
         "the notice of the failed connector",
     )
     del mock.connectors["warehouse"]
-    wait_until(lambda: "Healthy." in ask(url).text, "a healthy overview")
+    # Other tests may have left a stopped group on this broker, and then only the brokers are called healthy.
+    wait_until(lambda: re.search("(?s)^(?!.*failed connector).*[Hh]ealthy\\.", ask(url).text), "a healthy overview")
     mock.failure = (500, {})
     wait_until(lambda: "The state of the connectors is not known" in ask(url).text, "the notice of unknown connectors")

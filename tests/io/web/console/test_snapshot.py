@@ -8,8 +8,9 @@ from odradek.io.client.admin.logs import LogDir, StoredLog, replica_sizes
 from odradek.io.client.admin.partitions import Move
 from odradek.io.tools.health.evidence import Evidence, NodeEvidence
 from odradek.io.tools.health.judgement import judge
-from odradek.io.tools.lag.monitor import Report, judged
+from odradek.io.tools.lag.monitor import judged
 from odradek.io.tools.lag.reading import Reading
+from odradek.io.tools.lag.report import Report
 from odradek.io.web.console.agreement import corrected
 from odradek.io.web.console.history import History
 from odradek.io.web.console.series import DAY_S, POINTS_MAX
