@@ -113,7 +113,10 @@ def _exclusion_warnings(exclusion: Exclusion, names: set[str], in_files: set[str
         yield f"{subject} matches nothing within the scope."
     for reading, matching in matches.items():
         if applied := matching & in_files:
-            yield f"{subject} does not apply to what the files declare: {_listed(applied)}."
+            yield (
+                f"{subject} does not apply to what the files declare: {_listed(applied)}. "
+                "Such an entry is still compared, but a change of it is refused."
+            )
         if reading is not Reading.WHOLE_NAME and (protected := matching - in_files):
             example = f', as in "{exclusion.pattern}*"' if reading is Reading.PREFIX else ""
             yield (
