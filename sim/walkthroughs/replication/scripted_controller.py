@@ -91,7 +91,7 @@ class ScriptedController(Peer):
         self.sandbox.sleep(SOON_MS)
 
     def create_topic(self, leader: int, partitions: int = 1) -> None:
-        """Create `TOPIC`, with a replica of each partition on every broker."""
+        """Create `TOPIC`, with a replica of each partition on every broker. One of them in sync is enough."""
         replicas = (NODE, *BROKERS)
         states = [
             records.PartitionRecord(
@@ -105,7 +105,9 @@ class ScriptedController(Peer):
             )
             for index in range(partitions)
         ]
-        self.commit(records.TopicRecord(name=TOPIC, topic_id=TOPIC_ID), *states)
+        self.commit(
+            records.TopicRecord(name=TOPIC, topic_id=TOPIC_ID), *states, topic_setting("min.insync.replicas", 1)
+        )
 
     def accept_registration(self, request: Incoming) -> None:
         body = request.body
