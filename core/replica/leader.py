@@ -246,10 +246,16 @@ class Leader:
         self._check_min_isr(out)
         self.moved(out)
 
-    def set_min_isr(self, chosen_min_isr: int | None, out: Out) -> None:
-        """Call `configure`, but only if `chosen_min_isr` differs from the current value."""
-        if chosen_min_isr != self.chosen_min_isr:
-            self.configure(chosen_min_isr, out)
+    def apply_with_min_isr(self, state: PartitionState, chosen_min_isr: int | None, now: Now, out: Out) -> None:
+        """Call `apply_metadata`, and apply a `min.insync.replicas` that may have changed with it."""
+        if chosen_min_isr == self.chosen_min_isr:
+            self.apply_metadata(state, now, out)
+            return
+        # Nothing may be committed by an old ISR under a lower minimum, or by a new ISR under an old one.
+        new = min_isr_in_force(chosen_min_isr, replication_factor(state.replicas, state.adding))
+        self.configure(max(new, self.min_isr), out)
+        self.apply_metadata(state, now, out)
+        self.configure(chosen_min_isr, out)
 
     def _assigned(self, now: Now, out: Out) -> None:
         if self.predecessor is not None and self.predecessor[0] not in self.replicas:

@@ -13,7 +13,6 @@ from itertools import islice
 from typing import Final, Protocol
 
 from odradek.core.base.machine import Out
-from odradek.core.config.derived import min_isr_in_force
 from odradek.core.errors import ErrorCode
 from odradek.core.log.partition.log import Log
 from odradek.core.replica.context import ReplicaContext
@@ -27,7 +26,7 @@ from odradek.core.replica.labels import REMOVE, label
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.leadership import Leadership
 from odradek.core.replica.throttle import Throttle
-from odradek.core.types import MS, Instant, NodeId, Now, TopicPartition, replication_factor
+from odradek.core.types import MS, Instant, NodeId, Now, TopicPartition
 
 REVIEWS_PER_LAG_MAX: Final = 30
 """Lagging followers cause at most this many checks of all ISRs within `replica.lag.time.max.ms`."""
@@ -112,12 +111,7 @@ class Replicas:
         begins_to_lead = isinstance(current, Follower) and state.leader == self.context.id
         if current is not None and current.epoch == state.leader_epoch and not begins_to_lead:
             if isinstance(current, Leader):
-                # Nothing may be committed by an old ISR under a lower minimum, or by a new ISR under an old one.
-                if min_isr != current.chosen_min_isr:
-                    new = min_isr_in_force(min_isr, replication_factor(state.replicas, state.adding))
-                    current.set_min_isr(max(new, current.min_isr), out)
-                current.apply_metadata(state, now, out)
-                current.set_min_isr(min_isr, out)
+                current.apply_with_min_isr(state, min_isr, now, out)
                 self._schedule_review(current, now)
             else:
                 self._update_electable(current, state, now, out)
