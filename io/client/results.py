@@ -2,8 +2,8 @@
 
 from typing import TypeVar
 
-from odradek.io.client import missing
 from odradek.io.client.errors import ClientError
+from odradek.io.client.missing import note
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -27,7 +27,7 @@ class Results(dict[K, V | ClientError]):
         """Return the values of the items that have succeeded, and note each error as a missing part of the result.
         `subject` names that part, and may have `{}` for the item."""
         for key, error in self.errors.items():
-            missing.note(subject.format(key), error)
+            note(subject.format(key), error)
         return self.succeeded
 
     def checked(self) -> dict[K, V]:

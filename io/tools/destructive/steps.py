@@ -10,7 +10,6 @@ from odradek.core.wire.trash import DescribeTrashRequest
 from odradek.core.wire.versions import QUORUM_FEATURE
 from odradek.io.base.text import lasting, shown
 from odradek.io.client import Client, TopicPartition
-from odradek.io.client.admin.cluster import features_at
 from odradek.io.client.admin.configs import BROKER, describe_configs
 from odradek.io.client.errors import ClientError
 
@@ -89,6 +88,8 @@ def adding_partitions(client: Client, topics: Collection[str]) -> DestructiveSte
 
 def _groups_begin_at_zero(client: Client) -> bool:
     """Return whether every group coordinator is known to commit offset 0 in added partitions."""
+    from odradek.io.client.admin.cluster import features_at  # noqa: PLC0415 - start-up time
+
     with suppress(ClientError), briefly(client):
         features = features_at(client.controller())[0]
         return any(feature.name == level.FEATURE and feature.level >= level.FIRST_OFFSETS for feature in features)
