@@ -186,6 +186,7 @@ def _reject_as_full(ctx: ShardContext, group: Group, member_id: str) -> None:
         try_complete(ctx, group)
     elif member_id in group.members:
         remove_and_rebalance(ctx, group, group.members[member_id], "group is full")
+        group.history.progress.departed(member_id)  # No event names this member.
     ctx.report(group, "group is full", members=len(group.members))
 
 

@@ -76,8 +76,6 @@ class GroupTable:
         origin = progress.origin_of(member_id)
         if origin.user != user and len(user) <= NAME_BYTES_MAX:
             progress.members[member_id] = origin._replace(user=user)
-            if len(progress.members) > 2 * len(group.members):
-                progress.keep_members(group.members)
             self._weigh_history(group)
 
     def record_moves(self, group: AnyGroup, offsets: dict[tuple[str, int], Offset], at: WallMs) -> None:

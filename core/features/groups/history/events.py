@@ -136,6 +136,8 @@ class GroupHistory:
             progress.assigned(fields["partitions"], at)
         if text in (*REMOVALS, PAUSED, REPLACED):
             progress.abandoned(former, owned, at)
+        if text in (*REMOVALS, REPLACED):
+            progress.departed(former)
         if text in (JOINED, REPLACED, RESUMED):
             progress.members[member] = MemberOrigin(joined_at=at)
             progress.assigned(owned, at)

@@ -4,7 +4,7 @@ Invariant: at most `PARTITIONS_MAX` partitions are tracked. Nothing here is stor
 consumer.
 """
 
-from collections.abc import Container, Iterable
+from collections.abc import Iterable
 from typing import Final, NamedTuple
 
 from odradek.core.base.commit_progress import NEVER, NO_PROGRESS, CommitProgress
@@ -31,12 +31,14 @@ NO_ORIGIN: Final = MemberOrigin()
 class GroupProgress:
     """The progress of one group."""
 
-    __slots__ = ("members", "partitions", "rebalanced_at")
+    __slots__ = ("_last_departed", "members", "partitions", "rebalanced_at")
 
     def __init__(self) -> None:
         self.partitions: dict[NamedPartition, CommitProgress] = {}
         self.members: dict[str, MemberOrigin] = {}
-        """By member id. Former members stay until `keep_members`, so that the note about a departure has the user."""
+        """The present members, by member id."""
+        self._last_departed = ("", NO_ORIGIN)
+        """The id and origin of the member that left last. The note about its departure still needs its user."""
         self.rebalanced_at: int = NEVER
 
     @property
@@ -45,12 +47,13 @@ class GroupProgress:
         return PARTITION_BYTES * len(self.partitions) + MEMBER_BYTES * len(self.members)
 
     def origin_of(self, member: str) -> MemberOrigin:
-        """Return what is known of a present or recent member."""
-        return self.members.get(member, NO_ORIGIN)
+        """Return what is known of a present member, or of the one that left last."""
+        departed, origin = self._last_departed
+        return self.members.get(member, origin if member == departed else NO_ORIGIN)
 
-    def keep_members(self, present: Container[str]) -> None:
-        """Forget the members that are not `present`."""
-        self.members = {member: origin for member, origin in self.members.items() if member in present}
+    def departed(self, member: str) -> None:
+        """Record that a member was removed from the group, or replaced."""
+        self._last_departed = (member, self.members.pop(member, NO_ORIGIN))
 
     def assigned(self, partitions: Iterable[NamedPartition], at: WallMs) -> None:
         """Record that a member has got these partitions."""

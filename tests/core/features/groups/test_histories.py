@@ -1,3 +1,5 @@
+import pytest
+
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.features.groups.history import events
 from odradek.core.features.groups.history.events import GroupEvent, GroupHistory
@@ -21,3 +23,30 @@ def test_a_shard_that_resigns_gives_its_histories_back(lab):
     lab.shard.resign(lab.now, ShardOut())
 
     assert lab.shard.memory_budget.histories.used == 0
+
+
+@pytest.mark.parametrize("departure", [*events.REMOVALS, events.REPLACED])
+def test_members_that_come_and_go_do_not_displace_the_history_of_another_group(departure):
+    histories, shelf = GroupHistories(20_000), {}
+    quiet = histories.add(shelf, "quiet", GroupHistory(8), EVENT)
+    busy = histories.add(shelf, "busy", GroupHistory(8), GroupEvent(0, events.JOINED, {"member": "0"}))
+
+    for number in range(100):
+        old, new = str(number), str(number + 1)
+        if departure == events.REPLACED:
+            histories.add(shelf, "busy", busy, GroupEvent(number, departure, {"member": new, "old": old}))
+        else:
+            histories.add(shelf, "busy", busy, GroupEvent(number, departure, {"member": old}))
+            histories.add(shelf, "busy", busy, GroupEvent(number, events.JOINED, {"member": new}))
+
+    assert list(quiet) == [EVENT]
+    assert list(busy.progress.members) == ["100"]
+
+
+def test_a_paused_member_keeps_its_origin():
+    history = GroupHistory(8)
+    history.add(EVENT)
+
+    history.add(GroupEvent(1, events.PAUSED, {"member": "m"}))
+
+    assert history.progress.members["m"].joined_at == EVENT.at
