@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Mapping
+from struct import Struct
 from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, Protocol
 
 from odradek.core.base.client_notes import ClientIdentity
@@ -20,7 +21,7 @@ from odradek.core.base.machine import Out
 from odradek.core.connections.backlog import Backlog, RequestPool
 from odradek.core.connections.served import ServedApi
 from odradek.core.connections.throttling import QuotaState
-from odradek.core.effects import Chunks, Close, FileSlice, Pause, Resume, Send
+from odradek.core.effects import Chunks, Close, Pause, Resume, Send
 from odradek.core.types import ConnId, Instant, Now, made
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.schema import Body
@@ -39,6 +40,9 @@ Handlers = Mapping[tuple[int, int], ServedApi]
 """Maps an API key and version to the `ServedApi` that handles such requests."""
 
 ANONYMOUS: Final = "User:ANONYMOUS"
+
+SIZE_BYTES: Final = 4
+_size_field: Final = Struct(">i").unpack_from
 
 
 class Call(Generic[Body]):
@@ -325,8 +329,9 @@ class Session:
             backlog.bytes -= done.size
             if ready and not self.closing:
                 out.effects.append(made(Send, (self.conn, ready)))
-                for chunk in ready:
-                    self.bytes_out += chunk.size if isinstance(chunk, FileSlice) else len(chunk)
+                # Most responses are one buffer. The others begin with their size, which saves adding up their chunks.
+                first: Any = ready[0]
+                self.bytes_out += len(first) if len(ready) == 1 else _size_field(first)[0] + SIZE_BYTES
         if self.timed is not None and self.timed.call not in calls:
             backlog.timed.append((self.timed.name, self.timed.call.received))
             self.timed = None

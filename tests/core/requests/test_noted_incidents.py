@@ -2,10 +2,11 @@
 
 import pytest
 
-from odradek.core.base.client_notes import MAY_BE_COMMIT, TOPICS_PER_EVENT, NoteKind
+from odradek.core.base.client_notes import MAY_BE_COMMIT, NOT_REPLACED, TOPICS_PER_EVENT, NoteKind
 from odradek.core.errors import ErrorCode
 from odradek.core.events import Spent
 from odradek.core.features.groups.history import events
+from odradek.core.security.sasl.exchange import LoginFailed
 from odradek.core.types import MS
 from odradek.core.wire.commits import OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic
 from odradek.core.wire.groups import DeleteGroupsRequest
@@ -26,6 +27,7 @@ from tests.support.exchanges import (
     production,
     request_metadata,
 )
+from tests.support.logins import guarded, log_in
 from tests.support.noted import history, noted
 from tests.support.secured import as_user, limit
 from tests.support.sharing import RELEASE, Sharer, configure, fill, queue
@@ -166,6 +168,7 @@ def test_a_fenced_producer_is_noted_and_a_restarted_one_is_not():
 
     assert old.add(0) == [ErrorCode.PRODUCER_FENCED]
     assert [(note.kind, note.transactional_id) for note in noted(new.client)] == [(NoteKind.PRODUCER_FENCED, "x")]
+    assert noted(new.client)[0].reason == ""
 
 
 def test_a_transaction_is_noted_on_its_topics_when_it_times_out():
@@ -176,6 +179,26 @@ def test_a_transaction_is_noted_on_its_topics_when_it_times_out():
     lab.sleep(2)
     (note,) = noted(producer.client, topics=("t",))
     assert (note.kind, note.numbers["timeout_ms"]) == (NoteKind.TRANSACTION_TIMED_OUT, TIMEOUT_MS)
+
+
+def test_a_fencing_after_a_timeout_blames_no_other_producer():
+    lab, producer = with_producer()
+    producer.write(b"v")
+    lab.sleep(TIMEOUT_MS + 1)
+    producer.add(0)
+    assert [note.reason for note in noted(producer.client, NoteKind.PRODUCER_FENCED)] == [NOT_REPLACED]
+
+
+def test_a_failed_login_is_noted_without_saying_whether_its_user_exists():
+    lab = guarded()
+    viewer = lab.connect()
+    log_in(viewer, "PLAIN")
+    assert noted(viewer) == []
+    for user in ("alice", "carol"):
+        with pytest.raises(LoginFailed):
+            log_in(lab.connect("127.0.0.9"), "PLAIN", user, "wrong")
+    found = {(note.reason, note.user, note.host, note.message) for note in noted(viewer, NoteKind.LOGIN_FAILED)}
+    assert found == {("alice", "", "127.0.0.9", ""), ("carol", "", "127.0.0.9", "")}
 
 
 def test_a_request_beyond_a_bound_is_noted_with_its_setting():
@@ -337,6 +360,14 @@ def test_a_share_group_that_begins_at_the_end_is_noted_with_what_it_skips():
     Sharer(lab, member.topic_id, group="late").join().take()
     (note,) = noted(root, groups=("g", "late"))
     assert (note.kind, note.group, note.reason, note.total) == (NoteKind.SHARE_RECORDS_SKIPPED, "late", "latest", 43)
+
+
+def test_a_share_partition_is_noted_when_locks_expire():
+    lab, root, member = queue(2)
+    member.take()
+    assert noted(root) == []
+    lab.sleep(MINUTE_MS)
+    assert [note.total for note in noted(root, NoteKind.SHARE_LOCKS_EXPIRED)] == [2]
 
 
 def test_a_share_partition_is_noted_when_its_locks_are_used_up():

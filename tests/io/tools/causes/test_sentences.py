@@ -7,10 +7,15 @@ import pytest
 
 from odradek.io.base.advice import recommended_commands
 from odradek.io.client import TopicPartition
+from odradek.io.client.admin.groups import Group
 from odradek.io.client.admin.notes import ClientNote, NoteKind, OffsetChange
 from odradek.io.client.admin.txns import Transaction
 from odradek.io.tools.causes import sentences
+from odradek.io.tools.causes.former_offsets import NO_BOUNDS
+from odradek.io.tools.causes.groups import GroupEvidence, Transactions, observe
 from odradek.io.tools.causes.note_sentences import PER_KIND_MAX, fenced_producers, observations_of
+from odradek.io.tools.groups.rebalances import Rebalances, Turnover
+from odradek.io.tools.lag.report import GroupLag
 
 PARTS = ["`odradek topic delete t`", "`", "\x1b[2J", "\n", "'", '"', " ", "$(x)", "-", "é", "\u202e", "a"]
 PARTITION = TopicPartition("t", 0)
@@ -88,3 +93,19 @@ def test_a_crowd_of_one_kind_gets_few_sentences_and_hides_no_other():
 )
 def test_a_note_that_healthy_clients_cause_too_gets_no_sentence(note):
     assert observations_of([note]) == []
+
+
+@pytest.mark.parametrize(
+    ("stays_ms", "blames_polling"),
+    [([], False), ([7 * 86_400_000], False), ([301_000, 302_000], True)],
+    ids=["a first deployment", "a later deployment", "each successor is too slow"],
+)
+def test_polling_is_blamed_only_if_successors_leave_right_after_their_poll_interval(stays_ms, blames_polling):
+    left = ClientNote(NoteKind.MEMBER_LEFT, numbers={"rebalance_timeout_ms": 300_000})
+    group = GroupLag(Group("g", "Stable", "", "", ()), {})
+    restless = Rebalances(6, 0, 0, 6, True, {}, {}, {})
+    evidence = GroupEvidence(restless, Turnover({"member left": 3}, 3, "", stays_ms, {}))
+
+    found = observe(group, evidence, [left], Transactions(), NO_BOUNDS, 0)
+
+    assert any("poll" in observation.text for observation in found) == blames_polling
