@@ -24,7 +24,16 @@ from odradek.sim.clients.compacted_topics import TABLE
 from odradek.sim.operating.machine_faults import CLOCK_JUMP_WAIT_MS
 from odradek.sim.plans.draw import with_changing_voters
 from odradek.sim.plans.plan import QUORUM_PORT, FaultPlan, Options, Plan, TopicPlan
-from odradek.sim.workloads import backlog, bad_machine, lasting_fault, namesakes, operator, tiering, transactions
+from odradek.sim.workloads import (
+    backlog,
+    bad_machine,
+    lasting_fault,
+    namesakes,
+    operator,
+    shares,
+    tiering,
+    transactions,
+)
 from odradek.sim.workloads.controllers import dedicated
 from odradek.sim.workloads.rot import JOURNALS
 from odradek.sim.workloads.table import extended
@@ -35,6 +44,7 @@ from odradek.sim.world.randomness import between, chosen, stream
 DATA: Final = "*[2-9a-f]*-0/*.log"
 """A pattern for the segment files of partition 0 of any topic, except those of the metadata log, whose topic id is
 1."""
+APPENDS_UNDONE: Final = "appends undone, the disk is full"
 EPOCH_BYTE, TIME_BYTE = 14, 34
 """Of the header of a batch.  Its checksum covers only the second."""
 
@@ -156,6 +166,21 @@ def _damaged_new_journal_and_log(plan: Plan) -> Plan:
         scene.aimed(3000, "ready", 5000, "flip_rest", files=JOURNALS)
     scene.aimed(3000, "ready", 5000, "flip_rest", files=DATA, header_byte=TIME_BYTE)
     scene.aimed(3000, "ready", 5001, "power", down_ms=10)
+    return scene.plan
+
+
+def _damaged_journal_before_a_torn_one(plan: Plan) -> Plan:
+    """Return a plan in which a node is killed when its new journal has little more than its first frame. The next
+    process loses power while it writes the first frame of its own journal. Then the older journal is damaged, and also
+    a record of a group."""
+    scene = _rebalancing(plan.seed, 7000)
+    scene.configure(certificate_ms=500, direct_sync_files=8)
+    scene.aimed(3000, "generation begun", 50_000, "kill", down_ms=10)
+    scene.aimed(3000, "ready", 5000, "kill", down_ms=50)
+    scene.aimed(3000, "ready", 10_000, "power", pending=True, lag_us=between(scene.rng, 50, 300), down_ms=600)
+    for _ in range(16):
+        scene.aimed(3000, "ready", 400_000, "flip_rest", files=JOURNALS)
+    scene.aimed(3000, "ready", 400_000, "flip_rest", files=DATA, header_byte=TIME_BYTE)
     return scene.plan
 
 
@@ -324,11 +349,44 @@ def _power_cut_behind_a_full_disk(plan: Plan) -> Plan:
         scene.fault(3000, "hang", name, ms=40)
         scene.fault(3039, "full", name, ms=2, room=150)
         scene.fault(3039, "slow", name, ms=300, factor=200)
-    undone = "appends undone, the disk is full"
     for _ in range(4):
-        scene.aimed(3000, undone, 0, "write_back")
-    scene.aimed(3000, undone, 100_000, "power", mood=1)
+        scene.aimed(3000, APPENDS_UNDONE, 0, "write_back")
+    scene.aimed(3000, APPENDS_UNDONE, 100_000, "power", mood=1)
     return scene.plan
+
+
+def _undone_before_a_power_cut(plan: Plan) -> Plan:
+    """Return a plan in which the disk of the only node can hold only the first of several batches of idempotent
+    producers. The kernel writes that one back, and the power fails before its truncation is durable."""
+    scene = Scene(plan.seed, 1, 4000)
+    scene.change(disk={"sector": 512, "append_us_max": 5, "sync_us_max": 20_000}, tied=True)
+    scene.configure(disk_reserve_bytes=4096)
+    small = CLIENT_OPTIONS["plain"] | {"records_max": 1, "pad_max": 0}
+    for _ in range(4):
+        scene.client("idempotent", 10, ops=20, start_ms=2900, in_flight=1, first_sequence=0, **small)
+    scene.fault(3000, "hang", ms=40)
+    scene.fault(3039, "full", ms=2, room=150)
+    scene.fault(3039, "slow", ms=300, factor=200)
+    for _ in range(4):
+        scene.aimed(3000, APPENDS_UNDONE, 0, "write_back")
+    scene.aimed(3000, APPENDS_UNDONE, between(scene.rng, 10, 2000), "power", mood=1)
+    return scene.plan
+
+
+def _dead_letters_of_three_nodes(plan: Plan) -> Plan:
+    """Return a plan in which every node leads a partition of a share group that rejects many records, while a client
+    asks the nodes for the writers of their topics. Only one node leads the dead-letter topic."""
+    scene = Scene(plan.seed, 3, 8000, 3)
+    scene.change(short_ending=True)
+    scene.client("plain", 100, ops=20)
+    plan = extended(scene.plan, ["shares", "noted-clients"])
+    clients = [
+        attrs.evolve(client, start_ms=500, options=client.options | {"rejects": 0.5})
+        if client.kind == shares.KIND
+        else client
+        for client in plan.clients
+    ]
+    return attrs.evolve(plan, topics=(scene.plan.topics[0], shares.DEAD_LETTER_TOPIC), clients=tuple(clients))
 
 
 def _behind_a_deletion(seed: str) -> Scene:
@@ -1066,6 +1124,7 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "copied-behind-old-records": _damaged_in_an_old_segment,
     "created-while-stopping": _stopped_while_creating,
     "cut-after-a-damaged-journal": _damaged_journal_and_log,
+    "damaged-journal-before-a-torn-one": _damaged_journal_before_a_torn_one,
     "deleted-into-a-batch": _start_beyond_the_files,
     "first-batch-never-copied": lambda plan: _behind_a_deletion(plan.seed).plan,
     "disowned-while-stopping": _reconnected_while_its_marker_hangs,
@@ -1087,6 +1146,7 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "last-copy-behind-lost-metadata": _metadata_damaged_beside_the_only_copies,
     "leader-without-an-address": _killed_before_its_first_fetch,
     "new-journal-too-soon": _removals_behind_a_slow_sync,
+    "node-writes-dead-letters": _dead_letters_of_three_nodes,
     "old-copy-behind-a-torn-frame": _torn_before_a_swap,
     "raised-while-shrinking": _raised_while_the_isr_shrinks,
     "registered-after-its-end": _killed_while_registering,
@@ -1101,6 +1161,7 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "offsets-of-a-namesake": partial(_recreated_without_the_coordinator, hangs=True),
     "offsets-from-old-metadata": partial(_recreated_without_the_coordinator, hangs=False),
     "undone-and-back": _power_cut_behind_a_full_disk,
+    "undone-batch-returns-on-one-node": _undone_before_a_power_cut,
     "undone-below-the-start": _full_behind_a_deletion,
     "unfenced-before-it-knew": _unfenced_behind_old_metadata,
     "wiped-under-a-dead-leader": _wiped_under_a_dead_leader,

@@ -24,6 +24,9 @@ KIND, OPENER = "sharer", "share opener"
 DRAINERS, DRAIN_MS = 5, 30_000
 TOPIC: Final = "firm"
 SHARDS: Final = 2
+DEAD_LETTER_TOPIC: Final = TopicPlan(
+    name=DEAD_LETTERS, partitions=1, config={"durability": "sync", "errors.deadletterqueue.group.enable": "true"}
+)
 SLOW_US: Final = 100_000
 """The network delay above which a plan has the delivery limit 2 and ample memory. With a higher limit or little memory,
 records are delivered nearly one at a time, which takes too long on such a network."""
@@ -43,9 +46,6 @@ def extend(plan: Plan, rng: Random) -> Plan:
         "share.coordinator.state.topic.num.partitions": str(SHARDS),
     }
     limits = {"share_bytes_total": 1 << 28 if plan.net["delay_us_max"] > SLOW_US else chosen(rng, (20_000, 1 << 28))}
-    dead_letters = TopicPlan(
-        name=DEAD_LETTERS, partitions=1, config={"durability": "sync", "errors.deadletterqueue.group.enable": "true"}
-    )
     options: Options = {
         "copies": rng.random() < 0.5,
         "releases": chosen(rng, (0.05, 0.4)),
@@ -65,7 +65,7 @@ def extend(plan: Plan, rng: Random) -> Plan:
         )
     if plan.dead:
         clients.append(ClientPlan(name="q-first", kind=OPENER, start_ms=0, ops=1, gap_ms=50, options={}))
-    topics = (*plan.topics, *([dead_letters] if rng.random() < 0.5 else []))
+    topics = (*plan.topics, *([DEAD_LETTER_TOPIC] if rng.random() < 0.5 else []))
     return attrs.evolve(configured(plan, config, limits), topics=topics, clients=tuple(clients))
 
 
