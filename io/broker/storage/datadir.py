@@ -27,7 +27,7 @@ MARKER = "meta.properties"
 LOCK = ".lock"
 FORMAT = "odradek-1"
 INITIAL_CONTROLLERS = "initial.controllers"
-"""A key of the marker. It has the value `none` if the node must not found a quorum. Releases before 0.9.0 ignore it."""
+"""A key of the marker. It has the value `none` if the node must not found a quorum."""
 INITIAL_SNAPSHOT = "00000000000000000000-0000000000.checkpoint"
 INITIAL_SNAPSHOT_BYTES_MAX = 1024 * 1024
 EMPTY_ONE = "choose an empty one with --data-dir or log.dirs"

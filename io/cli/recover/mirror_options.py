@@ -112,10 +112,7 @@ def target_client(args: argparse.Namespace) -> Client:
     target = client(args)
     if not has_mirrors(target):
         target.close()
-        raise Failed(
-            f"the cluster at {args.brokers} cannot hold mirrored topics: -b must name an Odradek of this release, "
-            "after odradek cluster upgrade, which ends the way back to the earlier release"
-        )
+        raise Failed(f"the cluster at {args.brokers} cannot hold mirrored topics: -b must name a cluster of Odradek")
     return target
 
 

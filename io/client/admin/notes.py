@@ -1,7 +1,7 @@
 """This module reads what the nodes have noted about clients, and the recent writers of topics.
 
 The request is DescribeNodeState from version 1 on.  Each node knows only its own clients, and leaves out what the user
-may not see (`core/requests/visible_notes.py`).  Apache Kafka and earlier releases of Odradek keep no notes.
+may not see (`core/requests/visible_notes.py`).  Apache Kafka keeps no notes.
 
 Invariant: texts of clients are passed on unchanged, so the caller must escape them.
 """
@@ -91,7 +91,7 @@ class NodeNotes(NamedTuple):
     """Several nodes may have a note about the same client."""
     writers: list[Writer]
     nodes: tuple[int, ...] = ()
-    """The nodes that have responded with notes; none against Apache Kafka or an earlier release."""
+    """The nodes that have responded with notes; none against Apache Kafka."""
     is_partial: bool = False
     """Whether a node was not reached or keeps no notes, or a response has reached its bound."""
     hidden_writers: frozenset[str] = frozenset()

@@ -141,10 +141,7 @@ def accepted(target: Target, plan: Restoration, names_acls: bool) -> Restoration
     """Return the part of the plan that the new cluster can take. `names_acls` means that the user has given `--acls`.
     Raises `Failed` or `ClientError` if the restore cannot begin."""
     if not has_mirrors(target.client):
-        raise Failed(
-            "this cluster cannot keep offsets: it must be Odradek, after `odradek cluster upgrade`, "
-            "which ends the way back to the earlier release"
-        )
+        raise Failed("this cluster cannot keep offsets: it must be Odradek")
     _require_tiering(target, plan.manifest)
     plan = plan._replace(manifest=target.accept(plan.manifest))
     begun = describe_mirrors(target.client, plan.manifest.topics, partitions=False)

@@ -166,7 +166,7 @@ class NodeState(NamedTuple):
     load_failures: Sequence[tuple[str, str, str]] = ()
     """The listener, the setting and the reason for each file with which the node could not start again."""
     topic_defaults: Mapping[str, str] = MappingProxyType({})
-    """The defaults that the node applies to topics, by their broker setting; empty before release 0.9."""
+    """The defaults that the node applies to topics, by their broker setting."""
 
 
 def parse_state(text: str) -> NodeState | None:

@@ -46,7 +46,7 @@ def listed(visit: Visit) -> Response:
         with visit.client() as client, client.deadline.within(LIST_WAIT_S):
             reports = trash.describe_trash(client)
     except Unsupported:
-        empty = ("Not available on this cluster", "Only Odradek has a trash, since release 0.5.0.")
+        empty = ("Not available on this cluster", "Only Odradek has a trash.")
     except ClientError as error:
         empty = unavailable(error)
     items = sorted(trash.items_of(reports), key=lambda item: (not item.is_topic, -item.summary.discarded_ms))
