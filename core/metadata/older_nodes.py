@@ -32,7 +32,8 @@ PROBE_MS: Final = 4_000
 TOO_OLD: Final = (
     "the node at {address} runs a release that lacks level {oldest} of {feature}, and this release cannot run beside "
     "it. The cluster is unchanged, and the earlier release still starts on this node. Either install release "
-    "0.{oldest} on all nodes and run 'odradek cluster upgrade' first, or stop all nodes and start all with this release"
+    "0.{oldest} on all nodes and run 'odradek cluster upgrade' first, or stop all nodes and start all with this "
+    "release. Either ends the way back to the earlier release"
 )
 
 

@@ -68,7 +68,8 @@ def _tls(ca, certificate):
 
 def _registry(url, ca, certificate):
     with patch.dict(os.environ, ODRADEK_REGISTRY_SSL_KEYSTORE_LOCATION=certificate or ""):
-        return registry_client(argparse.Namespace(registry=_with_login(url), registry_ca=ca, timeout=30)).subjects
+        options = argparse.Namespace(registry=_with_login(url), registry_named=True, registry_ca=ca, timeout=30)
+        return registry_client(options).subjects
 
 
 def _connect(url, ca, certificate):

@@ -1,5 +1,6 @@
 """The machines get their settings from the configuration, and the defaults are Kafka's."""
 
+from odradek.core.config.broker import OVERDUE_GROUPS_DEFAULT
 from odradek.core.config.values import parse_broker, topic_config
 from odradek.core.features.groups.context.config import GroupConfig, group_config
 from odradek.core.kernel.machine_settings import (
@@ -21,7 +22,9 @@ DIRECTORY = b"a directory's id"
 def test_without_settings_all_have_their_defaults() -> None:
     assert replica_config(parse_broker({}), Limits()) == ReplicaConfig()
     assert raft_config(parse_broker({})) == RaftConfig()
-    assert group_config(parse_broker({})) == GroupConfig(group_initial_rebalance_delay_ms=0)
+    assert group_config(parse_broker({})) == GroupConfig(
+        group_initial_rebalance_delay_ms=0, overdue_groups_max=OVERDUE_GROUPS_DEFAULT
+    )
 
 
 def test_every_setting_arrives_where_it_belongs() -> None:

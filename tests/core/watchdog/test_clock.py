@@ -176,6 +176,7 @@ def test_small_steps_of_a_clock_add_up_to_a_jump(steps, start):
 def test_a_single_node_whose_clock_jumps_warns_and_deletes_only_after_the_wait():
     settings = {
         "clock.jump.wait.ms": "60000",
+        "offsets.retention.minutes": "10080",
         "transactional.id.expiration.ms": "30000",
         "log.cleaner.backoff.ms": "1000",
     }

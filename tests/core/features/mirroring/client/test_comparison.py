@@ -115,7 +115,15 @@ def test_a_topic_with_two_underscores_is_named_or_copied_on_request():
     assert two.catch_up("__heartbeat")
 
 
-def test_a_source_without_topic_ids_that_made_the_topic_anew_stops_the_copy():
+@pytest.mark.parametrize(
+    ("begins_in_epoch_0", "refusal"),
+    [(True, "t-0 has another record at offset 0"), (False, "t-0 has records that the source has lost")],
+    ids=["as Kafka", "as Odradek"],
+)
+def test_a_source_without_topic_ids_that_made_the_topic_anew_stops_the_copy(begins_in_epoch_0, refusal, monkeypatch):
+    if begins_in_epoch_0:
+        above_namesakes = "odradek.core.controller.topics.topics._Batch.above_namesakes"
+        monkeypatch.setattr(above_namesakes, lambda batch, name, partitions: partitions)
     two = TwoClusters()
     two.versions = {"Metadata": 9}
     create(two.old, "t", retention_ms="-1")
@@ -126,11 +134,11 @@ def test_a_source_without_topic_ids_that_made_the_topic_anew_stops_the_copy():
     two.source.request(1, exchanges.deletion("t"))
     create(two.old, "t", retention_ms="-1")
     produce(two.old, "t", batch(b"new"))
-    assert "t-0 has another record at offset 0" in two.promote().failure
+    assert refusal in two.promote().failure
     produce(two.old, "t", batch(b"newer"))
     two.mirror()
 
-    assert two.run(10_000, lambda: "has made the topic anew" in two.status().problem)
+    assert two.run(10_000, lambda: "made the topic anew" in two.status().problem)
     assert contents(two.target) == before
 
 
