@@ -22,16 +22,27 @@ from odradek.sim.walkthroughs.sandbox import Sandbox
 
 METADATA_WITHOUT_IDS: Final = 9
 """The highest version of Metadata in Kafka 2.7, and the last one without topic ids."""
+METADATA_WITHOUT_EPOCHS: Final = 6
+"""The last version of Metadata without leader epochs."""
 SLOW_BYTES_PER_MS: Final = 2
 
 
 class LaneWithoutTopicIds(MirrorLane):
     """On this connection, the source reports no topic ids."""
 
+    metadata_version = METADATA_WITHOUT_IDS
+
     def _version(self, request: ScriptRequest) -> int:
         if request.side is Side.SOURCE and isinstance(request.body, MetadataRequest):
-            return METADATA_WITHOUT_IDS
+            return self.metadata_version
         return super()._version(request)
+
+
+class LaneWithoutEpochs(LaneWithoutTopicIds):
+    """On this connection, the source reports no leader epochs either. Odradek begins a recreated topic in a higher
+    epoch, but Kafka does not, and then only the records show that it is another topic."""
+
+    metadata_version = METADATA_WITHOUT_EPOCHS
 
 
 class LaneWithOldShareOffsets(MirrorLane):
@@ -83,7 +94,12 @@ def _record_bytes(body: Any) -> int:
 
 def mirror_needs_no_topic_ids(sandbox: Sandbox) -> None:
     """Without topic ids, a new mirror continues the copy of the same topic, but not of another one of the same name."""
-    migration = Migration(sandbox, source={"nodes": 0}, target={"nodes": 1}, lane_type=LaneWithoutTopicIds)
+    for lane_type in (LaneWithoutEpochs, LaneWithoutTopicIds):
+        _check_recreation(sandbox, lane_type)
+
+
+def _check_recreation(sandbox: Sandbox, lane_type: type[MirrorLane]) -> None:
+    migration = Migration(sandbox, source={"nodes": 0}, target={"nodes": 1}, lane_type=lane_type)
     source, target = migration.source, migration.target
     migration.copy_orders()
     migration.kill_mirrors()
@@ -101,6 +117,7 @@ def mirror_needs_no_topic_ids(sandbox: Sandbox) -> None:
     migration.start_mirror()
     migration.await_problem("made the topic anew")
     sandbox.expect("the records of a stopped copy", target.read(ORDERS), copied)
+    migration.kill_mirrors()
 
 
 def finished_jobs_stay_finished(sandbox: Sandbox) -> None:
