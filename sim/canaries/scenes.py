@@ -763,6 +763,17 @@ def _stopped_while_fetching_a_snapshot(plan: Plan) -> Plan:
     return scene.plan
 
 
+def _stopped_while_storing_a_snapshot(plan: Plan) -> Plan:
+    """Return a plan in which a node with a slow disk is stopped whenever it begins to store a metadata snapshot."""
+    scene = Scene(plan.seed, 1, 8000)
+    scene.change(disk={"sector": 512, "append_us_max": 50, "sync_us_max": 30_000}, tied=True, short_ending=True)
+    scene.configure(metadata_snapshot_bytes=1)
+    scene.client("admin", 200, acts=["create", "delete", "alter"])
+    for at_ms in scene.times(2000, 1500):
+        scene.aimed(at_ms, "metadata snapshot", 1, "stop")
+    return scene.plan
+
+
 def _killed_while_voters_change(plan: Plan) -> Plan:
     """Return a plan in which the power fails when the removal of a voter has reached only the leader's disk. The
     quorum starts with n1 as its only voter, and a client adds and removes voters at random."""
@@ -1151,6 +1162,7 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "raised-while-shrinking": _raised_while_the_isr_shrinks,
     "registered-after-its-end": _killed_while_registering,
     "removed-on-one-disk": _killed_while_voters_change,
+    "snapshot-rolls-a-closed-log": _stopped_while_storing_a_snapshot,
     "snapshot-while-stopping": _stopped_while_fetching_a_snapshot,
     "starved-without-a-session": _backlog_without_a_session,
     "stopped-before-it-was-known": _stopped_while_another_returns,
