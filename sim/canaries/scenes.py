@@ -27,6 +27,7 @@ from odradek.sim.plans.plan import QUORUM_PORT, FaultPlan, Options, Plan, TopicP
 from odradek.sim.workloads import (
     backlog,
     bad_machine,
+    hand_written,
     lasting_fault,
     namesakes,
     operator,
@@ -774,6 +775,19 @@ def _stopped_while_storing_a_snapshot(plan: Plan) -> Plan:
     return scene.plan
 
 
+def _new_disk_among_private_names(plan: Plan) -> Plan:
+    """Return a plan in which a node loses its disk after the metadata log was cleaned. The quorum's leader announces a
+    name that only its own machine resolves, and in some variants it is the only bootstrap server."""
+    scene = Scene(plan.seed, 3, 8000)
+    names = tuple(scene.names)
+    scene.change(voters=names, short_ending=True)
+    scene.plan = hand_written.with_addresses(scene.plan, hand_written.PRIVATE, "", names[:1])
+    scene.configure(metadata_snapshot_bytes=500)
+    scene.client("admin", 100, ops=20, acts=["create", "delete", "alter"])
+    scene.fault(5000, "wipe", "n3", down_ms=300)
+    return scene.plan
+
+
 def _killed_while_voters_change(plan: Plan) -> Plan:
     """Return a plan in which the power fails when the removal of a voter has reached only the leader's disk. The
     quorum starts with n1 as its only voter, and a client adds and removes voters at random."""
@@ -1162,6 +1176,7 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "raised-while-shrinking": _raised_while_the_isr_shrinks,
     "registered-after-its-end": _killed_while_registering,
     "removed-on-one-disk": _killed_while_voters_change,
+    "snapshot-at-a-claimed-address": _new_disk_among_private_names,
     "snapshot-rolls-a-closed-log": _stopped_while_storing_a_snapshot,
     "snapshot-while-stopping": _stopped_while_fetching_a_snapshot,
     "starved-without-a-session": _backlog_without_a_session,

@@ -53,7 +53,11 @@ def extend(plan: Plan, rng: Random) -> Plan:
     servers: tuple[str, ...] = ()
     if plan.voters and not plan.converts_voters:
         servers = plan.voters[:1] if not loses_disks and rng.random() < ONE_SERVER_SHARE else names
-    wildcard = chosen(rng, ("", "0.0.0.0"))
+    return with_addresses(plan, form, chosen(rng, ("", "0.0.0.0")), servers)
+
+
+def with_addresses(plan: Plan, form: str, wildcard: str, servers: tuple[str, ...]) -> Plan:
+    """Return the plan with this form of listeners on every node, and these bootstrap servers if there are any."""
     nodes = [
         attrs.evolve(
             node,
