@@ -13,10 +13,11 @@ import attrs
 from odradek.sim.canaries.edits import Edit
 from odradek.sim.canaries.planted import Canary
 from odradek.sim.canaries.scene_builder import Scene
-from odradek.sim.operating.maintenance import ADD_VOTERS, BOOTSTRAP_SERVERS, FIXED_VOTERS, NEW_DISK
+from odradek.sim.operating.maintenance import ADD_VOTERS, FIXED_VOTERS, NEW_DISK
 from odradek.sim.plans.plan import QUORUM_PORT, Plan
 from odradek.sim.workloads import lasting_fault, maintenance
 from odradek.sim.workloads.table import extended
+from odradek.sim.world.formatting import BOOTSTRAP_SERVERS
 
 FOUNDS_FROM_ITS_FILE: Final = Edit(
     "odradek.core.kernel.machine_settings", "(may_found_quorum or config.controller_quorum_voters)", "True"

@@ -28,7 +28,7 @@ from odradek.sim.operating.acts import REQUEST_MS, Operator
 from odradek.sim.operating.everyday import Attempt, EverydayClient
 from odradek.sim.operating.routine import Assignment, replicas_on_machines
 from odradek.sim.plans.plan import IN_SYNC_MIN, QUORUM_PORT, REPLICAS_MAX, STANDARD_TOPICS
-from odradek.sim.world.formatting import format_for_joining
+from odradek.sim.world.formatting import BOOTSTRAP_SERVERS, format_for_joining
 from odradek.sim.world.host import Host
 from odradek.sim.world.randomness import chosen
 from odradek.sim.world.settled import is_fully_replicated
@@ -41,7 +41,6 @@ PATIENCE_MS: Final = 5000
 """How long an operator waits for a step before it goes on, or skips a task."""
 JOINING_MS: Final = 2000
 """How long the operator watches a node with a new disk, before it checks that node's bootstrap servers."""
-BOOTSTRAP_SERVERS: Final = "controller.quorum.bootstrap.servers"
 FIXED_VOTERS: Final = "controller.quorum.voters"
 
 is_ready = attrgetter("ready")

@@ -15,10 +15,11 @@ from typing import Final
 
 import attrs
 
-from odradek.sim.operating.maintenance import BOOTSTRAP_SERVERS, FIXED_VOTERS
+from odradek.sim.operating.maintenance import FIXED_VOTERS
 from odradek.sim.plans.plan import QUORUM_PORT, Life, NodePlan, Plan
 from odradek.sim.workloads.lasting_fault import is_ordinary_cluster
 from odradek.sim.world.faults import RESTORE_SNAPSHOT
+from odradek.sim.world.formatting import BOOTSTRAP_SERVERS
 from odradek.sim.world.randomness import chosen
 
 NAME: Final = "hand-written"

@@ -8,6 +8,7 @@ Invariant: every initial voter starts with the same snapshot, which names these 
 """
 
 from collections.abc import Mapping, Sequence
+from typing import Final
 
 from odradek.core.controller.brokers import features
 from odradek.core.controller.state.image import Image
@@ -18,6 +19,8 @@ from odradek.core.raft.voters import DYNAMIC_VOTERS, Endpoint, ReplicaKey, Voter
 from odradek.core.types import NodeId
 from odradek.sim.plans.plan import QUORUM_PORT
 from odradek.sim.world.host import Host
+
+BOOTSTRAP_SERVERS: Final = "controller.quorum.bootstrap.servers"
 
 
 def format_for_joining(host: Host) -> None:
@@ -45,4 +48,7 @@ def format_disks(all_hosts: Mapping[str, Host], initial_voters: Sequence[str]) -
     levels = features.bootstrap(Image(hosts[0].identity.cluster_id), Limits())
     with_levels = (file_of(FIRST_SNAPSHOT_ID), encode(FIRST_SNAPSHOT_ID, voters, DYNAMIC_VOTERS, levels))
     for host in hosts:
-        host.disk.replace(*(first_snapshot(voters) if host.plan.host_name else with_levels))
+        # A node that is the whole cluster does not copy the levels to its log. Real old data gets its level there when
+        # that is raised, but this snapshot has the newest one already, so a node that joins would see none.
+        is_alone = len(hosts) == 1 and "," not in host.plan.lives[0].config.get(BOOTSTRAP_SERVERS, "")
+        host.disk.replace(*(first_snapshot(voters) if host.plan.host_name or is_alone else with_levels))

@@ -73,6 +73,7 @@ def crashes(stage: Stage, onset: Onset, pause_minutes: float) -> None:
     work(stage, first, 1)
     first.close()
     stage.write(1)
+    stage.pause(2 * MINUTE_S)  # A member counts as crashed only if the monitor has seen records wait before it joined.
     stage.joined(**QUICK).close()
     onset()
     stage.repeat(lambda: stage.joined(**QUICK).close(), pause_minutes * MINUTE_S)

@@ -14,7 +14,7 @@ OF_LOGS = ("end", "written", "durable", "start", "quarantined", "config", "activ
 OF_PARTS = ("epochs.latest", "active.base", "active.next", "active.has_unsynced_cut")
 OF_BOTH = ("high_watermark", "epoch", *[f"log.{name}" for name in (*OF_LOGS, *OF_PARTS)])
 OWN = {
-    Leader: ("isr", "partition_epoch", "replicas", "min_isr", "failure", "followers.proposed_isr"),
+    Leader: ("isr", "partition_epoch", "replicas", "chosen_min_isr", "failure", "followers.proposed_isr"),
     Follower: ("fenced", "leader_high_watermark", "truncate_to"),
 }
 
@@ -47,7 +47,9 @@ def test_a_replica_is_named_once_when_an_attribute_changes(nodes, monkeypatch, r
     replica, changed = watched(nodes, role)
     owner, _, name = path.rpartition(".")
 
-    monkeypatch.setattr(attrgetter(owner)(replica) if owner else replica, name, -7)
+    monkeypatch.setattr(
+        attrgetter(owner)(replica) if owner else replica, name, (7, 8, 9, 10) if path == "replicas" else -7
+    )
 
     assert changed() == [replica]
     assert changed() == []

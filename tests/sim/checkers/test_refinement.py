@@ -48,7 +48,7 @@ def batch(base, epoch=0):
 
 
 def test_a_run_is_allowed_and_its_actions_are_counted():
-    tallies = run_of("1")
+    tallies = run_of("2")
 
     assert all(tallies.get(f"spec LogStorage.{action}", 0) > 0 for action in LOG_ACTIONS)
     assert all(tallies.get(f"spec GroupClassic.{action}", 0) > 0 for action in GROUP_ACTIONS)
