@@ -21,7 +21,9 @@ from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.sim.canaries.overlaps import with_choices
 from odradek.sim.canaries.scene_builder import CLIENT_OPTIONS, CRASH, TOPIC, Scene
 from odradek.sim.clients.compacted_topics import TABLE
+from odradek.sim.operating import everyday
 from odradek.sim.operating.machine_faults import CLOCK_JUMP_WAIT_MS
+from odradek.sim.operating.maintenance import REPLACE_BROKER
 from odradek.sim.plans.draw import with_changing_voters
 from odradek.sim.plans.plan import QUORUM_PORT, FaultPlan, Options, Plan, TopicPlan
 from odradek.sim.workloads import (
@@ -29,6 +31,7 @@ from odradek.sim.workloads import (
     bad_machine,
     hand_written,
     lasting_fault,
+    maintenance,
     namesakes,
     operator,
     shares,
@@ -45,6 +48,14 @@ from odradek.sim.world.randomness import between, chosen, stream
 DATA: Final = "*[2-9a-f]*-0/*.log"
 """A pattern for the segment files of partition 0 of any topic, except those of the metadata log, whose topic id is
 1."""
+MEMBER_OPTIONS: Final[Options] = {
+    "group": "g1",
+    "session_ms": 800,
+    "rebalance_ms": 1000,
+    "leaves": 30,
+    "vanish": 0.0,
+    "instance": "",
+}
 APPENDS_UNDONE: Final = "appends undone, the disk is full"
 EPOCH_BYTE, TIME_BYTE = 14, 34
 """Of the header of a batch.  Its checksum covers only the second."""
@@ -133,16 +144,8 @@ def _rebalancing(seed: str, ms: int) -> Scene:
     scene = Scene(seed, 1, ms)
     scene.configure({"offsets.topic.num.partitions": "1", "offsets.topic.segment.bytes": "1048576"})
     scene.configure(journal_bytes_max=1 << 26, checkpoint_bytes_max=1 << 28)
-    group: Options = {
-        "group": "g1",
-        "session_ms": 800,
-        "rebalance_ms": 1000,
-        "leaves": 30,
-        "vanish": 0.0,
-        "instance": "",
-    }
     for _ in range(2):
-        scene.client("member", 100, **group)
+        scene.client("member", 100, **MEMBER_OPTIONS)
     return scene
 
 
@@ -1066,6 +1069,21 @@ def _new_disk_beside_a_closed_controller(plan: Plan) -> Plan:
     return with_choices(scene.plan, lasting_fault.NAME, **choices, meets_restart=False)
 
 
+def _first_commit_while_a_broker_is_replaced(plan: Plan) -> Plan:
+    """Return a plan in which an operator unregisters a broker before any group exists. A member then looks for its
+    coordinator until the refusal is final, and the client of the ending asks before the broker is back."""
+    scene = _controlled_by_n4(plan.seed, 8000)
+    # The ending writes only to the standard topics, and would first wait for their replicas.
+    scene.change(topics=(attrs.evolve(scene.plan.topics[0], name="unused"),), short_ending=True)
+    scene.configure({"offsets.topic.replication.factor": "3", "min.insync.replicas": "1"})
+    choices = {"fault": "hung disk", "role": "leader", "requests": ["commit"]}
+    scene.plan = with_choices(scene.plan, lasting_fault.NAME, **choices, meets_restart=False)
+    scene.client(maintenance.NAME, 20_000, 1, 2000, tasks=[REPLACE_BROKER], direct=False, **everyday.OPTIONS)
+    for _ in range(2):
+        scene.client("member", 100, start_ms=2500, **MEMBER_OPTIONS, topics=[["unused", 1]])
+    return attrs.evolve(scene.plan, workloads=(*scene.plan.workloads, maintenance.NAME))
+
+
 def _voter_lags_behind_a_controller_with_a_wrong_mtu(plan: Plan) -> Plan:
     """Return a plan in which the active controller begins to lose large messages, while a paused voter has missed so
     many changes of topics that it cannot fetch them. It then fetches deleted partitions from the third node. In some
@@ -1121,6 +1139,7 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "chunks-evicted-before-they-are-read": _more_partitions_than_cached_chunks,
     "released-while-its-followers-are-fenced": _stopped_while_its_followers_are_fenced,
     "coordinator-opens-no-connections": _coordinator_opens_no_connections,
+    "coordinator-without-enough-brokers": _first_commit_while_a_broker_is_replaced,
     "waiting-producer-disconnected": _others_stand_still,
     "hung-controller-stays-during-a-restart": partial(_controller_with, fault="hung disk during a restart"),
     "deaf-controller-stays-during-a-restart": partial(_controller_with, fault="no new connections during a restart"),
