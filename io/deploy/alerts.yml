@@ -199,7 +199,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The mirror stands still in {{ $value }} partitions."
-          runbook: docs/operating/moving-from-kafka.md#a-partition-stands-still
+          runbook: docs/operating/moving-from-kafka.md#a-partition-is-stalled
       - alert: OdradekCertificateExpiring
         expr: max by (cluster) (odradek_health_findings{finding="certificate-expiring"}) > 0
         for: 15m

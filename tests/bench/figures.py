@@ -125,7 +125,7 @@ RATIO_ROWS = {
 HEADLINE_COLUMNS = {
     "without waiting for the disk, as Kafka does": "`replicated` / Kafka",
     "with Odradek's default, which survives a power cut": "`sync` / Kafka",
-    "the same after [`odradek compile`](docs/operating/compiled.md)": "`sync`, compiled / Kafka",
+    "the same after [`odradek compile`](docs/operating/sizing.md#compiled-modules)": "`sync`, compiled / Kafka",
 }
 HEADLINE_ROWS = {
     "three nodes with TLS, ACLs and a consumer group": "three nodes as in production",

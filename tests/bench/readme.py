@@ -53,7 +53,8 @@ MEASUREMENT = """\
 `python -m tests.bench.readme` measured all figures except those of the OpenMessaging Benchmark at commit {commit}, \
 beside Apache Kafka {kafka}. A cell has the median of {runs} separate runs, and in brackets their range. **All nodes \
 and clients shared {cores} cores** of the type {processor}, with {file_system} and CPython {python}. The \
-[record kernel](../operating/compiled.md) was {kernel}. The request path was interpreted, as after `pip install .`, \
+[record kernel](../operating/sizing.md#compiled-modules) was {kernel}. \
+The request path was interpreted, as after `pip install .`, \
 except in the columns *compiled*, which show what `odradek compile` or a release wheel gives. After the warm-up, \
 Kafka's JIT compilers still took up to {jit_percent:.0f} % of its processor time, which the tables leave out.
 """

@@ -11,8 +11,9 @@ from tests.support.bad_machines import PROMISED_MS, BadMachines
 from tests.support.exchanges import batch, coordinating, creation, produced, production, read_all
 from tests.support.lab_cluster import BROKERS
 
-PAGE = (Path(__file__).parents[2] / "docs/operating/high-availability.md").read_text("utf-8")
-ADVICE = dict(re.findall(r"(?m)^([a-z.]+)=(\d+)$", PAGE.partition("## Surviving the loss of two machines")[2]))
+PAGE = (Path(__file__).parents[2] / "docs/operating/cluster.md").read_text("utf-8")
+SECTION = PAGE.partition("## Surviving the loss of two machines")[2].partition("\n#")[0]
+ADVICE = dict(re.findall(r"(?m)^([a-z.]+)=(\d+)$", SECTION))
 RECORD = b"the acknowledged record"
 LAG_MS = 2000
 

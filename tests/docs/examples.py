@@ -50,8 +50,8 @@ NOT_RUN = {
     ("docs/reference/simulation.md", "inputs:"): "is part of a file; tests/sim/testing/systems reads it",
     ("docs/using/simulation.md", "docker build"): "needs Docker; tests/shipping builds and runs this image",
     ("docs/using/iceberg.md", "export PYICEBERG"): "has URLs of files; the scenario configures such a catalog",
-    ("docs/operating/compiled.md", "odradek compile  "): COMPILES,
-    ("docs/operating/compiled.md", "odradek compile ./"): COMPILES,
+    ("docs/operating/sizing.md", "odradek compile  "): COMPILES,
+    ("docs/operating/sizing.md", "odradek compile ./"): COMPILES,
     ("docs/operating/containers.md", "docker build"): "needs Docker",
     ("docs/using/migrating-tests.md", "commit="): "needs a package index; tests/long/recipes runs it",
     ("docs/using/migrating-tests.md", "mkdir -p src/test/java/odradek"): LIBRARIES,
@@ -69,7 +69,7 @@ NOT_RUN = {
     ("docs/operating/tiered-storage.md", "odradek serve --listen"): BUCKET,
     ("docs/operating/tiered-storage.md", "$ odradek restore --from-bucket file://$PWD/bucket --verify"): BUCKET,
     ("docs/operating/tiered-storage.md", "$ odradek restore --from-bucket file://$PWD/bucket -b"): BUCKET,
-    ("docs/operating/systemd.md", "python3 -m venv"): "needs root and systemd",
+    ("docs/operating/single-node.md", "python3 -m venv"): "needs root and systemd",
 }
 """Reasons, by the page and the beginning of the block."""
 

@@ -1,5 +1,4 @@
-"""These walkthroughs check the limits on connections and requests (`docs/operating/resource-limits.md`,
-`quotas.md`)."""
+"""These walkthroughs check the limits on connections and requests (`docs/operating/resource-limits.md`)."""
 
 from typing import Final
 

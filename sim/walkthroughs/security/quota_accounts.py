@@ -1,4 +1,4 @@
-"""This walkthrough checks which quota pays for a request (`docs/operating/quotas.md`).
+"""This walkthrough checks which quota pays for a request (`docs/operating/resource-limits.md`).
 
 A proxy sends the requests of several client ids over one connection, and one request can exceed several quotas.
 """

@@ -1,4 +1,4 @@
-"""These walkthroughs check how quotas are stored, and how long they delay clients (`docs/operating/quotas.md`)."""
+"""These walkthroughs check how quotas are stored and enforced (`docs/operating/resource-limits.md`)."""
 
 from typing import Any, Final
 

@@ -110,7 +110,7 @@ class Deployment:
             raise EarlierFailure
 
     def wait_until_healthy(self) -> None:
-        self.cluster.follow("restarts.md", "odradek cluster health --wait")
+        self.cluster.follow("upgrades.md", "odradek cluster health --wait")
 
     def follow_when_brokers_run(self, page: str, beginning: str) -> None:
         """Run a command that the manual lets fail while a broker is down.  Such a failure is a symptom, which needs its

@@ -159,8 +159,8 @@ def change_passwords(deployment: Deployment, _: Random) -> None:
 
 def rebalance(deployment: Deployment, _: Random) -> None:
     with deployment.journal.causing(causes.MOVED_LEADERS):
-        deployment.follow_when_brokers_run("balance.md", "odradek cluster rebalance --execute --throttle")
-        deployment.follow_when_brokers_run("balance.md", "odradek partition elect --all")
+        deployment.follow_when_brokers_run("add-remove-nodes.md", "odradek cluster rebalance --execute --throttle")
+        deployment.follow_when_brokers_run("add-remove-nodes.md", "odradek partition elect --all")
 
 
 def add_partitions(deployment: Deployment, random: Random) -> None:
