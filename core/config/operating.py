@@ -43,6 +43,13 @@ OPERATING: Final = (
         minimum=1000,
     ),
     Setting(
+        "http.allowed.hosts",
+        ConfigType.LIST,
+        "",
+        "The host names under which http.listener answers, besides localhost and IP addresses. If it is empty, a "
+        "listener beyond loopback answers under every name. A setting of Odradek.",
+    ),
+    Setting(
         "http.listener",
         ConfigType.STRING,
         None,
@@ -86,3 +93,10 @@ def http_address(text: str) -> Address:
     if why := why_invalid_host(found.host):
         raise ConfigError("http.listener", why)
     return Address(found.host or "127.0.0.1", found.port)
+
+
+def why_not_a_host_name(name: str) -> str | None:
+    """Why an HTTP server cannot allow `name`, which it compares with the host in the Host header; None if it can."""
+    if ":" in name or "/" in name:
+        return f"{shown(without_login(name))!r} is not a host name: leave out the scheme and the port"
+    return None

@@ -16,7 +16,7 @@ from odradek.core.config.connections import OVERRIDES, limits_by_address
 from odradek.core.config.groups import POLICIES, STANDBY_TAGS, assignor_warnings, check_standby_tags
 from odradek.core.config.memory import fitting_defaults
 from odradek.core.config.node import Listener, NodeTopology, QuorumVoter, parse_topology
-from odradek.core.config.operating import http_address
+from odradek.core.config.operating import http_address, why_not_a_host_name
 from odradek.core.config.remote import DRIVER_SETTINGS, check_store
 from odradek.core.config.schemas import REGISTRY, TOPIC_SCHEMAS
 from odradek.core.config.setting import (
@@ -272,6 +272,7 @@ class BrokerConfig(NamedTuple):
     clock_jump_wait_ms: int
     clock_skew_max_ms: int
     connections_max_stall_ms: int
+    http_allowed_hosts: tuple[str, ...]
     http_listener: str | None
     http_metrics_names: str
     logger_level: str
@@ -723,6 +724,8 @@ def _check_agreement(config: BrokerConfig) -> None:
     check_store(config.properties)
     if config.http_listener:
         http_address(config.http_listener)
+    if why := next(filter(None, map(why_not_a_host_name, config.http_allowed_hosts)), None):
+        raise ConfigError("http.allowed.hosts", why)
     if config.group_consumer_migration_policy.lower() not in POLICIES:
         name = "group.consumer.migration.policy"
         raise ConfigError(name, f"{name} must be one of {', '.join(POLICIES)}")

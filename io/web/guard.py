@@ -9,13 +9,12 @@ user, or None.
 
 import asyncio
 from collections.abc import Callable
-from ipaddress import ip_address
-from urllib.parse import urlsplit
 
 from starlette.datastructures import Headers
 from starlette.responses import PlainTextResponse, Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
+from odradek.io.base.host_header import HostCheck, host_name
 from odradek.io.base.reloading import Reloading
 from odradek.io.web.site import Site
 from odradek.io.web.users import credentials
@@ -47,7 +46,7 @@ class Guard:
     def __init__(self, app: ASGIApp, site: Site, body_bytes_max: int, refusal: Refusal) -> None:
         self._app = app
         self._site = site
-        self._checks_host = site.loopback or bool(site.hosts)
+        self._host_check = HostCheck(site.sock, site.hosts)
         self._body_bytes_max = body_bytes_max
         self._refusal = refusal
         self._held_bytes = 0
@@ -61,7 +60,8 @@ class Guard:
         headers = Headers(scope=scope)
         body = bytearray()
         try:
-            self._check_host(headers.get("host", "localhost"))
+            if why := self._host_check.why_refused(headers.get("host")):
+                raise Rejected(403, why)
             if scope["method"] not in READING:
                 self._check_origin(headers)
             scope["user"] = await self._user(headers.get("authorization", ""))
@@ -77,19 +77,6 @@ class Guard:
         finally:
             self._held_bytes -= len(body)
 
-    def _check_host(self, host: str) -> None:
-        """Reject unknown host names. A foreign site can point a name of its own at this server (DNS rebinding). It
-        cannot do that with an IP address, so addresses are allowed."""
-        if not self._checks_host:
-            return
-        name = _host_name(f"//{host}")
-        if name == "localhost" or name.endswith(".localhost") or name in self._site.hosts:
-            return
-        try:
-            ip_address(name)
-        except ValueError:
-            raise Rejected(403, f"this server is not known as {name[:100]!r}: add that with --allow-host") from None
-
     def _check_origin(self, headers: Headers) -> None:
         """Reject a request from a page of another site. Browsers report the origin in Sec-Fetch-Site or Origin; other
         clients send neither header, and are allowed."""
@@ -97,7 +84,7 @@ class Guard:
         if fetch_site is not None:
             same_origin = fetch_site in ("same-origin", "none")
         elif origin is not None:
-            same_origin = origin.partition("://")[2] == headers.get("host") or _host_name(origin) in self._site.hosts
+            same_origin = origin.partition("://")[2] == headers.get("host") or host_name(origin) in self._site.hosts
         else:
             same_origin = True
         if not same_origin:
@@ -148,10 +135,3 @@ def _replaying(body: bytes, receive: Receive) -> Receive:
         return await receive() if message["type"] == "http.request" else message  # An empty body was not read.
 
     return replay
-
-
-def _host_name(url: str) -> str:
-    try:
-        return urlsplit(url).hostname or ""
-    except ValueError:
-        return ""

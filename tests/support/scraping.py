@@ -21,6 +21,13 @@ def get(port: int, path: str, timeout_s: float = WAIT_S_MAX) -> tuple[int, str]:
         return response.status, response.read().decode()
 
 
+def status_under(host: str, port: int) -> int:
+    """The status of /metrics for a request with this Host header."""
+    with closing(HTTPConnection("127.0.0.1", port, timeout=WAIT_S_MAX)) as connection:
+        connection.request("GET", "/metrics", headers={"Host": host})
+        return connection.getresponse().status
+
+
 def parsed(page: str) -> dict[str, float]:
     """Each value by `name`, or `name{label=value,…}`.  Raises ValueError for an invalid page."""
     found = {}

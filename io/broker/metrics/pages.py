@@ -12,6 +12,7 @@ import trio
 from odradek.core.features import metric_tables
 from odradek.core.metrics.readiness import why_not_ready
 from odradek.core.node import Node
+from odradek.io.base.host_header import HostCheck
 from odradek.io.broker.driver import Hub
 from odradek.io.broker.logs.notes import Notes
 from odradek.io.broker.metrics import meter, process
@@ -40,9 +41,10 @@ class Pages:
 
     async def run(self, sock: socket.socket) -> None:
         """Serve on a listening socket until the task is cancelled."""
+        host_check = HostCheck(sock, self.meter.node.broker.config.http_allowed_hosts, "the setting http.allowed.hosts")
         async with trio.open_nursery() as tasks:
             tasks.start_soon(self.meter.run)
-            tasks.start_soon(self.server.run, sock)
+            tasks.start_soon(self.server.run, sock, host_check)
 
     async def health(self) -> Page:
         """Respond to /healthz with 200. This runs in the thread of the node's event loop, so any response shows that

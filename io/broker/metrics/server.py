@@ -12,6 +12,8 @@ from typing import NamedTuple
 import h11
 import trio
 
+from odradek.io.base.host_header import HostCheck
+
 ACCEPT_AGAIN_S = 0.1
 
 CONNECTIONS_MAX = 16
@@ -57,8 +59,9 @@ class Server:
         self.busy: dict[trio.CancelScope, bool] = {}
         """Maps the cancel scope of each connection, oldest first, to whether a response is in progress on it."""
 
-    async def run(self, sock: socket.socket) -> None:
+    async def run(self, sock: socket.socket, host_check: HostCheck) -> None:
         """Accept connections on a listening socket until the task is cancelled; then close it."""
+        self._host_check = host_check
         async with trio.SocketListener(trio.socket.from_stdlib_socket(sock)) as listener, trio.open_nursery() as tasks:
             while True:
                 try:
@@ -112,6 +115,9 @@ class Server:
             self.busy[scope] = busy
 
     async def _page(self, request: h11.Request) -> Page:
+        host = next((value.decode("latin-1") for name, value in request.headers if name == b"host"), None)
+        if why := self._host_check.why_refused(host):
+            return line(403, why)
         path = request.target.partition(b"?")[0].decode("latin-1")
         tree = next((tree for root, tree in self.trees.items() if f"{path}/".startswith(f"{root}/")), None)
         if path not in self.pages and tree is None:

@@ -19,6 +19,7 @@ from odradek.io.base.text import shown, sized
 from odradek.io.broker.logs.notes import Notes
 from odradek.io.cli.recover import mirror_options as options
 from odradek.io.cli.shared.choices import choice_options, groups_of
+from odradek.io.cli.shared.listening import add_allow_host_option, listening
 from odradek.io.cli.shared.progress import StatusLine
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, int_range, positive
 from odradek.io.tools.mirror.driver import drive
@@ -49,7 +50,7 @@ def run_mirror(argv: list[str]) -> int:
         rounds[options.ONCE] = lambda: RoundReport(
             [*leftovers().warnings, *options.sampled_forecast(args, source, target, source.metadata().topics)]
         )
-        where = f", metrics on http://{_serve(args.listen, watch)}/metrics" if args.listen else ""
+        where = f", metrics on http://{_serve(args.listen, args.allow_host, watch)}/metrics" if args.listen else ""
         Thread(target=watch.repeat, args=(rounds, args.interval), name="extras", daemon=True).start()
         print(f"mirror ready from {source.addresses[0]} to {target.addresses[0]}{where}", flush=True)
         try:
@@ -127,14 +128,14 @@ class _Watch:
             sleep(interval_s)
 
 
-def _serve(address: str, watch: _Watch) -> str:
+def _serve(address: str, allowed_hosts: list[str], watch: _Watch) -> str:
     """Serve /metrics and /healthz on `address` in a thread, and return the HOST:PORT that was bound."""
     import trio  # noqa: PLC0415 - memory
 
+    from odradek.io.base.host_header import HostCheck  # noqa: PLC0415
     from odradek.io.broker.metrics.exposition import CONTENT_TYPE  # noqa: PLC0415
     from odradek.io.broker.metrics.server import Page, Server  # noqa: PLC0415
     from odradek.io.broker.startup import addresses  # noqa: PLC0415
-    from odradek.io.cli.shared.listening import listening  # noqa: PLC0415
 
     async def metrics() -> Page:
         return Page(200, (exposition(watch.metrics).encode(),), CONTENT_TYPE)
@@ -144,7 +145,9 @@ def _serve(address: str, watch: _Watch) -> str:
 
     sock = listening(address)
     where, server = addresses.shown(sock), Server({"/metrics": metrics, "/healthz": alive}, watch.notes.tell)
-    Thread(target=trio.run, args=(server.run, sock), name="metrics", daemon=True).start()
+    Thread(
+        target=trio.run, args=(server.run, sock, HostCheck(sock, allowed_hosts)), name="metrics", daemon=True
+    ).start()
     return where
 
 
@@ -164,6 +167,7 @@ def _options(argv: list[str]) -> argparse.Namespace:
     add("--interval", type=positive, default=5.0, metavar="S", help="between two looks at topics and groups (5)")
     add("--buffer", type=int_range(1, 4096), default=32, metavar="MIB", help="memory for batches on their way (32)")
     add("--listen", metavar="[HOST:]PORT", help="serve /metrics and /healthz (nowhere)")
+    add_allow_host_option(parser)
     add("--log-format", choices=FORMATS, default="text", help="the format of log lines (text)")
     add_cluster_options(parser, streams=True)
     return parser.parse_args(argv)

@@ -15,11 +15,12 @@ from time import monotonic, sleep
 import trio
 
 from odradek.core.config.operating import FORMATS
+from odradek.io.base.host_header import HostCheck
 from odradek.io.broker.logs.notes import Notes
 from odradek.io.broker.metrics.exposition import CONTENT_TYPE
 from odradek.io.broker.metrics.server import Page, Server, line
 from odradek.io.broker.startup.addresses import shown
-from odradek.io.cli.shared.listening import listening
+from odradek.io.cli.shared.listening import add_allow_host_option, listening
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, positive, run
 from odradek.io.client import missing
 from odradek.io.client.errors import ClientError
@@ -58,7 +59,9 @@ def lag(argv: list[str]) -> int:
         notes = Notes(sys.stderr, "info", args.log_format)
         changes = ChangeLog(notes)
         address = shown(sock)
-        Thread(target=trio.run, args=(pages.server(notes).run, sock), daemon=True).start()
+        Thread(
+            target=trio.run, args=(pages.server(notes).run, sock, HostCheck(sock, args.allow_host)), daemon=True
+        ).start()
         try:
             print(f"lag monitor ready on http://{address}, pages /metrics and {burrow.PREFIX}", flush=True)
             changes.log(pages.report)
@@ -172,6 +175,7 @@ def _options(argv: list[str]) -> argparse.Namespace:
     )
     add = parser.add_argument
     add("--listen", default="9308", metavar="[HOST:]PORT", help="where the pages are served (127.0.0.1:9308)")
+    add_allow_host_option(parser)
     add("--interval", type=positive, default=10.0, metavar="S", help="seconds between two readings (10)")
     add("--name", default="local", help="the name of the cluster in Burrow's paths and labels (local)")
     add("-g", "--group", action="append", metavar="NAME", help="only this group and its topics; may be repeated")

@@ -1,8 +1,9 @@
-"""This module opens the socket of `--listen`, for commands that serve metrics."""
+"""This module has the options `--listen` and `--allow-host` of commands that serve HTTP."""
 
+import argparse
 import socket
 
-from odradek.core.config.operating import http_address
+from odradek.core.config.operating import http_address, why_not_a_host_name
 from odradek.core.config.setting import ConfigError
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.client.link import reason
@@ -18,3 +19,15 @@ def listening(text: str) -> socket.socket:
     except OSError as error:
         why = reason(error).partition(" (")[0]
         raise Failed(f"cannot listen on {text} ({why}): choose another address with --listen") from None
+
+
+def add_allow_host_option(options: argparse._ActionsContainer) -> None:
+    """Add `--allow-host`, whose names go to `HostCheck`."""
+    about = "a name under which this server is reached, such as that of a proxy; may be repeated"
+    options.add_argument("--allow-host", type=_host_name, metavar="NAME", action="append", default=[], help=about)
+
+
+def _host_name(text: str) -> str:
+    if why := why_not_a_host_name(text):
+        raise argparse.ArgumentTypeError(why)
+    return text.lower()

@@ -43,6 +43,8 @@ group.consumer.assignors=com.example.Own => warns groups get uniform or range$
 max.connections.per.ip=0 => refuses no client could connect
 max.connections.per.ip=0 & max.connections.per.ip.overrides=localhost:1,[2001:db8::1]:2 => accepts
 max.connections.per.ip.overrides=gateway:1 => refuses not an IP address
+http.allowed.hosts=node-1,proxy.example => accepts
+http.allowed.hosts=node-1:9404 => refuses http.allowed.hosts
 http.listener=9404 => accepts
 http.listener=[::1]:65535 => accepts
 http.listener=65536 => refuses http.listener

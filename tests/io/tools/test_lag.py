@@ -20,7 +20,7 @@ from odradek.io.tools.lag.monitor import Monitor, judged
 from odradek.io.tools.lag.reading import read
 from odradek.io.tools.lag.verdict import Status, Verdict
 from odradek.io.tools.lag.window import WINDOW
-from tests.support.scraping import get, parsed, scrape
+from tests.support.scraping import get, parsed, scrape, status_under
 from tests.support.waiting import wait_until
 
 
@@ -121,7 +121,7 @@ def test_the_monitor_serves_burrows_api_and_reports_an_outage(odradek, spawned):
         at = ("-b", broker.bootstrap_servers)
         odradek.ok("produce", "t", *at, stdin=b"a\nb\nc\n")
         odradek.ok("consume", "t", "-g", "g", "-n", 1, *at)
-        process = spawned("lag", "--listen", "0", "--interval", "0.05", "--timeout", "10", *at)
+        process = spawned("lag", "--listen", "0", "--interval", "0.05", "--timeout", "10", "--allow-host=Lag", *at)
         port = int(re.findall(rb":(\d+),", process.stdout.readline())[0])
 
         def page(path):
@@ -138,6 +138,7 @@ def test_the_monitor_serves_burrows_api_and_reports_an_outage(odradek, spawned):
         assert page("/local/consumer/x/lag")["status"]["status"] == "NOTFOUND"
         assert get(port, "/v3/kafka/other")[0] == get(port, "/v3/kafkas")[0] == 404
         assert scrape(port)["burrow_kafka_consumer_status{cluster=local,consumer_group=g}"] == Status.ERR
+        assert [status_under(host, port) for host in ("lag:1", "rebound.example")] == [200, 403]
         assert "choose another address" in odradek("lag", "--listen", port, *at).err
 
         broker.kill()

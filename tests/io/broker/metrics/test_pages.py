@@ -13,7 +13,7 @@ from kafka import KafkaAdminClient, KafkaProducer
 from kafka.admin import ConfigResource
 
 from odradek.io.testing import SERVE, Broker, BrokerFailed, Cluster, held_port
-from tests.support.scraping import get, http_port, scrape
+from tests.support.scraping import get, http_port, scrape, status_under
 from tests.support.waiting import wait_until
 
 
@@ -49,6 +49,12 @@ def test_the_metrics_show_what_a_client_did_and_a_crash():
         broker.kill()
         broker.start()
         assert scrape(http_port(broker.ready_line))["odradek_recoveries_total"] == 1
+
+
+def test_a_node_answers_only_under_addresses_and_allowed_names():
+    with Broker(command=(*SERVE, "--http", "0"), config={"http.allowed.hosts": "node-1,proxy.example"}) as broker:
+        hosts = ("127.0.0.1", "localhost:9404", "proxy.example:443", "rebound.example")
+        assert [status_under(host, http_port(broker.ready_line)) for host in hosts] == [200, 200, 200, 403]
 
 
 def test_a_real_client_pushes_the_metrics_of_a_subscription():

@@ -8,14 +8,15 @@ import pytest
 import trio
 from trio.testing import wait_all_tasks_blocked
 
+from odradek.io.base.host_header import HostCheck
 from odradek.io.broker.metrics import server as http
 from odradek.io.broker.network.net import bind
 
 pytestmark = pytest.mark.trio
 
 
-def request(path="/small", method="GET", more="Connection: close\r\n"):
-    return f"{method} {path} HTTP/1.1\r\nHost: here\r\n{more}\r\n".encode()
+def request(path="/small", method="GET", more="Connection: close\r\n", host="here"):
+    return f"{method} {path} HTTP/1.1\r\nHost: {host}\r\n{more}\r\n".encode()
 
 
 class Site:
@@ -60,7 +61,7 @@ def statuses(data):
 async def running():
     site = Site()
     async with trio.open_nursery() as tasks:
-        tasks.start_soon(site.server.run, site.sock)
+        tasks.start_soon(site.server.run, site.sock, HostCheck(site.sock, ["here"]))
         yield site
         assert statuses(await site.ask(request())) == [200], "it still serves"
         tasks.cancel_scope.cancel()
@@ -83,6 +84,14 @@ async def running():
 async def test_a_request_gets_its_status(data, expected):
     async with running() as site:
         assert statuses(await site.ask(data)) == expected
+
+
+async def test_a_foreign_host_name_gets_no_page():
+    async with running() as site:
+        assert statuses(await site.ask(request(host="127.0.0.1:9404"))) == [200]
+        response = await site.ask(request(host="rebound.example:9404"))
+        assert statuses(response) == [403]
+        assert b"small" not in response
 
 
 async def test_head_gets_the_headers_of_get():
@@ -132,5 +141,5 @@ async def test_damaged_requests_leave_nothing_behind():
             stream = await site.send(data[: chance.randrange(2 * len(data))])
             with suppress(trio.BrokenResourceError):
                 await stream.send_eof()
-            assert set(statuses(await rest(stream))) <= {200, 400, 404, 405, 501}
+            assert set(statuses(await rest(stream))) <= {200, 400, 403, 404, 405, 501}
         assert (site.server.busy, site.notes) == ({}, [])
