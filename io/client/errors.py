@@ -94,6 +94,10 @@ class MechanismNotOffered(NotAuthenticated):
     """The listener has not enabled the client's SASL mechanism, so the credentials were not tested."""
 
 
+class TlsFailed(NotAuthenticated):
+    """The TLS handshake has failed, so no SASL credentials were tested."""
+
+
 class Unsupported(ClientError):
     """The broker has no version of an API in common with this client."""
 

@@ -32,7 +32,7 @@ from odradek.io.base.oauth import ProviderUnavailable, TokenSource
 from odradek.io.base.reloading import Reloading
 from odradek.io.base.tls.contexts import client_context, reason
 from odradek.io.base.tls.stores import FILES, key_pair
-from odradek.io.client.errors import ClientError, MechanismNotOffered, NotAuthenticated, Unreachable
+from odradek.io.client.errors import ClientError, MechanismNotOffered, NotAuthenticated, TlsFailed, Unreachable
 from odradek.io.client.link import ANONYMOUS, Address
 from odradek.io.client.msk import MECHANISM, IamIdentity, as_oauthbearer, iam_identity
 
@@ -135,7 +135,7 @@ class ClientSecurity:
         ended."""
         if not isinstance(error, ssl.SSLError) or isinstance(error, ssl.SSLEOFError | ssl.SSLZeroReturnError):
             return None
-        return NotAuthenticated(f"TLS with {address} failed: {reason(error)}")
+        return TlsFailed(f"TLS with {address} failed: {reason(error)}")
 
     def log_in(self, ask: Callable[[object], Any], address: Address) -> float:
         """Authenticate with SASL, if it is configured, and return the number of seconds after which to re-authenticate.
@@ -163,6 +163,31 @@ class ClientSecurity:
     def logs_in(self) -> bool:
         """Whether SASL is used."""
         return self._credentials is not None
+
+    @property
+    def mechanism(self) -> str | None:
+        """The SASL mechanism. It is None without SASL, and with IAM, whose listeners accept no other login."""
+        return None if self._credentials is None or self._iam_signer is not None else self._credentials.mechanism
+
+    @property
+    def has_tls(self) -> bool:
+        return self._context is not None
+
+    def with_login(self, mechanism: str, user: str, secret: str) -> "ClientSecurity":
+        """Return the security of another user: it has the TLS settings of this object, and none of its SASL settings.
+        `secret` is the password, or the token for OAUTHBEARER."""
+        assert secret, "without a token, the client would make an unsigned one"
+        other = ClientSecurity({})
+        other._context = self._context  # Loading the trust store again would cost more than a login.
+        other._credentials = OwnCredentials(ListenerSettings({}).of(mechanism), Entropy(os.urandom(32)))
+        if mechanism == OAUTHBEARER:
+            other._credentials.token = secret
+            other.principal = None
+        else:
+            other._credentials.user = user
+            other._credentials.use_password(secret)
+            other.principal = f"User:{user}"
+        return other
 
 
 def parse_extensions(text: str) -> dict[str, str]:

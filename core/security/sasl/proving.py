@@ -108,7 +108,7 @@ class OwnCredentials:
         if self.mechanism == OAUTHBEARER:
             return BearerProver(self.token or unsigned_token(given.get(UNSIGNED_USER, ""), wall), self.extensions)
         if self.mechanism == PLAIN:
-            return PlainProver(given["username"], password)
+            return PlainProver(self.user, password)
         is_token = given.get("tokenauth", "").lower() == "true"
         salted = partial(self._salted, password)
-        return ScramProver(SCRAMS[self.mechanism], self._entropy.nonce(), given["username"], salted, is_token)
+        return ScramProver(SCRAMS[self.mechanism], self._entropy.nonce(), self.user, salted, is_token)

@@ -14,7 +14,7 @@ from starlette.routing import Route
 
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.services.web_options import add_server_options, site
-from odradek.io.cli.shared.terminal import Parser
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options
 from odradek.io.client.security import ClientSecurity
 from odradek.io.web import extras, guard, server
 from odradek.io.web.users import credentials, read_users
@@ -29,6 +29,7 @@ async def echo(request):
 @contextmanager
 def running(*options):
     parser = Parser("test", "", "")
+    add_cluster_options(parser)
     add_server_options(parser, "127.0.0.1:0")
     app = Starlette(routes=[Route("/", echo, methods=["GET", "POST"])])
     with server.WebServer(app, site(parser.parse_args(options)), body_bytes_max=100) as web:
