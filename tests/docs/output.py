@@ -9,6 +9,7 @@ Invariant: `renewed` returns printed lines in their order, with `...` for every 
 
 import os
 import re
+import textwrap
 from collections.abc import Sequence
 from difflib import SequenceMatcher
 from itertools import groupby
@@ -94,5 +95,9 @@ def write_output(page: Path, block: str, outputs: Sequence[str]) -> None:
     pairs = zip(transcript(block), outputs, strict=True)
     new_block = "".join(f"$ {command}\n{renewed(shown, printed)}" for (command, shown), printed in pairs)
     text = page.read_text("utf-8")
-    assert f"```console\n{block}```" in text, f"{page} has changed, or this block is indented:\n{block}"
-    page.write_text(text.replace(f"```console\n{block}```", f"```console\n{new_block}```", 1), "utf-8")
+    for margin in re.findall(r"(?m)^( *)```console$", text):  # The block may be in a step of a list.
+        old, new = (textwrap.indent(f"```console\n{lines}```", margin) for lines in (block, new_block))
+        if f"\n{old}" in f"\n{text}":
+            page.write_text(text.replace(old, new, 1), "utf-8")
+            return
+    raise AssertionError(f"{page} has changed, and lacks this block:\n{block}")

@@ -30,7 +30,7 @@ def notes_in(source: str) -> Iterator[tuple[str, str | None]]:
 
 
 def test_each_log_line_of_the_tables_is_in_the_source_with_its_level():
-    page = (ROOT / "docs/operating/missing-records.md").read_text("utf-8")
+    page = (ROOT / "docs/operating/trash.md").read_text("utf-8").partition("## Missing records")[2].partition("###")[0]
     rows = [line for line in page.splitlines() if line.startswith("| ")]
     documented = [line for row in rows for line in re.findall(r"`([^`]+)`(?: \((\w+))?", row.split("|")[-2])]
     sources = [path.read_text() for path in (ROOT / "core").rglob("*.py")]

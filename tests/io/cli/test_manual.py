@@ -28,9 +28,9 @@ def test_the_list_has_the_present_pages_with_their_titles(odradek):
     assert listed["docs/reference/benchmarks.md"] == "Benchmarks"
 
 
-@pytest.mark.parametrize("name", ["docs/operating/slow-brokers.md", "../operating/slow-brokers.md", "Slow-Brokers"])
+@pytest.mark.parametrize("name", ["docs/operating/disk-full.md", "../operating/disk-full.md", "Disk-Full"])
 def test_a_page_is_found_by_its_address_a_link_and_its_name(odradek, name):
-    assert odradek.ok("manual", name).bytes == (manual.ROOT / "docs/operating/slow-brokers.md").read_bytes()
+    assert odradek.ok("manual", name).bytes == (manual.ROOT / "docs/operating/disk-full.md").read_bytes()
 
 
 def test_an_anchor_selects_a_section_with_its_subsections(odradek, small_manual):
