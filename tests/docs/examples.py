@@ -58,7 +58,6 @@ NOT_RUN = {
     ("docs/using/migrating-tests.md", "mkdir -p src/test/java "): LIBRARIES,
     ("docs/using/migrating-tests.md", "mkdir -p internal"): LIBRARIES,
     ("docs/using/migrating-tests.md", "mkdir -p third_party"): LIBRARIES,
-    ("docs/using/ci.md", "from testcontainers"): "needs Docker",
     ("docs/operating/kubernetes.md", "docker build"): CLUSTER,
     ("docs/operating/kubernetes.md", "kubectl create"): CLUSTER,
     ("docs/operating/kubernetes.md", "for node"): CLUSTER,

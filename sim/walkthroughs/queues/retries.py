@@ -1,4 +1,4 @@
-"""This walkthrough checks the promises about pauses and delays (`docs/using/retries.md`)."""
+"""This walkthrough checks the promises about pauses and delays (`docs/using/queues.md#retry-a-failed-message`)."""
 
 from typing import Final, NamedTuple
 

@@ -1,5 +1,5 @@
 """These walkthroughs check which records a share fetch leaves out, and what becomes of dead letters whose topic or
-group changes (`docs/using/queues.md`, `docs/using/retries.md`)."""
+group changes (`docs/using/queues.md`)."""
 
 from typing import Any, Final
 

@@ -1,4 +1,4 @@
-"""This walkthrough compacts records of unusual shapes (`docs/using/compaction.md`): valid ones that few clients write,
+"""This walkthrough compacts records of unusual shapes (`docs/using/topics.md`): valid ones that few clients write,
 and malformed ones that a topic has stored with `record.validation.enable=false`."""
 
 from collections.abc import Mapping

@@ -22,8 +22,8 @@ def parts() -> Iterator[str]:
         "time, or a look at the disk."
     )
     yield (
-        "[Kafka's tools](../using/kafka-tools.md) and [metrics](../operating/monitoring.md) are compared on their own "
-        "pages. [Limits](limits.md) lists what Odradek does not do."
+        "[Kafka's tools](../using/command-line.md#kafkas-shell-tools) and [metrics](../operating/monitoring.md) "
+        "are compared on their own pages. [Limits](limits.md) lists what Odradek does not do."
     )
     for subject, entries in TABLE.items():
         yield f"## {subject}"

@@ -192,7 +192,7 @@ def test_the_certificate_lacks_the_address(reader, tmp_path):
         reader.succeeds(sending(reader, address | settings))
 
 
-# Logins and rights ---------------------------------------------------------------------------------------------------
+# Logins and permissions ----------------------------------------------------------------------------------------------
 
 
 @entry("Authentication failed")

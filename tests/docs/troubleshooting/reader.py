@@ -3,8 +3,8 @@
 | block | what happens |
 |---|---|
 | `text` | each line quotes a part of a message of a client or of the node's log, and must appear there |
-| `console` | the command that confirms the cause must print the lines below it, as `../output.py` explains |
 | `sh` | the remedy must succeed |
+| `console`, in `diagnoses.md` | the command that confirms the cause must print these lines (`../output.py`) |
 
 Quotations are compared like output: without the values that vary, and with all runs of white space equal.
 
@@ -22,6 +22,7 @@ from tests.support.waiting import wait_until
 
 PAGE = "docs/using/troubleshooting.md"
 BLOCKS = blocks((ROOT / PAGE).read_text("utf-8"))
+DIAGNOSES = blocks(Path(__file__).with_name("diagnoses.md").read_text("utf-8"))
 NODE = "node's log"
 SOURCES = ("Java", "librdkafka", NODE)
 VARYING = (
@@ -54,7 +55,7 @@ class Reader:
     def __init__(self, heading, client, odradek, monkeypatch):
         self.client = client
         self.odradek = odradek
-        self.blocks_left = [block for block in BLOCKS if block.heading == heading]
+        self.blocks_left = [block for block in (*BLOCKS, *DIAGNOSES) if block.heading == heading]
         self._monkeypatch = monkeypatch
         self._log_starts = {}
         """For each node in use, the length of its log before this entry."""
@@ -117,6 +118,7 @@ class Reader:
         wait_until(lambda: self.odradek(*arguments), f"the output of `{command}`", accept=is_expected)
 
     def _next(self, language):
-        block = self.blocks_left.pop(0)
-        assert block.language == language, f"{PAGE}:{block.line} is not a `{language}` block"
-        return block.text
+        found = [block for block in self.blocks_left if block.language == language]
+        assert found, f"the entry has no further `{language}` block"
+        self.blocks_left.remove(found[0])
+        return found[0].text

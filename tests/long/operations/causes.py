@@ -15,8 +15,8 @@ MOVED_LEADERS = Cause(
     (r"node\d: records of a producer rejected: .* error=OUT_OF_ORDER_SEQUENCE_NUMBER ",),
     lingers_s=2,
 )
-"""A batch fails during the change, and later ones are under way already (`docs/using/producers.md`).  The producer
-sends them all again, which the ledgers check."""
+"""A batch fails during the change, and later ones are under way already (`docs/using/troubleshooting.md`).  The
+producer sends them all again, which the ledgers check."""
 
 STOPPED_NODE = Cause(
     "a node is stopped, or has not caught up yet",
