@@ -28,6 +28,7 @@ def main(argv: list[str]) -> int:
         "describe": (describe, "show nodes, quorum and features"),
         "health": (_in("operate.health", "health"), "ask every node; say what is wrong, and what to do"),
         "check": (_in("operate.check", "check"), "is it ready for production? show each gap, and how to close it"),
+        "init": (_in("operate.cluster_init", "init"), "write the certificates and settings of a secured cluster"),
         "dev": (_in("start.cluster_dev", "dev"), "run several nodes on this machine"),
         "rebalance": (_in("operate.rebalance", "rebalance"), "spread replicas and leaders; empty or fill brokers"),
         "serve": (_in("start.machine", "serve"), "use all cores of this machine: a supervised node for each"),

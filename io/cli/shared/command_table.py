@@ -22,7 +22,10 @@ COMMANDS_BY_TASK = {
         "apply": ("odradek.io.cli.manage.apply", "make topics, settings, users, ACLs, quotas and schemas match a file"),
     },
     "Operate a cluster": {
-        "cluster": ("odradek.io.cli.operate.cluster", "describe a cluster, or run one on this machine"),
+        "cluster": (
+            "odradek.io.cli.operate.cluster",
+            "set up, describe and check a cluster, or run one on this machine",
+        ),
         "broker": ("odradek.io.cli.operate.broker", "list brokers and connections; show and change settings"),
         "partition": ("odradek.io.cli.operate.partition", "show and change the replicas and leaders of partitions"),
         "format": ("odradek.io.cli.operate.format", "format the data directory of a node in a cluster"),

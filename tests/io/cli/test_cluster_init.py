@@ -1,0 +1,159 @@
+"""The files that `odradek cluster init` writes. The scenario of the page `secure-cluster.md` starts them."""
+
+import errno
+import json
+from pathlib import Path
+
+import pytest
+from cryptography import x509
+from cryptography.x509.verification import PolicyBuilder, Store, VerificationError
+
+from odradek.core.config.values import parse_broker
+from odradek.io.base.properties import read_properties
+from odradek.io.broker.storage.datadir import read_identity
+from odradek.io.cli.shared import profile_files
+from odradek.io.tools.new_cluster import templates
+
+HOSTS = ("kafka1.example", "Kafka2.example:19092", "[2001:db8::3]", "192.0.2.4")
+
+
+@pytest.fixture(autouse=True)
+def home(tmp_path, monkeypatch):
+    (tmp_path / "home").mkdir()
+    monkeypatch.chdir(tmp_path / "home")
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "home/config"))
+
+
+def contents(folder="."):
+    return {str(path): path.read_bytes() for path in Path(folder).rglob("*") if path.is_file()}
+
+
+def certificate(path):
+    return x509.load_pem_x509_certificate(Path(path).read_bytes())
+
+
+def policy():
+    return PolicyBuilder().store(Store([certificate("cluster/ca.pem")]))
+
+
+def test_the_first_three_nodes_are_controllers_and_each_advertises_its_host(odradek):
+    result = json.loads(odradek.ok("cluster", "init", *HOSTS, "--racks", "a,b,c,zone d", "--json").out)
+
+    files = [read_properties(f"cluster/node-{node}/server.properties") for node in (1, 2, 3, 4)]
+    configs = [parse_broker(file) for file in files]
+    assert [config.broker_rack for config in configs] == ["a", "b", "c", "zone d"]
+    assert ["controller" in config.process_roles for config in configs] == [True, True, True, False]
+    assert files[3]["listeners"] == "CLIENTS://:9092,BROKERS://:9094"
+    assert files[3]["advertised.listeners"] == "CLIENTS://192.0.2.4:9092,BROKERS://192.0.2.4:9094"
+    assert {file["controller.quorum.bootstrap.servers"] for file in files} == {
+        "kafka1.example:9093,kafka2.example:19093,[2001:db8::3]:9093"
+    }
+    identities = [read_identity(f"cluster/node-{node}/data", node) for node in (1, 2, 3, 4)]
+    assert {identity.cluster_id for identity in identities} == {result["cluster_id"]}
+    assert len({identity.directory_id for identity in identities}) == len(HOSTS)
+
+
+def test_each_secret_is_only_where_it_is_needed(odradek):
+    result = odradek.ok("cluster", "init", *HOSTS)
+
+    def holders(secret):
+        assert secret not in result.out + result.err
+        return {path for path, content in contents().items() if secret.encode() in content}
+
+    admin = profile_files.load("cluster")["sasl.password"]
+    assert holders(admin) == {"cluster/admin.password", "config/odradek/profiles/cluster.properties"}
+    for path in ("cluster/registry/client.properties", "cluster/console/client.properties"):
+        assert holders(read_properties(path)["sasl.password"]) == {path}
+    for path in (Path("cluster/ca.key"), *Path("cluster").glob("*/tls.pem")):
+        assert holders(path.read_text().splitlines()[2]) == {str(path)}
+    private = [Path("cluster"), *Path("cluster").glob("*"), *Path("cluster").glob("*/*.*")]
+    assert [path for path in private if path.stat().st_mode & 0o077] == []
+    assert profile_files.current() is None
+
+
+def test_a_certificate_is_valid_only_for_its_host_and_only_that_of_a_node_can_log_in(odradek):
+    odradek.ok("cluster", "init", *HOSTS, "--console-host", "console.example")
+    node, console = certificate("cluster/node-1/tls.pem"), certificate("cluster/console/tls.pem")
+
+    policy().build_server_verifier(x509.DNSName("kafka1.example")).verify(node, [])
+    policy().build_server_verifier(x509.DNSName("console.example")).verify(console, [])
+    policy().build_client_verifier().verify(node, [])
+    with pytest.raises(VerificationError):
+        policy().build_server_verifier(x509.DNSName("kafka2.example")).verify(node, [])
+    with pytest.raises(VerificationError):
+        policy().build_client_verifier().verify(console, [])
+
+
+@pytest.mark.parametrize(
+    ("words", "message"),
+    [
+        ("", "at least 3 hosts"),
+        ("a b", "at least 3 hosts"),
+        ("a b a", "node 1 and node 3 would both listen on a:9092"),
+        ("a:9092 a:9093 b", "would both listen on a:9093"),
+        ("a:8080 b c", "node 1 and the registry"),
+        ("a b c:65534", "highest port"),
+        ("a b localhost", "loopback"),
+        ("a b 0.0.0.0", "is not HOST"),
+        ("a b 10.0.0.256", "is not HOST"),
+        ("a b c:0", "is not HOST"),
+        ("a b c;d", "is not HOST"),
+        ("a b *.c", "is not HOST"),
+        ("a b c --racks x,y", "one name for each"),
+        ("a b c --racks x,,z", "all nodes have a rack"),
+        ("a b c --profile ../x", "not the name of a profile"),
+        ("a b c --dir missing/prod", "does not exist"),
+        ("--renew", "has no cluster.json"),
+    ],
+)
+def test_bad_input_writes_nothing(odradek, words, message):
+    result = odradek("cluster", "init", *words.split())
+
+    assert result.code != 0
+    assert message in result.err
+    assert contents() == {}
+
+
+@pytest.mark.parametrize("options", [(), ("--profile", "other"), ("--dir", "other", "--profile", "cluster")])
+def test_neither_a_directory_nor_a_profile_is_overwritten(odradek, options):
+    odradek.ok("cluster", "init", *HOSTS)
+    before = contents()
+
+    assert "exists already" in odradek("cluster", "init", *HOSTS, *options).err
+    assert contents() == before
+
+
+def test_a_failure_near_the_end_leaves_nothing(odradek, monkeypatch):
+    def fail(*_):
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    monkeypatch.setattr(templates, "web_server_script", fail)
+
+    assert odradek("cluster", "init", *HOSTS).code == 1
+    assert contents() == {}
+    assert [path.name for path in Path().iterdir()] == ["config"]
+
+
+def test_an_added_broker_gets_the_next_id_and_is_renewed_with_the_others(odradek):
+    odradek.ok("cluster", "init", *HOSTS)
+    assert "would both listen" in odradek("cluster", "init", "--add", HOSTS[0]).err
+    odradek.ok("cluster", "init", "--add", "kafka5.example")
+    before = contents()
+
+    odradek.ok("cluster", "init", "--renew")
+
+    assert contents().items() > before.items()
+    assert read_identity("cluster/node-5/data", 5).cluster_id == read_identity("cluster/node-1/data", 1).cluster_id
+    (renewed,) = Path("cluster").glob("renewed-*/node-5/tls.pem")
+    policy().build_server_verifier(x509.DNSName("kafka5.example")).verify(certificate(renewed), [])
+    assert certificate(renewed).public_key() != certificate("cluster/node-5/tls.pem").public_key()
+
+
+@pytest.mark.parametrize("name", ["cluster.json", "ca.key", "ca.pem"])
+def test_a_damaged_file_is_named(odradek, name):
+    odradek.ok("cluster", "init", *HOSTS)
+    Path("cluster", name).write_text("{}")
+
+    result = odradek("cluster", "init", "--renew")
+
+    assert (result.code, name in result.err) == (1, True)
