@@ -11,9 +11,10 @@ from odradek.core.security.acl import WILDCARD, Acl, AclFilter, Operation, Patte
 from odradek.core.types import batched
 from odradek.io.client.admin.acls import create_acls, delete_acls
 from odradek.io.tools.apply.declarations import Declared, Scope
-from odradek.io.tools.apply.plan import Change, Difference, Plan
+from odradek.io.tools.apply.plan import Change, Difference, Plan, Step
 from odradek.io.tools.apply.principals import Principals
 from odradek.io.tools.apply.reading import ACLS, ORIGIN
+from odradek.io.tools.apply.teams import other_owners, team_acls
 from odradek.io.tools.destructive.acls import removing_acls
 
 ACLS_PER_CREATION = 500
@@ -31,6 +32,8 @@ def plan_acls(plan: Plan, principals: Principals) -> None:
     resource can end the access of all principals that it does not name, and so of this client."""
     plan.state.require(ACLS)
     missing = [acl for acl in plan.declared.acls if acl not in plan.state.declared.acls]
+    refused = _refuse_overlapping_teams(plan)
+    missing = [acl for acl in missing if acl not in refused]
     missing.sort(key=lambda acl: acl.resource_type == ResourceType.CLUSTER)
     for batch in batched(missing, ACLS_PER_CREATION):
         differences = [difference_of(acl)._replace(declared=Permission(acl.permission).name) for acl in batch]
@@ -39,6 +42,22 @@ def plan_acls(plan: Plan, principals: Principals) -> None:
         execute = partial(create_acls, plan.client, batch)
         if plan.add(Change(origin, differences, execute, plan.require_alter_right, consequence=LOCKOUT * locks_out)):
             plan.locks_out |= locks_out
+
+
+def _refuse_overlapping_teams(plan: Plan) -> set[Acl]:
+    """Add an error for each new team whose prefix belongs to others in the cluster, and return the ACLs of these teams.
+    An ACL that the files declare is no obstacle, because their author knows of it."""
+    refused = set()
+    for prefix, team in plan.declared.teams.items():
+        owners = other_owners(prefix, team, plan.state.declared.acls)
+        if owner := next((acl for acl in owners if acl not in plan.declared.acls), None):
+            error = (
+                f'the prefix "{prefix}" of team {team.users[0]} overlaps "{owner.name}", which {owner.principal} owns: '
+                "choose another prefix, or first remove the ACLs of that user"
+            )
+            plan.steps.append(Step(team.origin, None, error))
+            refused.update(acl for user in team.users for acl in team_acls(prefix, user))
+    return refused
 
 
 def plan_undeclared_acls(plan: Plan, principals: Principals) -> None:

@@ -78,6 +78,12 @@ class DeclaredUser(NamedTuple):
     """SCRAM's iteration count. With None, an existing credential keeps its own."""
 
 
+class DeclaredTeam(NamedTuple):
+    origin: str
+    users: list[str]
+    """The user with the team's name, and then its members."""
+
+
 class DeclaredQuota(NamedTuple):
     origin: str
     values: dict[str, float]
@@ -131,6 +137,8 @@ class Declared:
     settings: dict[ConfigResource, DeclaredSettings] = attrs.Factory(dict)
     """The settings of groups, of brokers and of subscriptions to client metrics."""
     users: dict[str, DeclaredUser] = attrs.Factory(dict)
+    teams: dict[str, DeclaredTeam] = attrs.Factory(dict)
+    """The teams by their prefixes. Their users, quotas and ACLs are in the other tables."""
     quotas: dict[Entity, DeclaredQuota] = attrs.Factory(dict)
     acls: dict[Acl, str] = attrs.Factory(dict)
     """Each ACL with its origin."""

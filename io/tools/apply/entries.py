@@ -24,7 +24,7 @@ from odradek.core.security.acl import (
     ResourceType,
     address,
 )
-from odradek.core.security.quota import CLIENT_ID, IP, USER
+from odradek.core.security.quota import CLIENT_ID, IP, USER, Entity
 from odradek.core.security.sasl.scram import ITERATIONS_MAX, ITERATIONS_MIN, SCRAMS
 from odradek.io.base.quantities import BadValue, setting_value, size_bytes
 from odradek.io.client.admin.acls import operations_of, why_doubtful, why_without_effect
@@ -37,6 +37,7 @@ from odradek.io.tools.apply.declarations import (
     DeclaredQuota,
     DeclaredSchema,
     DeclaredSettings,
+    DeclaredTeam,
     DeclaredTopic,
     DeclaredUser,
     Scope,
@@ -45,6 +46,7 @@ from odradek.io.tools.apply.declarations import (
 )
 from odradek.io.tools.apply.exclusions import Exclusion
 from odradek.io.tools.apply.fields import JSON_LITERAL, Fields, Unquoted, is_printable, json_text, quoted
+from odradek.io.tools.apply.teams import is_member_name, overlap, team_acls, why_invalid_prefix
 from odradek.io.tools.formats.jsonlines import BadLine, Wanted, record_of
 
 SECTIONS = (
@@ -54,6 +56,7 @@ SECTIONS = (
     "topics",
     "groups",
     "client_metrics",
+    "teams",
     "users",
     "acls",
     "quotas",
@@ -68,6 +71,7 @@ LINE_KINDS = (
     "broker",
     "group",
     "client_metrics",
+    "team",
     "user",
     "allow",
     "deny",
@@ -90,6 +94,7 @@ RIGHTS = {
     "groups": (ResourceType.GROUP, Operation.READ),
 }
 """The lists of a user that are short for ACLs. In them, a name that ends in `*` is a prefix."""
+USER_FIELDS = ("password", "mechanisms", "iterations", *RIGHTS)
 QUOTA_ENTITIES = {"client": CLIENT_ID, "ip": IP, "user": USER}
 STRIMZI_ADVICE = (
     "this is a resource of Strimzi: translate each KafkaTopic to an entry of topics, and each KafkaUser to entries of "
@@ -136,6 +141,7 @@ class EntryParser:
             "topics": lambda entry: self._topic(entry, "name", "config"),
             "groups": lambda entry: self._group(entry, "name", "config"),
             "client_metrics": lambda entry: self._subscription(entry, "name", "config"),
+            "teams": lambda entry: self._team(entry, "name"),
             "users": lambda entry: self._user(entry, "name"),
             "acls": self._acls,
             "quotas": self._quota,
@@ -173,6 +179,8 @@ class EntryParser:
             raise entry.error("topic", 'a line with "topic" is a record: to declare a topic, write "create" instead')
         elif "topic" in entry:
             self._record(entry)
+        elif "team" in entry:
+            self._team(entry, "team")
         elif "quota" in entry:
             self._quota(entry)
         elif "user" in entry:
@@ -258,8 +266,37 @@ class EntryParser:
         settings = DeclaredSettings(self._origin(entry), configs)
         _add_once(self._declared.settings, resource, settings, str(resource), entry)
 
+    def _team(self, entry: Fields, name_field: str) -> None:
+        """Add a user with the team's name, its quota, and the ACLs with which it and the members own the prefix."""
+        entry.check_names("a team", name_field, "prefix", "members", "quota", *USER_FIELDS)
+        name = entry.text(name_field)
+        users = list(dict.fromkeys([name, *entry.optional_texts("members")]))
+        if not all(map(is_member_name, users)):
+            raise BadLine('a team and its members are names of users, without "User:" and without "*"', entry.line)
+        prefix = entry.text("prefix") if "prefix" in entry else f"{name}."
+        if why := why_invalid_prefix(prefix):
+            raise BadLine(f'team {name} needs another "prefix" than {quoted(prefix)}: {why}', entry.line)
+        for taken, other in self._declared.teams.items():
+            if overlap(prefix, taken):
+                raise BadLine(
+                    f"the prefix {quoted(prefix)} overlaps {quoted(taken)} of team {other.users[0]} in {other.origin}: "
+                    'choose another, or list the user in that team\'s "members"',
+                    entry.line,
+                )
+        self._declared.teams[prefix] = DeclaredTeam(self._origin(entry), users)
+        self._add_user(entry, name_field, users)
+        if "quota" in entry:
+            self._add_quota(entry, ((USER, name),))
+        for user in users:
+            for acl in team_acls(prefix, user):
+                self._add_acl(acl, entry, name_field)
+
     def _user(self, entry: Fields, name_field: str) -> None:
-        entry.check_names("a user", name_field, "password", "mechanisms", "iterations", *RIGHTS)
+        entry.check_names("a user", name_field, *USER_FIELDS)
+        self._add_user(entry, name_field, [entry.text(name_field)])
+
+    def _add_user(self, entry: Fields, name_field: str, grantees: list[str]) -> None:
+        """Add the login of an entry, and give the `grantees` what its `RIGHTS` list."""
         name = entry.text(name_field)
         if name.startswith("User:") and name_field == "name":
             raise entry.error(name_field, '"name" is the name of the user without User:')
@@ -281,8 +318,9 @@ class EntryParser:
                 is_prefix = pattern != WILDCARD and pattern.endswith(WILDCARD)
                 resource = pattern.removesuffix(WILDCARD) if is_prefix else pattern
                 pattern_type = PatternType.PREFIXED if is_prefix else PatternType.LITERAL
-                acl = Acl(kind, resource, pattern_type, f"User:{name}", WILDCARD, operation, Permission.ALLOW)
-                self._add_acl(acl, entry, field)
+                for grantee in grantees:
+                    acl = Acl(kind, resource, pattern_type, f"User:{grantee}", WILDCARD, operation, Permission.ALLOW)
+                    self._add_acl(acl, entry, field)
 
     def _secret(self, holder: Fields, name: str) -> Secret:
         source = holder.get(name)
@@ -310,9 +348,11 @@ class EntryParser:
         if any(name == "<default>" or WILDCARD in name for name in filter(None, names.values())):
             advice = "The name of a quota is no pattern: write null for the default of all"
             self._declared.warnings.append(f"{self._origin(entry)}: {advice}.")
+        self._add_quota(entry, tuple(names.items()))
+
+    def _add_quota(self, entry: Fields, entity: Entity) -> None:
         values = entry.mapping("quota")
         quota = DeclaredQuota(self._origin(entry), {name: _quota_value(values, name) for name in values})
-        entity = tuple(names.items())
         _add_once(self._declared.quotas, entity, quota, quota_name(entity), entry)
 
     def _acls(self, entry: Fields) -> None:

@@ -17,6 +17,7 @@ from odradek.io.tools.apply.deleting_settings import TRASH_LIMITS
 from odradek.io.tools.apply.entries import ACL_RESOURCES, QUOTA_ENTITIES, SECTIONS, EntryParser
 from odradek.io.tools.apply.fields import TYPOGRAPHIC_QUOTES, Fields, json_text
 from odradek.io.tools.apply.reading import ClusterState
+from odradek.io.tools.apply.teams import overlap, team_acls, teams_in, why_invalid_prefix
 from odradek.io.tools.formats.jsonlines import BadLine
 
 Entry = dict[str, object]
@@ -120,10 +121,25 @@ def _entries(declared: Declared) -> Iterator[tuple[str, Entry]]:
         }
         values = {key: int(value) if value.is_integer() else value for key, value in sorted(quota.values.items())}
         yield "quotas", {**names, "quota": values}
-    for _, acls in groupby(sorted(declared.acls, key=_grouping), _grouping):
+    other_acls = set(declared.acls)
+    for prefix, users in _separate_teams(declared).items():
+        name, *members = sorted(users, key=lambda user: user != prefix[:-1])
+        yield "teams", {"name": name, "prefix": prefix, **({"members": members} if members else {})}
+        other_acls -= {acl for user in users for acl in team_acls(prefix, user)}
+    for _, acls in groupby(sorted((acl for acl in declared.acls if acl in other_acls), key=_grouping), _grouping):
         yield "acls", _acl_entry(list(acls))
     for schema in declared.schemas:
         yield "schemas", _schema_entry(schema)
+
+
+def _separate_teams(declared: Declared) -> dict[str, list[str]]:
+    """The teams that the ACLs amount to, without those that a file could not declare. These stay plain ACLs."""
+    teams = teams_in(declared.acls)
+    return {
+        prefix: users
+        for prefix, users in teams.items()
+        if not why_invalid_prefix(prefix) and sum(overlap(prefix, other) for other in teams) == 1
+    }
 
 
 def _schema_entry(schema: DeclaredSchema) -> Entry:

@@ -216,7 +216,7 @@ def test_the_json_schema_accepts_the_fields_that_the_parser_does(read):
     """The parser names all fields of an entry when it meets an unknown one."""
     jsonschema.validate(yaml.safe_load(COMPLETE), SCHEMA)
     assert list(SCHEMA["properties"]) == list(SECTIONS)
-    for section in ("brokers", "topics", "groups", "client_metrics", "users", "acls", "quotas", "schemas"):
+    for section in ("brokers", "topics", "groups", "client_metrics", "teams", "users", "acls", "quotas", "schemas"):
         with pytest.raises(Failed) as refusal:
             read(f"{section}: [{{zzz: 1}}]")
         fields = set(re.findall(r'"(\w+)"', str(refusal.value))) - {"zzz"}
