@@ -3,6 +3,8 @@
 import json
 import re
 import shutil
+import sys
+from pathlib import Path
 
 import pytest
 import yaml
@@ -18,6 +20,7 @@ from tests.support.releases import PREVIOUS_FORMAT, unpack
 
 MANUAL = blocks((ROOT / "docs/operating/kubernetes.md").read_text("utf-8"))
 EXAMPLES = {block.file: yaml.safe_load(block.text) for block in MANUAL if block.file}
+SASL = {"sasl": {"existingSecret": "users"}}
 NODE_PORTS = {"enabled": True, "type": "NodePort"}
 
 
@@ -206,11 +209,13 @@ def test_a_file_for_apply_declares_the_same_as_values(tmp_path):
         return values, users, declared.acls.keys(), declared.scope
 
     text = SHOP_SCOPE + PRODUCTION + "client_metrics: [{name: shop, config: {interval.ms: 10s}}]\n"
+    text += "teams: [{name: pay, password: {env: PAY}, members: [alice], quota: {producer_byte_rate: 1MiB}}]\n"
     objects = render(yaml.safe_load(text) | {"sasl": {"existingSecret": "users", "acls": True}})
     lines = objects["ConfigMap/odradek-declared"]["data"]["cluster.jsonl"]
 
     assert declared_by(lines) == declared_by(text)
     assert "/etc/odradek/sasl/shop-app" in lines
+    assert "/etc/odradek/sasl/pay" in lines
 
 
 def test_all_objects_get_the_common_labels_and_only_the_job_its_own_annotations():
@@ -235,6 +240,38 @@ def test_a_new_topic_or_user_restarts_no_node():
     after = render({"sasl": {"existingSecret": "users", "users": [{"name": "shop"}]}, "topics": [{"name": "orders"}]})
 
     assert before["StatefulSet/odradek"] == after["StatefulSet/odradek"]
+
+
+def web_scripts(values):
+    """Return the scripts of the registry and the console, without the functions that all pods share."""
+    objects = render(values)
+    pods = [pod_of(objects[f"Deployment/odradek-{server}"]) for server in ("registry", "console")]
+    return [pod["containers"][0]["command"][2].partition("serve() {")[2] for pod in pods]
+
+
+@pytest.mark.parametrize("with_users", [(), ("registry",), ("console",), ("registry", "console")])
+def test_visitors_are_users_of_the_cluster_unless_a_server_lists_its_own(with_users):
+    servers = {name: {"enabled": True, "users": ["shop"] * (name in with_users)} for name in ("registry", "console")}
+    registry, console = web_scripts(SASL | {"tls": {"existingSecret": "tls"}} | servers)
+
+    assert ("--users" in registry, "--users" in console) == ("registry" in with_users, "console" in with_users)
+    assert ("login_in_url" in console) == bool(with_users)
+    assert "--plain-http" not in registry + console
+
+
+def test_a_value_says_that_a_proxy_protects_the_passwords():
+    server = {"enabled": True, "plainHttp": True}
+
+    assert all("--plain-http" in script for script in web_scripts(SASL | {"registry": server, "console": server}))
+
+
+def test_a_server_does_not_start_in_an_image_that_would_ask_for_no_login():
+    def run_with(program):
+        script = f"{(CHART / 'files/client.bash').read_text('utf-8')}\nodradek() {{ {program}; }}\n"
+        return output_of("bash", "-c", f"{script}require_cluster_logins 2>&1 && echo starts || true")
+
+    assert run_with(f'{Path(sys.executable).with_name("odradek")} "$@"').strip() == "starts"
+    assert "0.11 or later" in run_with("echo --users")
 
 
 def test_the_admin_stays_a_super_user():
@@ -277,6 +314,9 @@ def test_every_alert_is_limited_to_its_cluster():
         ({"external": NODE_PORTS, "config": {"ssl.client.auth": "required"}}, "require a login"),
         ({"sasl": {"users": [{"name": "shop"}]}}, "need sasl.existingSecret"),
         ({"sasl": {"existingSecret": "users", "users": [{"name": "shop", "produce": ["a"]}]}}, "without sasl.acls"),
+        (SASL | {"teams": [{"name": "shop"}]}, "without sasl.acls"),
+        (SASL | {"registry": {"enabled": True}}, "registry.plainHttp=true"),
+        (SASL | {"console": {"enabled": True}}, "console.plainHttp=true"),
         ({"bucket": {"region": "eu-west-1"}}, "needs bucket.url"),
         ({"config": {"log.dirs": "/tmp"}}, "sets log.dirs itself"),
         ({"config": {"log.retention.ms": 2**63 - 1}}, "put it in quotes"),

@@ -169,7 +169,7 @@ def secured(plane, request, tmp_path_factory):
         features = {
             "external": release.values["external"] | {"tls": {"existingSecret": "public"}},
             "topics": [*release.values["topics"], {"name": "orders", "partitions": 3}],
-            "registry": {"enabled": True, "users": ["shop"]},
+            "registry": {"enabled": True},
             "console": {"enabled": True},
             "alerts": {"enabled": True},
         }
@@ -213,7 +213,7 @@ def test_new_passwords_and_a_certificate_of_a_new_authority_apply_without_a_rest
             "tls", key_pair(secured.authority, secured.names) | {"ca.crt": secured.trusted.read_text()}
         )
 
-        secured.wait_for_web_servers("renewed-value")
+        secured.wait_for_web_servers("orders.renewed-value")
         wait_until(
             lambda: all("certificates renewed" in secured.kubelet.containers[node].log() for node in NODES),
             "TLS",
@@ -250,9 +250,11 @@ def test_a_user_outside_sees_its_own_certificate_on_every_node_and_writes_only_t
 def test_the_console_shows_the_registry_and_both_require_a_login(secured):
     secured.wait_for_web_servers("orders-value")
 
-    for user, server, path in ((None, "registry", "/subjects"), (None, "console", "/"), ("shop", "console", "/")):
+    for user, server, path in ((None, "registry", "/subjects"), (None, "console", "/")):
         with pytest.raises(CommandFailed, match="401"):
             secured.curl(user, server, path)
+    assert "orders-value" in secured.curl("shop", "console", "/schemas")
+    assert "orders-value" not in secured.curl("writer", "registry", "/subjects")
 
 
 def test_records_reach_the_bucket(secured):

@@ -27,6 +27,7 @@ topics: [] # [{name: orders, partitions: 6, replicas: 3, config: {retention.ms: 
 brokers: []
 groups: []
 client_metrics: []
+teams: [] # [{name: shop, password: {env: SHOP}}] owns the names that begin with "shop."; its password is as in `users`.
 users: [] # Each password is the user's key of sasl.existingSecret, whatever source the entry names.
 acls: []
 quotas: []
@@ -81,15 +82,19 @@ bucket:
   # A secret with the keys "id" and "secret".  Without it, the nodes use the role of their service account.
   existingSecret: ""
 
-# With SASL, the registry and the console require a login: the admin, or one of their own `users`.  Each name in
+# With SASL, visitors of the registry and the console log in as users of the cluster, and its ACLs apply to them.
+# That needs tls.existingSecret, or `plainHttp: true` if a proxy or a service mesh encrypts the passwords.
+# With a list of `users`, only these and the admin can log in, and they all have the admin's permissions.  Each name in
 # these lists must be a key of sasl.existingSecret, which holds its password.
 registry:
   enabled: false
+  plainHttp: false
   users: []
   extraArgs: [] # Options of `odradek registry`.
   resources: {requests: {cpu: 50m, memory: 128Mi}}
 console:
   enabled: false
+  plainHttp: false
   users: []
   extraArgs: [] # Options of `odradek console`, such as --writable.
   resources: {requests: {cpu: 50m, memory: 128Mi}}

@@ -53,6 +53,12 @@ It has JSON lines, because during an update, or with an earlier image.tag, a rel
 {{ merge (dict "user" $name "password" (dict "file" (print "/etc/odradek/sasl/" $name))) $login | toJson }}
 {{- end }}
 
+{{- range .Values.teams }}
+{{- $team := set (omit . "name") "team" .name }}
+{{- if .password }}{{ $_ := set $team "password" (dict "file" (print "/etc/odradek/sasl/" .name)) }}{{ end }}
+{{ toJson $team }}
+{{- end }}
+
 {{- $rights := dict "produce" (list "Write" "topic") "consume" (list "Read" "topic") "groups" (list "Read" "group") }}
 {{- range $user := concat (.Values.sasl.users | default list) (.Values.users | default list) }}
 {{- range $list, $right := $rights }}

@@ -169,8 +169,13 @@ set -- {{- range (last .).extraArgs }} {{ include "odradek.shellWord" . }}{{ end
 {{- if $values.tls.existingSecret }}
 set -- "$@" --https-cert=/etc/odradek/tls/tls.crt --https-key=/etc/odradek/tls/tls.key
 {{- end }}
-{{- if $values.sasl.existingSecret }}
+{{- if (last .).users }}
 logins_of {{ prepend (last .).users $values.sasl.admin | uniq | join " " }} >/tmp/users
 set -- "$@" --users=/tmp/users
+{{- else if $values.sasl.existingSecret }}
+require_cluster_logins
+{{- end }}
+{{- if and (last .).plainHttp (not (last .).users) }}
+set -- "$@" --plain-http
 {{- end }}
 {{- end }}

@@ -28,13 +28,19 @@
 {{- fail "users and ACLs need sasl.existingSecret, a secret with the password of each user" }}
 {{- end }}
 
+{{- range $name, $server := pick .Values "registry" "console" }}
+{{- if and $server.enabled $.Values.sasl.existingSecret (not (or $.Values.tls.existingSecret $server.users $server.plainHttp)) }}
+{{- fail (printf "visitors would send the cluster's passwords to the %s in plain text: set tls.existingSecret, or %s.plainHttp=true if a proxy encrypts them" $name $name) }}
+{{- end }}
+{{- end }}
+
 {{- range .Values.sasl.users }}
 {{- if and (or .produce .consume .groups) (not $.Values.sasl.acls) }}
 {{- fail (printf "the rights of the user %s have no effect without sasl.acls=true" .name) }}
 {{- end }}
 {{- end }}
 
-{{- range .Values.users }}
+{{- range concat (.Values.users | default list) (.Values.teams | default list) }}
 {{- if and .password (not $.Values.sasl.existingSecret) }}
 {{- fail (printf "the password of the user %s needs sasl.existingSecret" .name) }}
 {{- end }}
@@ -45,7 +51,7 @@
 {{- fail (printf "the rights of the user %s have no effect without sasl.acls=true" .name) }}
 {{- end }}
 {{- end }}
-{{- if and .Values.acls (not $hasAuthorizer) }}{{ fail "acls have no effect without sasl.acls=true" }}{{ end }}
+{{- if and (or .Values.acls .Values.teams) (not $hasAuthorizer) }}{{ fail "acls and teams have no effect without sasl.acls=true" }}{{ end }}
 
 {{- range $section, $key := dict "topics" "name" "groups" "name" "users" "name" "brokers" "id" }}
 {{- $seen := dict }}

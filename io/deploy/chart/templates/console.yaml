@@ -2,7 +2,8 @@
 retry odradek topic list >/dev/null
 {{ include "odradek.webOptions" (list . .Values.console) }}
 {{- if .Values.registry.enabled }}
-{{- $login := ternary "" "$(login_in_url)@" (empty .Values.sasl.existingSecret) }}
+{{- /* The console can pass on a visitor's login only if both servers accept the cluster's users. */}}
+{{- $login := ternary "" "$(login_in_url)@" (empty (or .Values.console.users .Values.registry.users)) }}
 export ODRADEK_REGISTRY={{ include "odradek.registryUrl" . | replace "://" (print "://" $login) }}
 {{- if .Values.tls.existingSecret }}
 set -- "$@" --registry-ca=/etc/odradek/tls/ca.crt
