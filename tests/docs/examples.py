@@ -51,7 +51,6 @@ NOT_RUN = {
     ("docs/using/simulation.md", "docker build"): "needs Docker; tests/shipping builds and runs this image",
     ("docs/using/iceberg.md", "export PYICEBERG"): "has URLs of files; the scenario configures such a catalog",
     ("docs/operating/sizing.md", "odradek compile  "): COMPILES,
-    ("docs/operating/sizing.md", "odradek compile ./"): COMPILES,
     ("docs/operating/containers.md", "docker build"): "needs Docker",
     ("docs/using/migrating-tests.md", "commit="): "needs a package index; tests/long/recipes runs it",
     ("docs/using/migrating-tests.md", "mkdir -p src/test/java/odradek"): LIBRARIES,
