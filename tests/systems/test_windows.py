@@ -116,7 +116,7 @@ def test_a_closed_pipe_ends_a_command_silently(closed_pipe, argv, code):
 def test_the_manual_is_printed_in_utf_8_whatever_the_code_page(monkeypatch):
     monkeypatch.setenv("PYTHONIOENCODING", "cp437")
 
-    assert "¹".encode() in output(*ODRADEK, "manual", r"docs\reference\permissions.md")
+    assert "¹".encode() in output(*ODRADEK, "manual", r"docs\reference\apis.md#permissions")
 
 
 def test_a_shim_that_is_not_ported_says_what_to_do():

@@ -1,5 +1,5 @@
 """These walkthroughs check the rights, the quota and the size limits of the mirror's requests
-(`docs/reference/permissions.md`, `docs/operating/resource-limits.md`, `core/wire/mirrors.py`)."""
+(`docs/reference/apis.md#permissions`, `docs/operating/resource-limits.md`, `core/wire/mirrors.py`)."""
 
 from typing import Any, Final
 

@@ -1,5 +1,5 @@
 """This walkthrough sends administrative requests of which a user may use only some entries
-(`docs/reference/permissions.md`). Where an entry has a second fault, the expected error is the one that Kafka
+(`docs/reference/apis.md#permissions`). Where an entry has a second fault, the expected error is the one that Kafka
 reports."""
 
 from collections import Counter

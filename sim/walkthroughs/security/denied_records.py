@@ -1,5 +1,5 @@
 """This walkthrough writes and reads records with rights on only some of the topics
-(`docs/reference/permissions.md`)."""
+(`docs/reference/apis.md#permissions`)."""
 
 from typing import Any, Final
 

@@ -9,7 +9,7 @@ from importlib import import_module
 from tests.docs.markdown import ROOT, wrapped
 
 FOLDER = ROOT / "docs" / "reference"
-PAGES = ("apis", "commands", "differences", "metrics", "permissions", "settings", "upgrade-actions")
+PAGES = ("apis", "commands", "differences", "error-codes", "metrics", "settings", "upgrade-actions")
 
 
 def page(name: str) -> str:

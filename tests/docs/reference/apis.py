@@ -1,4 +1,4 @@
-"""The APIs that a broker advertises, from its table of handlers."""
+"""The APIs that a broker advertises, from its table of handlers, followed by their permissions."""
 
 from collections.abc import Iterator
 
@@ -7,16 +7,17 @@ from odradek.core.requests.declaration import Audited
 from odradek.core.requests.versions import advertised, served_range
 from odradek.core.wire.registry import APIS
 from tests.docs.markdown import table
+from tests.docs.reference import permissions
 
 
 def parts() -> Iterator[str]:
-    yield "# APIs"
+    yield "# APIs and permissions"
     yield (
-        "A broker serves these APIs of Kafka's protocol to clients. Every other API is not advertised, and a request "
-        "for it closes the connection. [Permissions](permissions.md) lists what each API needs under ACLs. "
+        "A broker serves these APIs of Kafka's protocol, and closes the connection on a request for any other. "
         "The keys from 20000 on are Odradek's own."
     )
-    yield table(("key", "API", "versions", "in [the audit log](../operating/audit-log.md)"), _rows())
+    yield table(("key", "API", "versions", "in the audit log"), _rows())
+    yield from permissions.parts()
 
 
 def _rows() -> Iterator[tuple[int, str, str, str]]:

@@ -18,7 +18,9 @@ from odradek.io.cli.commands import COMMANDS, NEED_UNIX, main
 from tests.docs.markdown import COLUMNS, code, plain, table
 
 COMMON_MIN = 12
-"""An option that so many commands share is described once."""
+"""An option that so many commands share is described at the top.  Any other is described where it first occurs."""
+COMMON = ""
+"""Stands for the section "Common options" where the name of a command's section is expected."""
 CONNECTION = ("--bootstrap-server", "--timeout", "--profile", "--command-config", "-X")
 
 
@@ -43,27 +45,36 @@ class Command(NamedTuple):
 def parts() -> Iterator[str]:
     families = {name: list(_commands((name,))) for name in COMMANDS}
     counts = Counter(option for verbs in families.values() for verb in verbs for option in verb.options)
-    common = [option for option, count in counts.items() if count >= COMMON_MIN and option.name.startswith("-")]
+    common: dict[str, Option] = {}
+    for option, count in counts.most_common():
+        if count >= COMMON_MIN and option.name.startswith("-"):
+            common.setdefault(option.name, option)
 
     yield "# Commands"
-    yield "`--help` of a command also has examples. [The command line](../using/command-line.md) is an introduction."
+    yield "Each command's `--help` also has examples. [The command line](../using/command-line.md) is an introduction."
     yield ", ".join(f"[{name}](#odradek-{name})" for name in families)
+    yield f"These commands need Linux or macOS: {code(' '.join(words) for words in NEED_UNIX)}."
     yield "## Common options"
-    yield "In all tables, a default is in round brackets, and a variable that sets the option is in square brackets."
-    yield table(("option", "meaning"), [(option.usage, option.meaning) for option in common])
+    yield "Defaults are in parentheses, and environment variables in square brackets."
+    yield table(("option", "meaning"), [(option.usage, option.meaning) for option in common.values()])
     yield f"The *connection options* are {code(CONNECTION)}."
-    yield "## Commands that need Linux or macOS"
-    yield code(" ".join(words) for words in NEED_UNIX) + "."
+    homes = dict.fromkeys(common.values(), COMMON)
     first_uses: dict[str, str] = {}
     for name, verbs in families.items():
         yield f"## odradek {name}"
-        yield from _section(verbs, common)
+        yield from _section(verbs, homes)
         for verb in verbs:
             yield from _notes(verb, first_uses)
+            for option in verb.options:
+                if option.name.startswith("-"):
+                    homes.setdefault(option, name)
 
 
-def _section(verbs: list[Command], common: list[Option]) -> Iterator[str]:
-    """One table for a command: each verb with its own options, and then the options that several verbs share."""
+def _section(verbs: list[Command], homes: dict[Option, str]) -> Iterator[str]:
+    """One table for a command: each verb with its own options, and then the options that several verbs share.
+
+    `homes` has the options that the page has already described, each with the command of that section, or `COMMON`.
+    """
     by_verbs = _options_by_verbs(verbs)
     rows = []
     for verb in verbs:
@@ -73,27 +84,30 @@ def _section(verbs: list[Command], common: list[Option]) -> Iterator[str]:
         else:
             rows.append((f"**{usage}**", plain(verb.summary)))
         own = by_verbs.get((verb.words[-1],), [])
-        rows += [(option.usage, option.meaning) for option in own if option not in common]
+        rows += [(option.usage, option.meaning) for option in own if option not in homes]
 
     for names, options in by_verbs.items():
-        shared = [(option.usage, option.meaning) for option in options if option not in common]
+        shared = [(option.usage, option.meaning) for option in options if option not in homes]
         if shared and len(names) > 1:
             rows += [(f"**For {_subject(names, verbs)}:**", ""), *shared]
     if rows:
         yield table(("option" if len(verbs) == 1 else "verb, option", "meaning"), rows)
-    if sentences := " ".join(_common_options(verbs, common)):
-        yield sentences
+    sentences = []
+    for names, options in by_verbs.items():
+        if described := [option for option in options if option in homes]:
+            beginning = f"For {_subject(names, verbs)}:" if len(verbs) > 1 else "It also takes"
+            sentences.append(f"{beginning} {_references(described, homes)}.")
+    if sentences:
+        yield " ".join(sentences)
 
 
-def _common_options(verbs: list[Command], common: list[Option]) -> Iterator[str]:
-    """Sentences that say which verbs take which common options."""
-    by_verbs: dict[tuple[str, ...], list[str]] = {}
-    for name in dict.fromkeys(option.name for verb in verbs for option in verb.options if option in common):
-        takers = tuple(verb.words[-1] for verb in verbs if any(option.name == name for option in verb.options))
-        by_verbs.setdefault(takers, []).append(name)
-    for takers, names in by_verbs.items():
-        beginning = f"For {_subject(takers, verbs)}:" if len(verbs) > 1 else "It also takes"
-        yield f"{beginning} {_listed(names)}."
+def _references(options: list[Option], homes: dict[Option, str]) -> str:
+    """The names of options, grouped by the section that describes them, with a link to each section."""
+    by_home: dict[str, list[str]] = {}
+    for option in options:
+        by_home.setdefault(homes[option], []).append(option.name)
+    common = [_listed(by_home.pop(COMMON))] if COMMON in by_home else []
+    return "; ".join(common + [f"{code(names)} as for [{home}](#odradek-{home})" for home, names in by_home.items()])
 
 
 def _options_by_verbs(verbs: list[Command]) -> dict[tuple[str, ...], list[Option]]:

@@ -1,4 +1,4 @@
-"""The accepted differences from Apache Kafka, from the table of the differential test."""
+"""The differences from Apache Kafka that users notice, from the table of the differential test."""
 
 from collections.abc import Iterator
 
@@ -8,29 +8,23 @@ from tests.jvm.twin.differences import TABLE
 INTRODUCTIONS = {
     "Safer defaults": (
         "With default settings, Odradek prevents these ways to skip, lose or leak records, and Kafka does not. If you "
-        "test with Odradek and deploy on Kafka, your tests will not show them."
+        "test with Odradek and deploy on Kafka, your tests will not reveal them."
     ),
 }
 
 
 def parts() -> Iterator[str]:
     yield "# Differences from Kafka"
+    minor = sum(entry.minor for entries in TABLE.values() for entry in entries)
     yield (
-        "Odradek differs from Apache Kafka 4.4 in these points. A [differential test](../../tests/jvm/twin/README.md) "
-        "sends the same requests to one or three nodes of each, and fails on any difference in the responses that is "
-        "not listed here. *Compared* marks the differences that this test sees; the others need a crash, a login, "
-        "time, or a look at the disk."
-    )
-    yield (
-        "[Kafka's tools](../using/command-line.md#kafkas-shell-tools) and [metrics](../operating/monitoring.md) "
-        "are compared on their own pages. [Limits](limits.md) lists what Odradek does not do."
+        "This page lists the differences from Apache Kafka 4.4 that an application or an operator may notice. "
+        f"[The full list](../../tests/jvm/twin/differences.toml) has {minor} more, mostly details of the protocol. "
+        "A [differential test](../../tests/jvm/twin/README.md) sends the same requests to both brokers, and fails if "
+        "their responses differ in any other way. [Limits](limits.md) lists what Odradek does not support."
     )
     for subject, entries in TABLE.items():
-        yield f"## {subject}"
-        if subject in INTRODUCTIONS:
-            yield INTRODUCTIONS[subject]
-        rows = [
-            (entry.what, entry.kafka, entry.here, entry.why, "yes" * bool(entry.lines or entry.sometimes))
-            for entry in entries
-        ]
-        yield table(("what", "Kafka", "Odradek", "why", "compared"), rows)
+        if rows := [(entry.what, entry.kafka, entry.here, entry.why) for entry in entries if not entry.minor]:
+            yield f"## {subject}"
+            if subject in INTRODUCTIONS:
+                yield INTRODUCTIONS[subject]
+            yield table(("what", "Kafka", "Odradek", "why"), rows)

@@ -7,7 +7,7 @@ from odradek.io.broker.metrics.pages import TABLES
 from tests.docs.markdown import plain, table
 
 KINDS = {Kind.TIMES: "percentiles, ms", Kind.RATE: "rate per second"}
-SECTIONS = {"kafka": "With Kafka's names", "odradek": "Odradek's own", "process": "Of the process"}
+SECTIONS = {"kafka": "With Kafka's names", "odradek": "Odradek's own", "process": "Process metrics"}
 
 
 def parts() -> Iterator[str]:

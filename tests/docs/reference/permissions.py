@@ -1,4 +1,4 @@
-"""The rights that each API needs, from the table that the broker checks."""
+"""The permissions that each API needs, from the table that the broker checks.  They are a section of `apis.md`."""
 
 from collections.abc import Iterator
 
@@ -17,22 +17,22 @@ MARKS = {IfDenied.REFUSE_ENTRY: "¹", IfDenied.BY_HANDLER: "²"}
 
 
 def parts() -> Iterator[str]:
-    yield "# Permissions that each API needs"
+    yield "## Permissions"
     yield (
-        "With [ACLs](../operating/acls.md), each API needs these rights. Without one of them the whole request is "
-        "refused, unless the table says otherwise."
+        "With [ACLs](../operating/acls.md), each API needs these permissions. If one is missing, the whole request "
+        "is refused, unless the table says otherwise."
     )
-    yield " ".join(f"Without a right marked {mark}, {outcome.value}." for outcome, mark in MARKS.items())
+    yield " ".join(f"Without one marked {mark}, {outcome.value}." for outcome, mark in MARKS.items())
     named = [(APIS[key].name, RIGHTS[key]) for key in sorted(RIGHTS)]
     named += [(f"{APIS[key].name} at a controller", own) for key, own in AT_CONTROLLERS.items() if own != RIGHTS[key]]
     rows: dict[str, list[str]] = {}
     for name, needs in named:
         rows.setdefault("<br>".join(map(_sentence, needs)) or "nothing", []).append(name)
     yield table(("API", "needs (and what happens without it)"), [(", ".join(rows[text]), text) for text in rows])
-    yield "## Requests of nodes"
+    yield "### Requests of nodes"
     yield (
-        "[Traffic between nodes](../operating/acls.md#the-rights-of-nodes) needs only CLUSTER_ACTION on CLUSTER. It "
-        "consists of the APIs that always need this right, and of the following requests."
+        "Traffic between nodes needs only CLUSTER_ACTION on CLUSTER. It consists of the APIs that always need this "
+        "permission, and of the following requests."
     )
     forms = [(APIS[key].name, form.text) for key, form in node_traffic.AT_BROKERS.items()]
     forms += [(f"{APIS[key].name} at a controller", form.text) for key, form in node_traffic.AT_CONTROLLERS.items()]

@@ -26,14 +26,14 @@ def parts() -> Iterator[str]:
 
     yield (
         "† marks Odradek's own settings. A *dynamic* setting can be changed while the broker runs, with "
-        "`odradek broker alter` or an admin client. If the role *broker* or *controller* is named, only such nodes "
-        "read the setting, and others warn if their file has it."
+        "`odradek broker alter` or an admin client. A setting marked *broker* or *controller* is read only by nodes "
+        "with that role."
     )
     yield "## Broker settings"
-    yield "Most defaults for topics, such as `log.segment.bytes`, stand with [their topic settings](#topic-settings)."
+    yield "Most topic defaults, such as `log.segment.bytes`, are listed with [their topic settings](#topic-settings)."
     yield table(head, [(_broker_name(row), _values(row), _default(row), _meaning(row)) for row in others])
-    yield "### Bounds on the settings of groups"
-    yield "`group.TYPE.min.NAME` and `group.TYPE.max.NAME` bound the corresponding setting of each group of that type."
+    yield "### Limits on group settings"
+    yield "`group.TYPE.min.NAME` and `group.TYPE.max.NAME` limit the corresponding setting of each group of that type."
     yield table(head[:3], [(_broker_name(row), _values(row), _default(row)) for row in bounds])
     yield "## Topic settings"
     yield (

@@ -16,7 +16,8 @@ def parts() -> Iterator[str]:
     for release in re.split(r"(?m)^## ", (ROOT / "CHANGELOG.md").read_text("utf-8"))[1:]:
         if actions := re.search(r"(?ms)^### Required actions\n(.*?)(?=^### |\Z)", release):
             yield f"## Release {release.split()[0]}"
-            yield re.sub(r"(?<=\]\()(?!\w+://)[^)]+", _link_from_the_reference, actions[1].strip())
+            text = actions[1].strip().replace("#### ", "### ")
+            yield re.sub(r"(?<=\]\()(?!\w+://)[^)]+", _link_from_the_reference, text)
 
 
 def _link_from_the_reference(link: re.Match[str]) -> str:

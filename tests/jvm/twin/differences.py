@@ -14,6 +14,7 @@ class Difference(NamedTuple):
     kafka: str
     here: str
     why: str
+    minor: bool = False
     lines: Sequence[str] = ()
     sometimes: Sequence[str] = ()
 
