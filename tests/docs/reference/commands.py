@@ -21,7 +21,7 @@ COMMON_MIN = 12
 """An option that so many commands share is described at the top.  Any other is described where it first occurs."""
 COMMON = ""
 """Stands for the section "Common options" where the name of a command's section is expected."""
-CONNECTION = ("--bootstrap-server", "--timeout", "--profile", "--command-config", "-X")
+CONNECTION = ("--bootstrap-server", "--profile", "--command-config", "-X")
 
 
 class Option(NamedTuple):
