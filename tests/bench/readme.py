@@ -36,17 +36,12 @@ from tests.support.releases import GIT_TIMEOUT_S
 README = "README.md"
 BENCHMARKS = "docs/reference/benchmarks.md"
 RUNS = 3
-KNOWN_STARTS_S = (0.2, 1.0)
-"""The start of a node on the fastest and on the slowest machine on which it was measured. Machines differ far more than
-the runs on one, so the README states this range. If a measurement lies outside of it, the README gets the wider range,
-which then belongs here too."""
 
 TABLE_PATTERN = r"^\|.*?\n(?!\|)"
 PARAGRAPH_PATTERN = r"^[^#\n].*?\n(?=\n)"
 README_PARAGRAPH = """\
-A node starts in {fastest_s:.1f} to {slowest_s:.1f} s, depending on the machine, and takes {memory_mb:.0f} MB of \
-memory. The table divides Odradek's throughput by that of Apache Kafka {kafka} with its defaults, so **below 1, Kafka \
-wins**. All nodes and clients shared {cores} cores.
+A node starts in {start_s:.1f} s, and takes {memory_mb:.0f} MB of memory. The table divides Odradek's throughput by \
+that of Apache Kafka {kafka} with its defaults, so **below 1, Kafka wins**. All nodes and clients shared {cores} cores.
 """
 MEASUREMENT_HEADING = "The measurement"
 MEASUREMENT = """\
@@ -141,10 +136,8 @@ def pages(runs: list[figures.Run], commit: str, kafka_version: str) -> dict[str,
     headlines = figures.headline_table(tables[figures.RATIOS_HEADING])
     readme = replaced((CHECKOUT / README).read_text("utf-8"), "Figures", TABLE_PATTERN, headlines)
     starts_ms, memories_mb = (row.medians(runs, "sync") for row in figures.START.values())
-    starts_s = [*KNOWN_STARTS_S, median(starts_ms) / 1000]
     text = README_PARAGRAPH.format(
-        fastest_s=min(starts_s),
-        slowest_s=max(starts_s),
+        start_s=median(starts_ms) / 1000,
         memory_mb=median(memories_mb),
         kafka=kafka_version,
         cores=os.cpu_count(),

@@ -164,13 +164,7 @@ def test_the_readme_gets_the_medians_of_both_durabilities_against_the_default_of
     _, *rows = cells(table_of(written(readme.README), "Figures"))
 
     assert rows == [[title, "3.00", "1.50", "0.50"] for title in figures.HEADLINE_ROWS]
-    assert "A node starts in 0.2 to 1.0 s, depending on the machine, and takes 300 MB" in written(readme.README)
-
-
-def test_a_start_outside_of_the_known_range_widens_it():
-    slow = readme.pages([made_up_run(10), made_up_run(10)], "0123abcd", "4.4.0")[readme.README]
-
-    assert "A node starts in 0.2 to 1.5 s" in slow
+    assert "A node starts in 0.3 s, and takes 300 MB" in written(readme.README)
 
 
 def test_the_figures_of_the_readme_are_those_of_the_manual():
