@@ -132,7 +132,7 @@ REMOTE: Final = (
         ConfigType.INT,
         "60000",
         "A request to the bucket fails after this many milliseconds without a response, and is tried again later. "
-        "Uploads get more time on a slow line." + _OURS,
+        "Uploads get more time on a slow link." + _OURS,
         minimum=100,
     ),
     Setting(

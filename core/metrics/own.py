@@ -95,8 +95,8 @@ TOTALS = Table(
     ("setting",),
     lambda total: (total.setting,),
     each=(
-        Metric("odradek_limit", "The limit of a total that all clients share.", attrgetter("bound")),
-        Metric("odradek_limit_used", "How much of that total is used.", attrgetter("used")),
+        Metric("odradek_limit", "A resource limit that all clients share.", attrgetter("bound")),
+        Metric("odradek_limit_used", "How much of a resource limit is used.", attrgetter("used")),
     ),
 )
 
@@ -145,7 +145,7 @@ WATCHDOG = Table(
     each=(
         Metric(
             "odradek_impaired",
-            "1 while this node gives way to others because of its disk, its network or its clock.",
+            "1 while this node has stepped down because of its disk, its network or its clock.",
             lambda watchdog: int(bool(watchdog.impairment)),
         ),
     ),
@@ -167,7 +167,9 @@ ACCESS = Table(
     lambda source: (source.node.broker,),
     each=(
         Metric("odradek_acls", "ACLs of the cluster.", lambda broker: len(broker.access.acls)),
-        Metric("odradek_denials_total", "Rights that requests lacked.", attrgetter("authorizer.denials"), Kind.COUNTER),
+        Metric(
+            "odradek_denials_total", "Permissions that requests lacked.", attrgetter("authorizer.denials"), Kind.COUNTER
+        ),
         Metric(
             "odradek_throttled_seconds_total",
             "Time for which connections were not read because of a quota.",

@@ -22,7 +22,7 @@ KEPT = Table(
         Metric("odradek_client_metrics_series", "Series that clients have pushed.", attrgetter("readings.series")),
         Metric(
             "odradek_client_metrics_dropped_total",
-            "Pushed points that were beyond a bound; the unread rest of a push counts as one.",
+            "Pushed points that exceeded a limit; the unread rest of a push counts as one.",
             attrgetter("readings.dropped"),
             Kind.COUNTER,
         ),

@@ -119,16 +119,16 @@ def _histogram(name: str, help: str, field: str) -> Metric:
 def _idle(name: str, flat: str) -> Metric:
     """Define one of Kafka's idle-ratio metrics as the idle ratio of the event loop, which does the work of both Kafka's
     network threads and its request handlers."""
-    help = "Share of the time in which the hub is idle, from 0 to 1."
+    help = "Share of the time in which the event loop is idle, from 0 to 1."
     return Metric(f"{name}_percent", help, attrgetter("idle_s"), Kind.RATE, name + flat)
 
 
 HUB = Table(
     lambda meter: (meter,),
     each=(
-        _histogram("hub_round", "Duration of a round of the hub; new requests wait for its end.", "rounds"),
-        _histogram("hub_delay", "How late a timer fires in the thread of the hub, measured each second.", "delays"),
-        _histogram("scrape_slice", "Duration of a slice of a scrape; the hub waits for its end.", "slices"),
+        _histogram("hub_round", "Duration of a round of the event loop; new requests wait for its end.", "rounds"),
+        _histogram("hub_delay", "How late a timer fires in the event loop, measured each second.", "delays"),
+        _histogram("scrape_slice", "Duration of a slice of a scrape; the event loop waits for its end.", "slices"),
         _idle("kafka_network_socketserver_networkprocessoravgidle", "percent"),
         _idle("kafka_server_kafkarequesthandlerpool_requesthandleravgidle", "percent_oneminuterate"),
         Metric("odradek_open_files", "Open files of the data directory.", attrgetter("hub.disk.files.open")),

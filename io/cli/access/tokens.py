@@ -62,7 +62,7 @@ def listing(argv: list[str]) -> int:
 
 def renew(argv: list[str]) -> int:
     """Run `odradek token renew ID`, which extends a token's expiry time."""
-    args = _parse_token_id("renew", "Extend the time of a token.", argv)
+    args = _parse_token_id("renew", "Extend a token's lifetime.", argv)
     with client(args) as connected:
         expires = _time(renew_token(connected, args.id))
     show_result(args.output, f"Token {args.id} expires at {expires}.", id=args.id, expires=expires)
@@ -71,7 +71,7 @@ def renew(argv: list[str]) -> int:
 
 def expire(argv: list[str]) -> int:
     """Run `odradek token expire ID`, which deletes a token."""
-    args = _parse_token_id("expire", "Delete a token.  Its connections stay until they must log in again.", argv)
+    args = _parse_token_id("expire", "Delete a token, and end its connections.", argv)
     with client(args) as connected:
         expire_token(connected, args.id)
         announce(connected, steps.expiring_token(args.id))

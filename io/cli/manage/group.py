@@ -197,7 +197,7 @@ def _show_group(args: argparse.Namespace, state: GroupState) -> None:
 
 
 def _watch_option(parser: Parser) -> None:
-    text = "with --status: for how many seconds groups with a lag are watched (12)"
+    text = "with --status: seconds to watch groups that lag (12)"
     parser.add_argument("--watch", type=positive, default=12.0, metavar="S", help=text)
 
 

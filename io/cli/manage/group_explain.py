@@ -23,8 +23,8 @@ def explain(argv: list[str]) -> int:
     parser = Parser(
         "odradek group explain",
         "Show how often the group rebalanced, why, and because of which member; then which members joined, left, were "
-        "late or were fenced, and how long each partition stood still. The history is in the coordinator's memory: a "
-        "restart or a fail-over empties it.",
+        "late or were fenced, and how long each partition was stalled. The history is in the coordinator's memory: a "
+        "restart or a failover empties it.",
         "examples:\n  odradek group explain readers\n  odradek group explain readers -o json | jq '.events[]'",
     )
     parser.add_argument("name", metavar="NAME")

@@ -24,7 +24,7 @@ def keep_local(argv: list[str]) -> int:
     """Run `odradek topic keep-local`."""
     parser = Parser(
         "odradek topic keep-local",
-        "Let partitions that `odradek cluster health` reports as bucket-held or records-held go on with their "
+        "Let partitions that `odradek cluster health` reports as bucket-held or records-held continue with their "
         "leaders' logs.  Uploads that do not fit these logs are then removed from the bucket, so save them first with "
         "the command that health prints.  Records that a repair has lost at the leader are no longer kept elsewhere.",
         "example:\n  odradek topic keep-local events:0 --execute",

@@ -130,13 +130,13 @@ def _arguments(argv: list[str]) -> argparse.Namespace:
     text = "Send dead letters of share groups, Connect, Streams or Spring back to their source, or to another topic."
     parser = Parser("odradek topic replay", text, EXAMPLES)
     parser.add_argument("topic", metavar=FORM, help="the dead-letter topic")
-    parser.add_argument("--to", metavar="TOPIC", help="the target (the source that each letter's headers name)")
-    parser.add_argument("--from", dest="start", metavar="POSITION", help=f"the first letter (start): {FORMS}")
-    parser.add_argument("--until", metavar="POSITION", help="stop before this letter (end)")
-    parser.add_argument("--offset", type=int_range(0, 2**62), metavar="N", help="only the letter at this offset")
+    parser.add_argument("--to", metavar="TOPIC", help="the target (the source in each dead letter's headers)")
+    parser.add_argument("--from", dest="start", metavar="POSITION", help=f"the first dead letter (start): {FORMS}")
+    parser.add_argument("--until", metavar="POSITION", help="stop before this dead letter (end)")
+    parser.add_argument("--offset", type=int_range(0, 2**62), metavar="N", help="only the dead letter at this offset")
     parser.add_argument("--group", metavar="GROUP", help="begin at this group's offsets, and commit what was sent")
-    parser.add_argument("--skip-unsendable", action="store_true", help="leave out the letters that cannot be sent")
-    overwrite = "also send letters that replace a newer value or a tombstone in a compacted topic"
+    parser.add_argument("--skip-unsendable", action="store_true", help="skip dead letters that cannot be sent")
+    overwrite = "also send dead letters that replace a newer value or a tombstone in a compacted topic"
     parser.add_argument("--overwrite", action="store_true", help=overwrite)
     add_letter_option(parser)
     parser.add_argument("--execute", action="store_true", help="send; without it, only show what would be sent")

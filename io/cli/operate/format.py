@@ -123,7 +123,10 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         help="the first voters; the same text for every node",
     )
     first.add_argument(
-        "-N", "--no-initial-controllers", action="store_true", help="the quorum already exists: this node founds none"
+        "-N",
+        "--no-initial-controllers",
+        action="store_true",
+        help="the quorum already exists: this node never starts a new one",
     )
 
 

@@ -47,7 +47,7 @@ def health(argv: list[str]) -> int:
         nargs="?",
         const=WAIT_S,
         default=0.0,
-        help=f"examine again until the cluster is healthy, for at most so many seconds ({WAIT_S:g})",
+        help=f"repeat until the cluster is healthy, for at most this many seconds ({WAIT_S:g})",
     )
     parser.add_argument(
         "--ignore",

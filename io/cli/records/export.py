@@ -57,8 +57,8 @@ def export(argv: list[str]) -> int:
     decision.add_argument("--keep-offsets", action="store_true", help=text)
     text = "with --iceberg, if the export cannot verify where the table ends: continue at these offsets"
     decision.add_argument("--resume-at", metavar="PARTITION:OFFSET,...", type=_offsets, help=text)
-    parser.add_argument("-f", "--follow", action="store_true", help="go on with new records, until interrupted")
-    text = "with --follow: every how many seconds new files are written (60; with --iceberg, 300)"
+    parser.add_argument("-f", "--follow", action="store_true", help="continue with new records, until interrupted")
+    text = "with --follow: seconds between writes of new files (60; with --iceberg, 300)"
     parser.add_argument("--interval", metavar="S", type=positive, help=text)
     add_registry_options(parser)
     decoder_options(parser, "auto")

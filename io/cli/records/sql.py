@@ -49,7 +49,7 @@ def sql(argv: list[str]) -> int:
     """Parse the arguments of `odradek sql [STATEMENTS]`, and run the statements. Returns the exit code."""
     parser = Parser("odradek sql", "Query topics with SQL: a topic is a table.", EXAMPLES)
     parser.add_argument("text", nargs="?", metavar="STATEMENTS", help="DuckDB's SQL (standard input, or a prompt)")
-    text = "from how many records of a topic the columns of JSON are taken (1000)"
+    text = "how many records to sample for a topic's JSON columns (1000)"
     parser.add_argument("--sample", metavar="N", type=int_range(1, 2**62), default=1000, help=text)
     add_registry_options(parser)
     for part in ("key", "value"):

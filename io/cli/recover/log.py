@@ -51,7 +51,7 @@ KEPT_IN_TRASH = "The files that it replaces stay in the trash of the node."
 UNCHANGED = "Nothing was changed: add --execute to do it."
 QUORUM_WARNING = (
     "this can lose data.  Topics, settings, users and ACLs that only the lost voters knew of are lost, and a replica "
-    "that lacks records may become a leader.  Do it on ONE node only, and only if the other voters are lost for good."
+    "that lacks records may become a leader.  Do it on ONE node only, and only if the other voters will never return."
 )
 
 

@@ -61,14 +61,12 @@ def status(argv: list[str]) -> int:
     """Run `odradek mirror status`, which shows the lag or the problem of each mirrored partition."""
     parser = Parser(
         "odradek mirror status",
-        "Show how far each mirrored partition is behind, or why it stands still; then the exit code is 1.",
+        "Show how far each mirrored partition is behind, or why it is stalled; the exit code is then 1.",
         "examples:\n  odradek mirror status\n  odradek mirror status --by-topic --wait 600",
     )
     choice_options(parser, "topic")
     parser.add_argument("--by-topic", action="store_true", help="one row for each topic")
-    parser.add_argument(
-        "--wait", type=positive, metavar="S", help="wait so long until all have caught up, or exit with 1"
-    )
+    parser.add_argument("--wait", type=positive, metavar="S", help="wait this long for all to catch up, or exit with 1")
     output_option(parser)
     add_cluster_options(parser, streams=True)
     args = parser.parse_args(argv)
@@ -138,7 +136,7 @@ def verify(argv: list[str]) -> int:
 
     parser = Parser(
         "odradek mirror verify",
-        "Read both clusters, and compare all that promote compares, and every record.  The mirror may go on.",
+        "Read both clusters, and compare all that promote compares, and every record.  The mirror can keep running.",
         "examples:\n  odradek mirror verify --from old:9092 -b new:9092 --topic orders",
     )
     options.source_options(parser)
@@ -361,7 +359,7 @@ def _losses(promotion: Promotion) -> Iterator[str]:
 def _promote_options(argv: list[str]) -> argparse.Namespace:
     parser = Parser(
         "odradek mirror promote",
-        "Open mirrored topics to producers, for good.  It waits until the source rests and everything is copied.",
+        "Open mirrored topics to producers, permanently.  It waits until the source is idle and fully copied.",
         "examples:\n"
         "  odradek mirror promote --from old:9092 -b new:9092     # after the clients of the source have stopped\n"
         "  odradek mirror promote --force -b new:9092             # the source is gone",
@@ -369,7 +367,7 @@ def _promote_options(argv: list[str]) -> argparse.Namespace:
     options.source_options(parser)
     add = parser.add_argument
     add("--force", action="store_true", help="do not ask the source; what was not copied is lost")
-    add("--quiet", type=positive, default=2.0, metavar="S", help="for how long the source must not change (2)")
+    add("--quiet", type=positive, default=2.0, metavar="S", help="how long the source must be idle (2)")
     choice_options(parser, "topic", "group")
     options.extra_options(parser)
     output_option(parser, "one object")

@@ -40,7 +40,7 @@ def source_options(parser: Parser) -> None:
     add = parser.add_argument
     add("--from", dest="source", metavar="HOST:PORT,…", help="brokers of the source (bootstrap.servers of its file)")
     add("--from-config", metavar="FILE", help=f"a client.properties file for the source [{VARIABLES}SASL_PASSWORD, …]")
-    add("--from-profile", metavar="NAME", help="a cluster of odradek profile as the source")
+    add("--from-profile", metavar="NAME", help="the source, as saved with odradek profile")
 
 
 def topics_of(args: argparse.Namespace) -> NameFilter:
@@ -74,7 +74,7 @@ def extra_options(parser: Parser) -> None:
 def registry_options(parser: Parser, verb: str) -> None:
     add = parser.add_argument
     add("--from-registry", metavar="URL", help=f"also {verb} the schemas of this registry, with their ids")
-    add("--from-registry-ca", metavar="FILE", help="the certificates to trust for it (those of the system)")
+    add("--from-registry-ca", metavar="FILE", help="the CAs to trust for the source's registry (the system's)")
     add_registry_options(parser)  # Without a default: the registry on this machine may be that of the source.
 
 

@@ -164,7 +164,7 @@ def _options(argv: list[str]) -> argparse.Namespace:
     choice_options(parser, "topic", "group")
     options.extra_options(parser)
     add("-r", "--replicas", type=int_range(1, 32767), metavar="N", help="of new topics (as at the source, if possible)")
-    add("--interval", type=positive, default=5.0, metavar="S", help="between two looks at topics and groups (5)")
+    add("--interval", type=positive, default=5.0, metavar="S", help="seconds between checks of topics and groups (5)")
     add("--buffer", type=int_range(1, 4096), default=32, metavar="MIB", help="memory for batches on their way (32)")
     add("--listen", metavar="[HOST:]PORT", help="serve /metrics and /healthz (nowhere)")
     add_allow_host_option(parser)

@@ -132,14 +132,14 @@ def _options(argv: list[str]) -> argparse.Namespace:
         metavar="KEY=VALUE",
         help="a setting for all topics",
     )
-    add("--allow-expired", action="store_true", help="also restore topics that retention will empty at once")
+    add("--allow-expired", action="store_true", help="also restore topics that retention will empty immediately")
     add("--no-groups", action="store_true", help="leave out the offsets of groups")
     add("--acls", action="store_true", help="also create the saved ACLs, with the names that they had")
     add("--quotas", action="store_true", help="also set the saved quotas")
     add("--new-offsets", action="store_true", help="number the records from 0, as in a broker that cannot keep offsets")
     add("--resume", action="store_true", help="continue an interrupted restore; it only adds what is missing")
     add("--verify", action="store_true", help="only check the files, or the objects; needs no cluster")
-    add("--from-bucket", metavar="URL", help="in place of DIR: make the cluster again that had this remote.storage.url")
+    add("--from-bucket", metavar="URL", help="in place of DIR: rebuild the cluster that had this remote.storage.url")
     add("--store-config", metavar="FILE", help="for a bucket: a node's file, with the endpoint and the keys")
     add("--incarnation", default="", metavar="ID", help="for a bucket that several clusters used: which one")
     add("--list", action="store_true", help="for a bucket: only show what it has, and how old; needs no cluster")

@@ -5,7 +5,7 @@ COMMANDS_BY_TASK = {
         "serve": ("odradek.io.cli.start.serve", "run a broker"),
         "dev": ("odradek.io.cli.start.dev", "run a broker, the schema registry and the console on this machine"),
         "run": ("odradek.io.cli.start.run", "run a command, such as a test suite, with a broker of its own"),
-        "fault": ("odradek.io.cli.start.fault", "let a broker fail on request, for tests"),
+        "fault": ("odradek.io.cli.start.fault", "inject faults into a broker, for tests"),
         "harness": ("odradek.io.cli.start.harness", "run brokers for the test libraries of JUnit, Go and Node"),
     },
     "Read and write records": {
@@ -34,11 +34,11 @@ COMMANDS_BY_TASK = {
     "Control access": {
         "user": ("odradek.io.cli.access.user", "create, alter, list and delete SCRAM users"),
         "token": ("odradek.io.cli.access.tokens", "create, list, renew and expire delegation tokens"),
-        "acl": ("odradek.io.cli.access.acl", "grant, list and remove the rights of principals"),
+        "acl": ("odradek.io.cli.access.acl", "grant, list and remove the permissions of principals"),
         "quota": ("odradek.io.cli.access.quota", "set, list and remove the quotas of users, clients and addresses"),
     },
     "Copy and recover data": {
-        "backup": ("odradek.io.cli.recover.backup", "save topics and the offsets of groups to files"),
+        "backup": ("odradek.io.cli.recover.backup", "save topics and group offsets to files"),
         "restore": ("odradek.io.cli.recover.restore", "write a backup into a cluster"),
         "trash": ("odradek.io.cli.recover.trash", "list what was deleted or discarded, and restore a deleted topic"),
         "mirror": (

@@ -28,7 +28,9 @@ def add_registry_options(parser: Parser, default: str | None = None) -> None:
         default=os.environ.get(REGISTRY_VARIABLE) or default,
         help=f"the schema registry, or a list; may have USER:PASSWORD@ ({default or 'none'}) [{REGISTRY_VARIABLE}]",
     )
-    parser.add_argument("--registry-ca", metavar="FILE", help="the certificates to trust for it (those of the system)")
+    parser.add_argument(
+        "--registry-ca", metavar="FILE", help="the CA certificates to trust for the schema registry (the system's)"
+    )
     parser.set_defaults(registry_named=False)
 
 

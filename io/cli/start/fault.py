@@ -29,7 +29,7 @@ def adding(argv: list[str]) -> int:
     """Run `odradek fault add KIND`, which injects a fault and prints its id."""
     parser = Parser(
         f"{PROG} add",
-        "Let the requests that match all options fail.  Prints the id of the fault.",
+        "Make the requests that match all options fail.  Prints the id of the fault.",
         "kinds:\n" + "".join(f"  {kind:<7}{text}\n" for kind, text in KINDS.items()) + "\nexamples:\n"
         "  odradek fault add error --api Produce --error NOT_ENOUGH_REPLICAS --topic orders --times 3\n"
         "  odradek fault add delay --ms 2000 --client-id billing",
@@ -64,7 +64,7 @@ def _fault_options(parser: Parser) -> None:
     add("--api", metavar="NAME", help="Produce, Fetch, OffsetCommit, …")
     add("--topic", metavar="NAME")
     add("-p", "--partition", type=int, metavar="N")
-    add("--times", type=int, metavar="N", help="only so many requests on each node (all)")
+    add("--times", type=int, metavar="N", help="only this many requests on each node (all)")
     add("--error", metavar="CODE", help="its name or number")
     add("--ms", type=int, help="the delay, or the time until the connection closes")
     add("--way", choices=WAYS, help="before the request is served, or before the response is sent (out)")

@@ -53,7 +53,9 @@ PARTITIONS = Table(
             lambda entry: _seconds(entry[1].reported_ms),
         ),
         Metric(
-            f"{OWN}_stopped", "1 if the mirror says that it cannot go on.", lambda entry: int(bool(entry[1].problem))
+            f"{OWN}_stopped",
+            "1 if the mirror reports that it cannot continue.",
+            lambda entry: int(bool(entry[1].problem)),
         ),
         Metric(f"{OWN}_resets", "How often the partition was copied anew.", lambda entry: entry[1].resets),
     ),
