@@ -4,11 +4,12 @@ It checks the Host header (against DNS rebinding), the origin of requests that c
 request forgery), the credentials, and the size of the body. The checks are the same for every path.
 
 Invariant: the application gets only admitted requests, each with its whole body. `scope["user"]` is the name of the
-user, or None.
+user of `Site.users`, or None. `scope["visitor"]` is the result of `Gate.admit`, or None.
 """
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
+from typing import NamedTuple
 
 from starlette.datastructures import Headers
 from starlette.responses import PlainTextResponse, Response
@@ -39,12 +40,24 @@ class Rejected(Exception):
     """A request has failed a check. The arguments are the HTTP status and one sentence for the client."""
 
 
+class Gate(NamedTuple):
+    """An application's own login for all its paths. It comes before the body is read, so that strangers cannot use up
+    the memory for bodies."""
+
+    realm: str
+    admit: Callable[[str], Awaitable[object]]
+    """Returns the visitor with an Authorization header. Raises `Rejected`."""
+
+
 class Guard:
     """An ASGI application that passes to `app` only the requests that pass all checks, and rejects the others with
     `refusal`."""
 
-    def __init__(self, app: ASGIApp, site: Site, body_bytes_max: int, refusal: Refusal) -> None:
+    def __init__(
+        self, app: ASGIApp, site: Site, body_bytes_max: int, refusal: Refusal, gate: Gate | None = None
+    ) -> None:
         self._app = app
+        self._gate = gate
         self._site = site
         self._host_check = HostCheck(site.sock, site.hosts)
         self._body_bytes_max = body_bytes_max
@@ -65,12 +78,14 @@ class Guard:
             if scope["method"] not in READING:
                 self._check_origin(headers)
             scope["user"] = await self._user(headers.get("authorization", ""))
+            scope["visitor"] = self._gate and await self._gate.admit(headers.get("authorization", ""))
             await self._read(headers, receive, body)
         except Rejected as error:
             response = self._refusal(*error.args)
             response.headers["X-Content-Type-Options"] = "nosniff"
             if response.status_code == 401:
-                response.headers["WWW-Authenticate"] = 'Basic realm="odradek", charset="UTF-8"'
+                realm = self._gate.realm if self._gate else "odradek"
+                response.headers["WWW-Authenticate"] = f'Basic realm="{realm}", charset="UTF-8"'
             await response(scope, receive, send)
         else:
             await self._app(scope, _replaying(bytes(body), receive), send)

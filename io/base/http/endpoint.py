@@ -123,6 +123,10 @@ class HttpEndpoint:
         if any(url.scheme == "https" for url in urls):
             self._security.tls_context()
 
+    @property
+    def has_login(self) -> bool:
+        return any(server.authorization for server in self._servers)
+
     def request(
         self,
         method: str,

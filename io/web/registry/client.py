@@ -6,7 +6,7 @@ Invariant: the client needs no package of an extra, and shows no password. Threa
 """
 
 import json
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple, TypeVar
 from urllib.parse import quote, urlsplit
 
@@ -27,8 +27,16 @@ DETAILS = ("{oldSchema", "{validateFields:")
 """The prefixes of the messages that follow the reasons for an incompatibility, and are not reasons themselves."""
 
 PAGES_MAX = 1000
+CLUSTER_REALM = "odradek cluster"
+HIDES_SUBJECTS = "x-odradek-hides-subjects"
+"""The header with which a listing says whether the registry has subjects that its user may not read."""
 
 T = TypeVar("T")
+
+
+def realm_of(cluster_id: str | None) -> str:
+    """The realm in which a registry asks for the login to a cluster."""
+    return f"{CLUSTER_REALM} {_step(cluster_id)}"
 
 
 class Version(NamedTuple):
@@ -70,12 +78,28 @@ class RegistryClient:
         self.url = self.endpoint.url
         self.why_read_only = ""
         """If this is set, each request that would change something fails with this text."""
+        self.hides_subjects = False
+        """Whether the last listing came from a registry that has subjects which this user may not read."""
+        self.on_challenge: Callable[[str], Callable[[], str] | None] = lambda challenge: None
+        """If the client has no login, this gets the WWW-Authenticate header of a refusal. It may return a function that
+        makes the Authorization header for all further requests."""
+        self._authorization: Callable[[], str] | None = None
 
     def subjects(self) -> list[str]:
         return [str(name) for name in self.ask(list, "GET", "/subjects")]
 
     def versions(self, subject: str, *, deleted: bool = False) -> list[int]:
         return self.ask(list, "GET", f"/subjects/{_step(subject)}/versions" + "?deleted=true" * deleted)
+
+    def hides(self, subject: str) -> bool:
+        """Whether this user may not read the subject, which need not exist."""
+        try:
+            self.versions(subject)
+        except RegistryError as error:
+            if error.status not in (403, 404):
+                raise
+            return error.status == 403
+        return False
 
     def version(self, subject: str, version: int | str = "latest", *, deleted: bool = False) -> Version:
         """Return one version of a subject. With `deleted`, a soft-deleted version is returned too."""
@@ -184,6 +208,8 @@ class RegistryClient:
             raise RegistryError(Code.UNAVAILABLE, self.why_read_only)
         body = b"" if document is None else json.dumps(document, ensure_ascii=False).encode(errors="backslashreplace")
         reply = self._exchange(method, target, body)
+        if HIDES_SUBJECTS in reply.headers:
+            self.hides_subjects = reply.headers[HIDES_SUBJECTS] == "true"
         response = reply.document()
         if reply.status == 200 and isinstance(response, kind):
             return response
@@ -197,7 +223,14 @@ class RegistryClient:
         raise RegistryError(Code.UNAVAILABLE, text + self.endpoint.remarks(reply) * (reply.status != 200))
 
     def _exchange(self, method: str, target: str, body: bytes) -> Reply:
-        return _exchange(self.endpoint, method, target, body)
+        if self._authorization is None:
+            reply = _exchange(self.endpoint, method, target, body)
+            if reply.status != 401 or self.endpoint.has_login:
+                return reply
+            if (authorization := self.on_challenge(reply.headers.get("www-authenticate", ""))) is None:
+                return reply
+            self._authorization = authorization
+        return _exchange(self.endpoint, method, target, body, {"Authorization": self._authorization()})
 
 
 def forward(

@@ -7,6 +7,7 @@ Invariant: `Election.term` is None while the group is rebalancing.
 """
 
 import json
+import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Any, NamedTuple
@@ -25,11 +26,14 @@ HEARTBEAT_S = 1.0
 class Term(NamedTuple):
     """The result of an election."""
 
-    generation: int
+    name: str
+    """The generation of the group and the member id of the leader. Generations repeat after a group has expired."""
     url: str
     """The URL of the leader."""
     own: bool
     """True if this instance is the leader."""
+    began_at: float
+    """The monotonic time at which this instance has learned the result."""
 
 
 class Election:
@@ -39,6 +43,8 @@ class Election:
     def __init__(
         self, client: Client, group: str, url: str, *, eligible: bool, session_ms: int, say: Callable[[str], None]
     ) -> None:
+        self.url = url
+        self.eligible = eligible
         self.term: Term | None = None
         self.vacancy = ""
         """Why the last election chose no leader."""
@@ -65,7 +71,8 @@ class Election:
         elif url is None:
             self.vacancy = "no instance is eligible: start one without --follower"
         else:
-            self.term = Term(generation, url, result.get("master") == own_id)
+            leader_id = result.get("master")
+            self.term = Term(f"{generation} {leader_id!s:.300}", url, leader_id == own_id, time.monotonic())
         if (status := self.vacancy or str(url)) != self._last_status:
             self._last_status = status
             self._say(f"there is no leader: {status}" if self.vacancy else f"the leader is {status}")

@@ -30,11 +30,15 @@ class Lane:
     def run(self, job: Callable[[], T]) -> asyncio.Future[T]:
         """Queue a job, and return a future for its result or exception. Raises `RegistryError` if `JOBS_MAX` jobs are
         already waiting."""
+        return asyncio.wrap_future(self.submit(job))
+
+    def submit(self, job: Callable[[], T]) -> Future[T]:
+        """Like `run`, for a caller outside of the event loop."""
         if self._jobs.qsize() >= JOBS_MAX:
             raise RegistryError(Code.UNAVAILABLE, "Too many requests are waiting: try again")
         future: Future[T] = Future()
         self._jobs.put((job, future))
-        return asyncio.wrap_future(future)
+        return future
 
     def close(self) -> None:
         self._jobs.put(None)

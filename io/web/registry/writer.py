@@ -20,7 +20,7 @@ from odradek.io.client.errors import ClientError, ServerError
 from odradek.io.client.producer import SPLITTABLE, Delivery, Producer
 from odradek.io.web.registry.errors import Code, RegistryError
 from odradek.io.web.registry.rules.call import Change
-from odradek.io.web.registry.rules.records import Entry, writer_entry
+from odradek.io.web.registry.rules.records import Announcement, Entry, writer_entry
 from odradek.io.web.registry.topic import Tail
 
 FIRST_EPOCH, FENCING_EPOCH = 0, 1
@@ -41,33 +41,34 @@ class Deposed(Exception):
 
 
 class Writer:
-    """The producer of the leading instance. Only `is_current` may be called from another thread. `log` logs a
-    line."""
+    """The producer of the leading instance. Only `is_current` may be called from another thread. `url` is where
+    other instances reach this one, and `log` logs a line."""
 
-    def __init__(self, client: Client, tail: Tail, log: Callable[[str], None]) -> None:
+    def __init__(self, client: Client, tail: Tail, url: str, log: Callable[[str], None]) -> None:
         self._client = client
         self._tail = tail
+        self._url = url
         self._log = log
         self._logged_failure = ""
         """Why the last change could not be stored; empty if it was stored. The same cause is logged only once."""
         self._producer: Producer | None = None
         self._producer_id = -1
-        self._generation = -1
+        self._term = ""
         self._end: int | None = None
         """The offset after the last acknowledged batch, or None if it is not known."""
 
-    def is_current(self, generation: int) -> bool:
-        """Return whether this instance has written in this generation of the group, and no other instance is known to
+    def is_current(self, term: str) -> bool:
+        """Return whether this instance has written in this term (`Term.name`), and no other instance is known to
         have written since. If so, its state is up to date."""
         announced = self._producer_id in self._tail.state.writers
-        return self._producer is not None and self._generation == generation and announced
+        return self._producer is not None and self._term == term and announced
 
-    def commit(self, decide: Callable[[], Change], generation: int) -> object:
+    def commit(self, decide: Callable[[], Change], term: str) -> object:
         """Call `decide`, append its records, and return its response once the state has the change. Raises
         `RegistryError` and `Deposed`."""
         try:
-            if not self.is_current(generation):
-                self._take_over(generation)
+            if not self.is_current(term):
+                self._take_over(term)
             assert self._producer is not None
             with self._tail.deciding:
                 change = decide()
@@ -94,11 +95,11 @@ class Writer:
             self._logged_failure = ""
             self._log(f"changes are stored in topic {self._tail.place.topic} again")
 
-    def _take_over(self, generation: int) -> None:
+    def _take_over(self, term: str) -> None:
         self._producer = None
         own_id, _ = self._client.retry(Producer(self._client, told=self._delivered).new_identity)
         producer = self._producing_as(own_id, FIRST_EPOCH)
-        self._append(producer, [writer_entry(own_id, self._tail.state.protoc_order)])
+        self._append(producer, [writer_entry(own_id, self._tail.state.protoc_order, Announcement(self._url, term))])
         with self._tail.glancing:
             writers = list(self._tail.state.writers)
         if own_id not in writers:
@@ -111,7 +112,7 @@ class Writer:
                 if error.code not in FENCED:
                     raise
                 self._append(producer, removal)  # The broker does not accept that producer's batches anyway.
-        self._producer, self._producer_id, self._generation = producer, own_id, generation
+        self._producer, self._producer_id, self._term = producer, own_id, term
 
     def _append(self, producer: Producer, entries: list[Entry]) -> None:
         """Append records to the topic, and wait until they have been read back into the registry's state. After a

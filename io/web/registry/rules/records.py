@@ -13,6 +13,7 @@ from odradek.io.web.registry.errors import Code, RegistryError, brief
 from odradek.io.web.registry.formats.parsing import LEVELS
 from odradek.io.web.registry.jsontext import Document, filled, member
 from odradek.io.web.registry.rules.content import Content, metadata_of, rules_of
+from odradek.io.web.registry.rules.names import qualified
 from odradek.io.web.registry.source import AVRO
 
 LEVEL = "compatibilityLevel"
@@ -39,6 +40,19 @@ class Entry(NamedTuple):
 
     key: bytes
     value: bytes | None = None
+
+    def kind_and_subject(self) -> tuple[str, str]:
+        """The `keytype` of the record, and its subject, which is empty if it has none."""
+        key = json.loads(self.key)
+        return key["keytype"], qualified(key.get("subject") or "")
+
+
+class Announcement(NamedTuple):
+    """What a registry instance publishes about itself before it writes to the topic."""
+
+    url: str = ""
+    term: str = ""
+    """The `Term.name` of the election after which it writes."""
 
 
 class Stored(NamedTuple):
@@ -99,11 +113,12 @@ def highest_id_entry(context: str, highest: int) -> Entry:
     return Entry(key_of("NOOP", **{HIGHEST_ID: context}), encoded({"id": highest}))
 
 
-def writer_entry(producer_id: int, protoc_order: bool = False) -> Entry:
+def writer_entry(producer_id: int, protoc_order: bool = False, leader: Announcement | None = None) -> Entry:
     """Return the record by which a registry instance announces that it writes to the topic with this producer id. The
     record repeats the flag `State.protoc_order`, which would otherwise be lost when the earlier announcements are
     removed."""
-    return Entry(key_of("NOOP", **{WRITER: str(producer_id)}), encoded({PROTOC_ORDER: protoc_order}))
+    value = {PROTOC_ORDER: protoc_order, **(leader._asdict() if leader else {})}
+    return Entry(key_of("NOOP", **{WRITER: str(producer_id)}), encoded(value))
 
 
 def config_of(document: Document) -> Document:

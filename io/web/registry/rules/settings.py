@@ -5,6 +5,7 @@ The field with the compatibility level is named `compatibility` in PUT, and `com
 
 from collections.abc import Container
 
+from odradek.core.security.acl import Operation
 from odradek.io.web.registry.errors import Code, RegistryError, brief
 from odradek.io.web.registry.jsontext import Document, member
 from odradek.io.web.registry.rules.call import Call, Change, no_subject
@@ -59,6 +60,7 @@ def mode(call: Call) -> Document:
 
 def set_mode(call: Call) -> Change:
     scope, state = call.scope, call.state
+    call.permissions.require(Operation.ALTER_CONFIGS, scope)  # The errors below concern all subjects of a context.
     wanted = (member(call.body, "mode", str) or "").upper()
     check_name(scope)
     if call.body.get("mode", "") is None:
@@ -72,11 +74,12 @@ def set_mode(call: Call) -> Change:
         why = "delete them or use force=true"
         raise RegistryError(Code.NOT_PERMITTED, f"Cannot import since found existing subjects: {why}")
 
-    return Change([*erasure(state, there), subject_entry("MODE", scope, {"mode": wanted})], {"mode": wanted})
+    return Change([*erasure(call, there), subject_entry("MODE", scope, {"mode": wanted})], {"mode": wanted})
 
 
 def delete_mode(call: Call) -> Change:
     scope, state = call.scope, call.state
+    call.permissions.require(Operation.ALTER_CONFIGS, scope)  # `recursive` reaches all subjects of a context.
     recursive = call.flag("recursive") and not split(scope)[1]
     scopes = [name for name in state.modes if name == scope or (recursive and has_prefix(name, scope))]
     if _lacks(call, state.modes) and not call.flag("recursive"):

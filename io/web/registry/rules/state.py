@@ -20,6 +20,7 @@ from odradek.io.web.registry.rules.records import (
     MAPS_LAST,
     PROTOC_ORDER,
     WRITER,
+    Announcement,
     Entry,
     Stored,
     config_of,
@@ -56,6 +57,8 @@ class State:
         self.writers: dict[int, bool] = {}
         """The producer ids with which registry instances have announced in the topic that they write to it, oldest
         first. An id is removed when a later leader fences it."""
+        self.leader = Announcement()
+        """The latest announcement. It is empty if the instance that made it runs release 0.10."""
         self.protoc_order = False
         """True if an earlier release has written to the topic. That release served the entry message of a `map<>` at
         the position where protoc has it. Records depend on those positions, so the schemas without `maps_last` are
@@ -161,6 +164,8 @@ class State:
             self.writers.pop(producer_id, None)
             _put(self.writers, producer_id, present)
             self.protoc_order |= isinstance(value, dict) and value.get(PROTOC_ORDER) is not False
+            if isinstance(value, dict):
+                self.leader = Announcement(member(value, "url", str) or "", member(value, "term", str) or "")
         elif keytype == "NOOP" and HIGHEST_ID in key and present:
             self._given(_required(key, HIGHEST_ID, str), _required(value, "id", int))
         elif keytype == "DELETE_SUBJECT" and present:
