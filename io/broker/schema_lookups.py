@@ -50,6 +50,7 @@ class RegistryInstance:
         self._endpoint = HttpEndpoint(
             [parts._replace(path=path)], POLICY, HttpSecurity(own, lambda name: PREFIX + name)
         )
+        self._has_acls = bool(properties.get("authorizer.class.name", "").strip())
         self._threads = trio.CapacityLimiter(2 * IN_FLIGHT_MAX)
         """Bounds the threads, including those that still run after their lookups have timed out."""
         self.avoided_until = -math.inf
@@ -63,13 +64,15 @@ class RegistryInstance:
 
     def _look_up(self, query: SchemaQuery) -> str:
         replies = []
+        # Odradek's registry denies the request if it hides this topic's subjects. It would otherwise leave them out.
+        headers = {"X-Odradek-Subject": f"{query.rule.topic}-{query.rule.part}"}
 
         def get(path: str) -> tuple[int, bytes]:
-            replies.append(reply := self._endpoint.request("GET", path, retries=False))
+            replies.append(reply := self._endpoint.request("GET", path, headers=headers, retries=False))
             return reply.status, reply.body
 
         try:
-            return look_up(query, get)
+            return look_up(query, get, has_acls=self._has_acls)
         except NoResponse as error:
             raise RegistryFailure(str(error)) from None
         except RegistryFailure as failure:

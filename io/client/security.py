@@ -27,6 +27,7 @@ from odradek.core.config.setting import ConfigError, shown
 from odradek.core.security.sasl.entropy import Entropy
 from odradek.core.security.sasl.exchange import LoginFailed, MechanismDisabled
 from odradek.core.security.sasl.proving import OwnCredentials
+from odradek.io.base.http.urls import basic_login
 from odradek.io.base.installer import install_command
 from odradek.io.base.oauth import ProviderUnavailable, TokenSource
 from odradek.io.base.reloading import Reloading
@@ -172,6 +173,18 @@ class ClientSecurity:
     @property
     def has_tls(self) -> bool:
         return self._context is not None
+
+    def http_authorization(self) -> str:
+        """Return this login as the value of an Authorization header, or "" if it is neither a password nor a token of
+        an identity provider. Raises `ClientError`."""
+        if self._tokens is not None:
+            try:
+                return f"Bearer {self._tokens.token()}"
+            except ConfigError as error:
+                raise NotAuthenticated(f"{error.name}: {error.message}") from None
+        if self._credentials is None or self.principal is None:
+            return ""
+        return basic_login(f"{self._credentials.user}:{self._credentials.password}")
 
     def with_login(self, mechanism: str, user: str, secret: str) -> "ClientSecurity":
         """Return the security of another user: it has the TLS settings of this object, and none of its SASL settings.

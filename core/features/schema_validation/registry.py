@@ -18,6 +18,9 @@ from odradek.core.config.setting import shown
 SCHEMA_NOT_FOUND: Final = 40403
 """The `error_code` of the registry for an unknown id."""
 
+DENIED: Final = 40301
+"""The `error_code` for a user that may not read a subject."""
+
 NESTING_MAX: Final = 32
 """The deepest nesting of a Protobuf message whose name is used as a subject."""
 
@@ -68,9 +71,11 @@ def schema_id_in(prefix: bytes) -> int | str | None:
     return None
 
 
-def look_up(query: SchemaQuery, get: Get) -> str:
+def look_up(query: SchemaQuery, get: Get, *, has_acls: bool = False) -> str:
     """Return why records with this schema id must be rejected, or an empty string if the id is registered under its
-    subject. A deleted version does not count. Raises `RegistryFailure`."""
+    subject. A deleted version does not count. Raises `RegistryFailure`.
+
+    The producer sees the reason. With `has_acls` it lacks the record name, because the id may be another team's."""
     rule = query.rule
     context = f":.{rule.context}:" if rule.context else ""
     parameters = f"?subject={context}" if context else ""
@@ -88,9 +93,8 @@ def look_up(query: SchemaQuery, get: Get) -> str:
     prefix = f"{rule.topic}-" if rule.strategy == TOPIC_RECORD_NAME else ""
     in_context = [subject.removeprefix(context) for subject in subjects if subject.startswith(context)]
     if not _is_any_named(in_context, prefix, names, rule):
-        return (
-            f"schema id {query.schema_id} is not registered under the subject {shown(context + prefix + names[0], 600)}"
-        )
+        name = "<its record name>" if has_acls and rule.strategy != TOPIC_NAME else names[0]
+        return f"schema id {query.schema_id} is not registered under the subject {shown(context + prefix + name, 600)}"
     return ""
 
 
@@ -135,6 +139,8 @@ def _document(get: Get, path: str, kind: type) -> Any:
         return document
     if status == 404 and isinstance(document, dict) and document.get("error_code") == SCHEMA_NOT_FOUND:
         return kind()
+    if status == 403 and isinstance(document, dict) and document.get("error_code") == DENIED:
+        raise RegistryFailure("it denies the broker's login access with HTTP status 403: allow DESCRIBE on all topics")
     if status in (401, 403):
         raise RegistryFailure(f"it rejects the broker's login with HTTP status {status}")
     failure = UnknownRoute if status in (404, 405, 501) else RegistryFailure

@@ -80,6 +80,10 @@ class OwnCredentials:
         self.user = self._options.get("username", "")
         self.use_password(self._options.get("password", ""))
 
+    @property
+    def password(self) -> str:
+        return self._options["password"]
+
     def use_password(self, password: str, previous: str = "") -> None:
         """Use this password for the logins that begin from now on."""
         self.previous_password = previous

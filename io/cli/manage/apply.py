@@ -13,7 +13,7 @@ from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import shown
 from odradek.io.cli.manage.apply_report import DRIFT_EXIT_CODE, Report
 from odradek.io.cli.manage.apply_schemas import SchemaPlanner
-from odradek.io.cli.manage.apply_subjects import read_schemas, read_subjects
+from odradek.io.cli.manage.apply_subjects import read_schemas, read_subjects, record_hidden_subjects
 from odradek.io.cli.manage.replicas import set_replicas
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors
@@ -100,10 +100,12 @@ def _run(argv: list[str]) -> int:
 
 
 def _export(args: argparse.Namespace) -> int:
-    read_registry = partial(read_schemas, registry_client(args)) if args.registry else None
+    registry = registry_client(args) if args.registry else None
     with client(args) as connected:
         note_hidden_topics(connected)
-        state = read_cluster(connected, Declared(), read_registry)
+        state = read_cluster(connected, Declared(), partial(read_schemas, registry) if registry else None)
+        if registry is not None:
+            record_hidden_subjects(registry, Declared(), state)
         inherited = inherited_from_files(state)
     document, left_out = document_of(state.declared)
     warnings = [*(f"Missing from this export: {subject}." for subject in state.skipped), *left_out]
@@ -173,6 +175,7 @@ def _make_plan(args: argparse.Namespace, connected: Client, declared: Declared) 
             with plan.planning(schema.origin):
                 raise Failed(f"a schema needs a registry: name it with --registry or {REGISTRY_VARIABLE}")
     else:
+        record_hidden_subjects(registry, declared, state)
         _plan_schemas(plan, SchemaPlanner(registry, declared.schemas, plan.add, warn))
     with state.coverage:
         plan_cluster(plan, partial(set_replicas, connected, throttle=None))

@@ -6,16 +6,18 @@ the same order, and the same levels of compatibility, but it chooses its own ids
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from uuid import uuid4
 
 from odradek.io.client.errors import ClientError
-from odradek.io.tools.apply.declarations import DeclaredSchema
-from odradek.io.tools.apply.reading import ORIGIN
+from odradek.io.tools.apply.declarations import Declared, DeclaredSchema
+from odradek.io.tools.apply.reading import ORIGIN, PROBES_MAX, ClusterState
 from odradek.io.web.registry.client import NoAnswer, RegistryClient, Version
 from odradek.io.web.registry.errors import RegistryError
 from odradek.io.web.registry.rules.names import context_of, qualified
 
 DEFAULT_LEVEL = "BACKWARD"
 UNCHECKED = "NONE"
+HIDDEN_SUBJECTS = "subjects that this user may not read"
 COMPARISONS_MAX = 20
 """A version is compared with at most this many earlier ones. Beyond that, it is assumed to break the level."""
 
@@ -33,6 +35,20 @@ def read_schemas(registry: RegistryClient) -> list[DeclaredSchema]:
         for subject, numbers in reader.numbers.items():
             reader.add_versions(subject, max(numbers, default=0))
         return reader.schemas
+
+
+def record_hidden_subjects(registry: RegistryClient, wanted: Declared, state: ClusterState) -> None:
+    """After the subjects were read, record a gap if the registry may have hidden some that are within the scope. As for
+    topics, a random name under each prefix of the scope shows that."""
+    if not registry.hides_subjects:
+        return
+    prefixes = ("",) if wanted.scope is None else wanted.scope.of("topics")
+    probes = (f"{prefix[:200]}{uuid4().hex}-value" for prefix in prefixes)
+    try:
+        if "" in prefixes or len(prefixes) > PROBES_MAX or any(map(registry.hides, probes)):
+            state.errors[HIDDEN_SUBJECTS] = ClientError("this user needs DESCRIBE on their topics")
+    except RegistryError as error:
+        state.errors[HIDDEN_SUBJECTS] = ClientError(str(error))
 
 
 class _SchemaReader:

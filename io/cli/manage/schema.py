@@ -28,7 +28,7 @@ from odradek.io.web.registry.jsontext import INT_MAX
 from odradek.io.web.registry.source import AVRO, KINDS, PROTOBUF, Source, pretty
 
 ADVICE = {
-    401: f"put USER:PASSWORD@ into the URL, best in {REGISTRY_VARIABLE}",
+    401: f"name the registry and use a --profile, or put USER:PASSWORD@ into the URL, best in {REGISTRY_VARIABLE}",
     Code.NO_SUBJECT: "`odradek schema list` shows the subjects",
     Code.NO_VERSION: "`odradek schema list SUBJECT` shows the versions",
 }
@@ -245,6 +245,7 @@ def _parser(verb: str, summary: str, *examples: str) -> Parser:
     parser.add_argument(
         "--timeout", metavar="S", type=positive, default=30.0, help="how long each attempt may wait (30)"
     )
+    parser.add_argument("--profile", metavar="NAME", help="the cluster whose login to use, if the registry asks for it")
     output_option(parser, "one document")
     return parser
 

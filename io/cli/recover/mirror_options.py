@@ -14,7 +14,12 @@ from odradek.core.features.mirroring.client.state import NameFilter
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.shared import profile_files, terminal
 from odradek.io.cli.shared.choices import groups_of
-from odradek.io.cli.shared.registry_options import REGISTRY_VARIABLE, add_registry_options, registry_client
+from odradek.io.cli.shared.registry_options import (
+    REGISTRY_VARIABLE,
+    add_registry_options,
+    inherit_login,
+    registry_client,
+)
 from odradek.io.cli.shared.terminal import SECURITY, Parser, client
 from odradek.io.client import Client
 from odradek.io.client.admin.groups import list_groups
@@ -134,6 +139,7 @@ def extra_rounds(args: argparse.Namespace, source: Client, target: Client) -> Ro
         from odradek.io.web.registry.import_marks import mark_import  # noqa: PLC0415 - start-up time
 
         copier = schema_copier(args)
+        copier.check_access()
         copier.on_import_mode = partial(mark_import, target)
         rounds[SCHEMAS] = lambda: RoundReport(errors=copier.schemas())
     if args.acls:
@@ -167,6 +173,7 @@ def schema_copier(args: argparse.Namespace) -> "SchemaCopier":
         source = RegistryClient(args.from_registry, timeout_s=args.timeout, security=security)
     except ValueError as error:
         raise Usage(f"--from-registry: {error}") from None
+    inherit_login(source, partial(source_client, args))
     target = registry_client(args)
     if set(source.endpoint.urls) & set(target.endpoint.urls):
         raise Usage("--from-registry and --registry name the same registry")

@@ -9,7 +9,7 @@ for another schema is reported, and never overwritten.
 """
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Any
 from urllib.parse import quote
 
@@ -41,16 +41,34 @@ class SchemaCopier:
         self._closed: set[str] = set()
         """The contexts of the target that have been put into the mode IMPORT."""
 
+    def check_access(self) -> None:
+        """Raise `Failed` if a registry hides subjects from its user. Other failures are left to the rounds."""
+        for registry in (self._source, self._target):
+            with suppress(RegistryError):
+                registry.ask(list, "GET", "/subjects?limit=1")
+        self._check_nothing_hidden()
+
+    def _check_nothing_hidden(self) -> None:
+        for registry in (self._source, self._target):
+            if registry.hides_subjects:
+                raise Failed(
+                    f"the registry at {registry.url} hides subjects from this user, and a copy without them would give "
+                    "their ids to other schemas: use a login that has DESCRIBE on all topics"
+                )
+
     def schemas(self) -> list[str]:
         """Compare the two registries once, and copy the schema versions that the target lacks. Return a message for
         each version or config that was not copied. Raises `Failed`."""
         with _failing():
-            return self._round()
+            errors = self._round()
+        self._check_nothing_hidden()  # Only now, because the records that a running mirror copies need their schemas.
+        return errors
 
     def differences(self) -> list[str]:
         """Names the versions that the target lacks, or has with another id.  It changes nothing.  Raises `Failed`."""
         with _failing():
             copies, originals = _versions(self._target, deleted=False), _versions(self._source, deleted=False)
+        self._check_nothing_hidden()
         return [
             f"version {version} of subject {subject} has the id {original['id']} at the source, and "
             + ("is missing at the target" if copy is None else f"{copy['id']} at the target")

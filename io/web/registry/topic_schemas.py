@@ -19,9 +19,14 @@ class TopicSchemas:
         """Return whether the subject TOPIC-value exists, or one of the ids in the topic's records is registered under
         any subject.  Raises `ClientError`."""
         try:
-            return f"{topic}-value" in self._subjects or any(map(self._is_registered, schema_ids))
+            return self._exists(f"{topic}-value") or any(map(self._is_registered, schema_ids))
         except RegistryError as error:
             raise ClientError(f"the schema registry cannot be read: {error}") from None
+
+    def _exists(self, subject: str) -> bool:
+        if subject not in self._subjects and self._registry.hides_subjects and self._registry.hides(subject):
+            raise ClientError(f"the schema registry hides the subject {subject} from this user")
+        return subject in self._subjects
 
     @cached_property
     def _subjects(self) -> set[str]:
