@@ -73,7 +73,6 @@ NOT_RUN = {
 
 WITH_OWN_TESTS = {
     "docs/using/troubleshooting.md": "each block needs a fault of its own; tests/docs/troubleshooting runs them all",
-    "docs/operating/enabling-acls.md": "restarts three nodes twice; tests/soak/test_enabling_acls.py runs it",
 }
 """The pages whose blocks other tests run, with the reasons."""
 

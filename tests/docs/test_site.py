@@ -155,7 +155,7 @@ def test_a_browser_follows_an_address_to_its_heading(site, page, address, headin
         ("RecordTooLargeException", "troubleshooting/.*#recordtoolargeexception"),
         ("PKIX path building failed", "troubleshooting/.*#pkix-path-building-failed"),
         ("disaster recovery", "/backup/"),
-        ("encryption at rest", "encryption-at-rest/"),
+        ("encryption at rest", "tls/.*#encryption-at-rest"),
         ("Topic acme-zebras not present in metadata after 60000 ms.", "troubleshooting/.*#topic-not-present"),
         ("Attempt to join group zebras failed: [Error 26] InvalidSessionTimeoutError", "#invalid_session_timeout"),
         ("InconsistentGroupProtocol", "#inconsistent_?group_?protocol"),  # No page spells it like this.

@@ -1,4 +1,4 @@
-"""The steps of docs/operating/enabling-acls.md, on three nodes, refuse no request of a producer and a consumer."""
+"""Turning on ACLs as in docs/operating/acls.md, on three nodes, refuses no request of a producer and a consumer."""
 
 import threading
 from contextlib import ExitStack
@@ -7,7 +7,6 @@ import pytest
 from confluent_kafka import Consumer, Producer
 
 from tests.docs.examples import Page
-from tests.docs.markdown import ROOT, blocks
 from tests.support.waiting import wait_until
 
 NODES = (1, 2, 3)
@@ -130,8 +129,8 @@ class SteadyApplications:
 @pytest.fixture
 def page():
     with ExitStack() as stack:
-        page = Page("docs/operating/enabling-acls.md", stack)
-        page.left = blocks((ROOT / page.name).read_text("utf-8"))
+        page = Page("docs/operating/acls.md", stack)
+        page.left = [block for block in page.left if block.heading == "Turning on ACLs without downtime"]
         yield page
 
 

@@ -40,7 +40,7 @@ Value: TypeAlias = "str | int | float | Sequence[Value] | Mapping[str, Value] | 
 
 
 class AuditLine(NamedTuple):
-    """One event.  `docs/operating/audit-log.md` describes the fields.  The driver adds the time."""
+    """One event.  `docs/operating/acls.md` describes the fields.  The driver adds the time."""
 
     principal: str | None
     address: str | None

@@ -1,4 +1,4 @@
-"""These walkthroughs check the lines of the audit log (`docs/operating/audit-log.md`)."""
+"""These walkthroughs check the lines of the audit log (`docs/operating/acls.md`)."""
 
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple

@@ -1,7 +1,7 @@
-"""This module runs the secured cluster of the manual, and the shell commands of its operator.
+"""This module runs a secured cluster, and the shell commands of its operator.
 
-A node's file is that of `tls.md`, with the further settings of `cluster.md`.  All addresses are in 127.0.0.0/8, at the
-ports of a session of `tests/docs/`.
+A node's file is that of `cluster.md`, with `SECURED_SETTINGS`.  The operator has issuers of their own, as in `tls.md`.
+All addresses are in 127.0.0.0/8, at the ports of a session of `tests/docs/`.
 Invariant: every process that is started here has ended when the `ExitStack` closes.
 """
 
@@ -41,6 +41,21 @@ TEST_SETTINGS = {
 }
 """All that differs from the manual's files: a log that a program can read, no change of leaders without a procedure
 that could explain its symptoms, and fewer partitions for a light load."""
+SECURED_SETTINGS = """\
+node.id={node}
+log.dirs=data-{node}
+listeners=CLIENTS://127.0.0.1:909{node},BROKERS://127.0.0.1:919{node},QUORUM://127.0.0.1:929{node}
+listener.security.protocol.map=CLIENTS:SASL_SSL,BROKERS:SSL,QUORUM:SSL
+inter.broker.listener.name=BROKERS
+controller.listener.names=QUORUM
+ssl.key.location={node}.key
+ssl.certificate.location={node}.crt
+ssl.truststore.location=ca.pem
+ssl.client.auth=required
+authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+super.users=User:CN=node;User:admin
+"""
+NEW_KEY = "-newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes"
 COMMAND_TIMEOUT_S = 180
 
 
@@ -155,7 +170,10 @@ class Cluster:
     def found(self, *, fixed_voters: bool) -> None:
         """Make the issuers, and format and start the nodes 1, 2 and 3."""
         for issuer in (OLD_ISSUER, NEW_ISSUER):
-            self._run_openssl(manual.command("tls.md", "openssl req -x509", {"ca": issuer}))
+            self.run(
+                f"openssl req -x509 {NEW_KEY} -subj /CN={issuer} -days 3650 -addext keyUsage=keyCertSign "
+                f"-keyout {issuer}.key -out {issuer}.pem"
+            )
         self.run(f"cat {OLD_ISSUER}.pem {NEW_ISSUER}.pem > both-issuers.pem")
         self.trust(f"{OLD_ISSUER}.pem")
         defaults = manual.settings("cluster.md", "node1.properties") | TEST_SETTINGS
@@ -163,7 +181,7 @@ class Cluster:
         self.write_files(FIXED_VOTERS if fixed_voters else BOOTSTRAP_SERVERS)
         self.assign("cluster.md", "CLUSTER_ID")
         self.assign("cluster.md", "VOTERS", {f"node{node.id}:9093": node.address("QUORUM") for node in self.nodes})
-        first_user = manual.command("tls.md", "ODRADEK_ADD_SCRAM=").partition(" odradek format")[0]
+        first_user = 'ODRADEK_ADD_SCRAM="SCRAM-SHA-512=[name=admin,password=$ADMIN]"'
         for node in self.nodes:
             self.issue_certificate(node)
             formatting = manual.command("cluster.md", "odradek format", {"node1.properties": node.file})
@@ -181,8 +199,7 @@ class Cluster:
         return node
 
     def _secured_settings(self, node_id: int) -> dict[str, str]:
-        writing = manual.command("tls.md", "printf")
-        return manual.parse_properties(self.run(f"n={node_id}; {writing}; cat $n.properties; rm $n.properties"))
+        return manual.parse_properties(self._session.local(SECURED_SETTINGS.format(node=node_id)))
 
     @property
     def has_fixed_voters(self) -> bool:
@@ -253,11 +270,11 @@ class Cluster:
     def issue_certificate(self, node: Node) -> None:
         """Write a new key and a new certificate over the node's files."""
         with node.certificate_lock:
-            values = {"ca": self.issuer, "IP:127.0.0.1": f"IP:{FIRST_HOST},IP:{OTHER_HOST}"}
-            self._run_openssl(f"n={node.id}; {manual.command('tls.md', 'openssl req -new', values)}")
-
-    def _run_openssl(self, script: str) -> None:
-        self.run(f"{manual.command('tls.md', 'umask')}; {script}")
+            self.run(
+                f"openssl req -new {NEW_KEY} -subj /CN=node -keyout {node.id}.key | openssl x509 -req "
+                f"-CA {self.issuer}.pem -CAkey {self.issuer}.key -set_serial {node.id} -days 365 "
+                f"-extfile <(echo subjectAltName=IP:{FIRST_HOST},IP:{OTHER_HOST}) -out {node.id}.crt"
+            )
 
     def presents_its_certificate(self, node: Node) -> bool:
         """Return whether a new connection to the node gets the certificate in the node's file."""
