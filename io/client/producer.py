@@ -12,7 +12,7 @@ off, no batch is written twice: it has a producer id and a sequence number, or i
 """
 
 from bisect import bisect_right
-from collections import Counter, deque
+from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Sequence
 from itertools import accumulate
 from random import randrange
@@ -197,18 +197,44 @@ class Producer:
         self._added(queue, size)
 
     def put_values(
-        self, topic: str, partition: int | None, values: list[bytes], timestamp: int, headers: tuple[RecordHeader, ...]
+        self,
+        topic: str,
+        partition: int | None,
+        values: Sequence[bytes | None],
+        timestamp: int,
+        headers: tuple[RecordHeader, ...],
+        keys: Sequence[bytes | None] | None = None,
     ) -> None:
-        """Add records that have no key and share a timestamp and headers. This is several times faster than `put` for
-        each."""
-        records, count = RecordColumns(), len(values)
-        records.offsets = [0] * count
-        records.timestamps = [timestamp] * count
-        records.keys = [None] * count
-        records.values += values
-        records.headers = [headers] * count
+        """Add records that share a timestamp and headers, with a key for each or without keys. This is several times
+        faster than `put` for each."""
+        if not keys or partition is not None:
+            runs = {partition: (keys or [None] * len(values), values)}
+        else:
+            runs = self._by_partition(topic, keys, values)
         overhead = encoded_size(Record(0, timestamp, None, None, headers))
-        self._put_run(topic, partition, records, [len(value) + overhead for value in values])
+        for number, (own_keys, own_values) in runs.items():
+            records, count = RecordColumns(), len(own_values)
+            records.offsets = [0] * count
+            records.timestamps = [timestamp] * count
+            records.keys += own_keys
+            records.values += own_values
+            records.headers = [headers] * count
+            pairs = zip(own_keys, own_values, strict=True)
+            self._put_run(
+                topic, number, records, [overhead + len(key or b"") + len(value or b"") for key, value in pairs]
+            )
+
+    def _by_partition(
+        self, topic: str, keys: Sequence[bytes | None], values: Sequence[bytes | None]
+    ) -> dict[int | None, tuple[Sequence[bytes | None], Sequence[bytes | None]]]:
+        """Group keys and values by the partition of the key. Those without a key share one partition, and keep their
+        order among its other records."""
+        count = self.partition_count(topic)
+        sticky = self._choose_partition(topic, None, None).partition
+        indexes: defaultdict[int, list[int]] = defaultdict(list)
+        for index, key in enumerate(keys):
+            indexes[sticky if key is None else partition_of_key(key, count)].append(index)
+        return {number: ([keys[at] for at in own], [values[at] for at in own]) for number, own in indexes.items()}
 
     def put_records(self, partition: TopicPartition, records: RecordColumns) -> None:
         """Add records for one partition. This is several times faster than `put` for each."""

@@ -4,12 +4,13 @@ import argparse
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from time import monotonic, sleep
 
 from odradek.io.base.errors import Usage
 from odradek.io.cli.records.consume import EVERYTHING, ISOLATION
 from odradek.io.cli.records.consume_in_group import read_as_member
-from odradek.io.cli.records.consuming import Order, Output
+from odradek.io.cli.records.consuming import Order, Output, one_by_one
 from odradek.io.cli.records.partition_reader import read_alone
 from odradek.io.cli.records.pipe_reader import PipeReader
 from odradek.io.cli.records.subscription import Subscription
@@ -113,7 +114,7 @@ def order_of(args: argparse.Namespace, formatter: Formatter) -> Order:
     """Build the `Order`, which says what to read and how to print it, from the options of a console consumer. It has no
     topics yet: `session` adds them."""
     max_records = EVERYTHING if args.max_messages < 0 else args.max_messages
-    show = formatter.printer(args.formatter)
+    show = partial(one_by_one, formatter.printer(args.formatter))
     return Order((), Moment(END), show, max_records, exit_at_end=False, partitions=(), committed=False)
 
 

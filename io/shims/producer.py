@@ -10,7 +10,7 @@ from odradek.core.records.read import Record, RecordHeader
 from odradek.io.base.encodings import Utf8
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.records.produce import ACKS, CODECS, source_of
-from odradek.io.cli.records.reading import BadInput, Source, lines
+from odradek.io.cli.records.reading import BadInput, Source
 from odradek.io.cli.shared.terminal import pair, properties_in
 from odradek.io.client.errors import ClientError
 from odradek.io.client.producer import Producer
@@ -74,8 +74,8 @@ def _send(source: Source, reader: "LineReader", producer: Producer, topic: str, 
     typed = sys.stdin.isatty()
     try:
         print(">" * typed, end="", flush=True)
-        for number, line in enumerate(lines(source, None), 1):
-            producer.put(topic, None, reader.record((line.value or b"").removesuffix(b"\r"), number))
+        for number, line in enumerate(source.lines(), 1):
+            producer.put(topic, None, reader.record(line.removesuffix(b"\r"), number))
             if one_by_one or typed:
                 producer.flush()
                 print(">" * typed, end="", flush=True)

@@ -7,11 +7,11 @@ Invariant: text outside of fields is printed unchanged, byte for byte.
 
 from base64 import b64encode
 from collections.abc import Callable, Sequence
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from odradek.core.records.read import Record
 from odradek.io.client import TopicPartition
-from odradek.io.client.columns import RecordColumns
+from odradek.io.client.columns import RecordColumns, columns_of
 
 FIELDS = {
     "t": "topic",
@@ -33,7 +33,6 @@ ALIASES = {"s": "v", "S": "V", "d": "T"}
 BLOBS = "kv"
 ENCODINGS = ("hex", "base64")
 SPELLINGS: dict[str, Callable[[bytes], bytes]] = {
-    "": bytes,
     "hex": lambda blob: blob.hex().encode(),
     "base64": b64encode,
 }
@@ -129,61 +128,57 @@ def _escape(text: str, at: int) -> tuple[bytes, int]:
     return ESCAPES[letter], at + 2
 
 
-Printer = Callable[[TopicPartition, Record], bytes]
+Printer = Callable[[TopicPartition, Sequence[Record]], bytes]
+"""A function that returns the output for records of one partition."""
 
 
-def printer(text: str, null: bytes = b"") -> Printer:
-    """Compile a format into a function that returns the output for one record. `null` is the output for a null key or
-    value. Raises `BadFormat`."""
-    parts = parse(text)
-    if parts == (Field("v", ""), b"\n"):
-        return ValueLines(null)
-    makers = [_maker(part, null) for part in parts]
-    return lambda partition, record: b"".join([make(partition, record) for make in makers])
+class Format:
+    """The `Printer` for a format. `null` is the output for a null key or value. The constructor raises `BadFormat`."""
+
+    def __init__(self, text: str, null: bytes = b"") -> None:
+        parts = parse(text)
+        self._null = null
+        self._fields = [part for part in parts if isinstance(part, Field)]
+        self._template = b"".join(map(_placeholder, parts))
+
+    def __call__(self, partition: TopicPartition, records: Sequence[Record]) -> bytes:
+        return self.lines(partition, columns_of(records), records)
+
+    def lines(self, partition: TopicPartition, shown: RecordColumns, received: Sequence[Record]) -> bytes:
+        """Return the output for `shown`. `received` has the same records as they came, which may count deliveries."""
+        if not self._fields:
+            return self._template % () * len(shown)
+        columns = [self._column(field, partition, shown, received) for field in self._fields]
+        if self._template == b"%b\n":
+            return b"\n".join([*columns[0], b""])
+        return b"".join(map(self._template.__mod__, zip(*columns, strict=True)))
+
+    def _column(
+        self, field: Field, partition: TopicPartition, shown: RecordColumns, received: Sequence[Record]
+    ) -> Sequence[Any]:
+        null = self._null
+        blobs = shown.keys if field.letter in "kK" else shown.values
+        match field.letter:
+            case "k" | "v" if field.encoding:
+                return [null if blob is None else SPELLINGS[field.encoding](blob) for blob in blobs]
+            case "k" | "v":
+                return [null if blob is None else blob for blob in blobs]
+            case "K" | "V":
+                return [-1 if blob is None else len(blob) for blob in blobs]
+            case "t" | "p":
+                return [partition.topic.encode() if field.letter == "t" else partition.partition] * len(shown)
+            case "o" | "T":
+                return shown.offsets if field.letter == "o" else shown.timestamps
+            case "h":
+                return [b",".join([k + b"=" + (null if v is None else v) for k, v in some]) for some in shown.headers]
+            case "H":
+                return list(map(len, shown.headers))
+            case _:
+                return [getattr(record, "deliveries", 1) for record in received]
 
 
-class ValueLines:
-    """The printer for the default output format: it returns a record's value followed by a newline, or `null` for a
-    null value."""
-
-    def __init__(self, null: bytes) -> None:
-        self.null = null
-
-    def __call__(self, partition: TopicPartition, record: Record) -> bytes:
-        return (self.null if record.value is None else record.value) + b"\n"
-
-
-def printed(show: Printer, partition: TopicPartition, records: Sequence[Record]) -> bytes:
-    """Return the output of the printer `show` for all of the records, concatenated."""
-    if isinstance(show, ValueLines) and isinstance(records, RecordColumns):
-        null = show.null
-        return b"\n".join([null if value is None else value for value in records.values] + [b""])
-    return b"".join([show(partition, record) for record in records])
-
-
-def _maker(part: Part, null: bytes) -> Printer:
+def _placeholder(part: Part) -> bytes:
+    """A part of a format, as Python's operator % takes it."""
     if isinstance(part, bytes):
-        return lambda partition, record: part
-    encode = SPELLINGS[part.encoding]
-
-    def blob(data: bytes | None) -> bytes:
-        return null if data is None else encode(data)
-
-    makers: dict[str, Printer] = {
-        "t": lambda partition, record: partition.topic.encode(),
-        "p": lambda partition, record: b"%d" % partition.partition,
-        "o": lambda partition, record: b"%d" % record.offset,
-        "T": lambda partition, record: b"%d" % record.timestamp,
-        "k": lambda partition, record: blob(record.key),
-        "v": lambda partition, record: blob(record.value),
-        "h": lambda partition, record: b",".join([k + b"=" + (null if v is None else v) for k, v in record.headers]),
-        "K": lambda partition, record: b"%d" % _size(record.key),
-        "V": lambda partition, record: b"%d" % _size(record.value),
-        "H": lambda partition, record: b"%d" % len(record.headers),
-        "D": lambda partition, record: b"%d" % getattr(record, "deliveries", 1),
-    }
-    return makers[part.letter]
-
-
-def _size(blob: bytes | None) -> int:
-    return -1 if blob is None else len(blob)
+        return part.replace(b"%", b"%%")
+    return b"%b" if part.letter in "tkvh" else b"%d"

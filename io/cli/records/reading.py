@@ -92,6 +92,10 @@ class Source:
             self._at = len(self._buffer) - len(unfinished)
             yield [first, *others]
 
+    def lines(self) -> Iterator[bytes]:
+        """Yield the remaining lines without their newlines."""
+        return chain.from_iterable(self.line_runs())
+
     def rest(self) -> bytes:
         """All remaining bytes."""
         while self._grow():
@@ -226,17 +230,11 @@ def _headers(text: bytes) -> tuple[RecordHeader, ...]:
     return tuple(headers)
 
 
-def lines(source: Source, separator: bytes | None) -> Iterator[Wanted]:
-    """Yield a record for each line, with only the newline removed. With a `separator`, the part before its first
-    occurrence is the key; a line without the separator is a value without a key."""
-    for line in chain.from_iterable(source.line_runs()):
-        key: bytes | None = None
-        value = line
-        if separator is not None:
-            before, mark, after = line.partition(separator)
-            if mark:
-                key, value = before, after
-        yield Wanted(topic=None, partition=None, timestamp=None, key=key, value=value, headers=())
+def split_lines(lines: list[bytes], separator: bytes) -> tuple[list[bytes | None], list[bytes]]:
+    """Return the key and the value of each line. The key is the part before the first `separator`; a line without one
+    is a value without a key."""
+    parts = [line.partition(separator) for line in lines]
+    return [key if mark else None for key, mark, _ in parts], [rest if mark else line for line, mark, rest in parts]
 
 
 def json_records(source: Source, convert: Callable[[Any], Wanted] = record_of) -> Iterator[Wanted]:

@@ -7,6 +7,7 @@ unions, and the text of Protobuf's decimals. Without a second document, the colu
 Invariant: SQL sees both documents only as the mask returns them.
 """
 
+import json
 from collections.abc import Callable, Container, Iterable, Sequence
 from copy import copy
 from enum import Enum, auto
@@ -18,7 +19,7 @@ from odradek.io.client.columns import RecordColumns
 from odradek.io.tools.sql.database import Outage, QueryError
 from odradek.io.tools.values.decoders import INTERNAL_TOPICS, Decoders
 from odradek.io.tools.values.losses import EXAMPLES_MAX, Losses, location
-from odradek.io.tools.values.model import Decoded, Loss, Part, RegistryDown, Undecodable, UnknownSchema
+from odradek.io.tools.values.model import Decoded, Headers, Loss, Part, RegistryDown, Undecodable, UnknownSchema
 from odradek.io.tools.values.names import AUTO, CONNECT, SCHEMA, window_parts
 from odradek.io.tools.values.schemas import ValueSchema
 
@@ -42,6 +43,27 @@ class Typed(NamedTuple):
     for example by the defaults of a newer schema. Otherwise None."""
 
 
+class Origin(Enum):
+    """Where the types of the fields of a record's value come from: from a schema, or from inspecting the value."""
+
+    INFERRED = auto()
+    """The value has no schema that gives all its types, so they are inferred from its JSON."""
+    SCHEMA = auto()
+    """A schema gives the value's types, but the value may still be one that its SQL column cannot hold, so it must be
+    checked."""
+    SCHEMA_AND_ORDINARY = auto()
+    """A schema gives the value's types, and the value is known to fit the SQL types of that schema."""
+    NONE = auto()
+    """The value provides no columns: it has no fields, or could not be decoded."""
+
+
+QuickValue = Callable[[bytes, Headers], tuple[bytes, Origin, ValueSchema, bytes | None] | None]
+"""Takes a value and its record's headers. Returns the value's JSON, the origin of its types, its schema and
+`Typed.columns`, or None if the slower `RecordDecoder.decode` is needed."""
+QuickKey = Callable[[bytes, Headers], bytes | None]
+"""Like `QuickValue`, but it takes a key and returns only its JSON."""
+
+
 class RecordDecoder(Protocol):
     """What the engine needs of a schema registry. Each method raises `Failed` or `RegistryDown` in an outage."""
 
@@ -55,12 +77,11 @@ class RecordDecoder(Protocol):
         """Return the field types, and the JSON for the SQL columns, of a value that `decode` has decoded. Raises
         `Undecodable`."""
 
-    def decode_quickly(
-        self, topic: str, records: RecordColumns
-    ) -> tuple[list[bytes | None], dict[int, bytes], list[ValueSchema | None]]:
-        """Decode the values of many records on a fast path. Returns three things: the JSON of each value, or None where
-        the slower `decode` is needed; by record index, the JSON for the SQL columns where it differs from the value's
-        own; and the schema of each decoded value."""
+    def quick_values(self, topic: str) -> QuickValue:
+        """Return the fast path for one batch of a topic's values."""
+
+    def quick_keys(self, topic: str, name: str) -> QuickKey:
+        """Return the fast path for a topic's keys, for which the user chose the decoder `name`."""
 
     def typed_again(self, topic: str, document: bytes, names_branches: bool) -> Typed:
         """Return the field types, and the JSON for the SQL columns, of a value that an export has stored as JSON in its
@@ -109,20 +130,6 @@ def locations(partition: TopicPartition, offsets: Sequence[int]) -> list[str]:
     return [location(partition.topic, partition.partition, offset) for offset in offsets[:EXAMPLES_MAX]]
 
 
-class Origin(Enum):
-    """Where the types of the fields of a record's value come from: from a schema, or from inspecting the value."""
-
-    INFERRED = auto()
-    """The value has no schema that gives all its types, so they are inferred from its JSON."""
-    SCHEMA = auto()
-    """A schema gives the value's types, but the value may still be one that its SQL column cannot hold, so it must be
-    checked."""
-    SCHEMA_AND_ORDINARY = auto()
-    """A schema gives the value's types, and the value is known to fit the SQL types of that schema."""
-    NONE = auto()
-    """The value provides no columns: it has no fields, or could not be decoded."""
-
-
 class Documents(NamedTuple):
     """Records of one partition, with text or JSON in place of each key and value that was decoded."""
 
@@ -156,6 +163,7 @@ class DocumentReader:
         """The registry, if the values may have schemas."""
         self._topic = topic
         self._by_schema = None if schemas is None else schemas.decode
+        self._quick_key = None if schemas is None else schemas.quick_keys(topic, decoders.key)
         self._mask = mask
 
     def is_needed(self, may_have_schema: Callable[[], bool]) -> bool:
@@ -179,14 +187,16 @@ class DocumentReader:
         result.values = [None] * len(records)
         columns: dict[int, bytes] = {}
         schemas: list[ValueSchema | None] = [None] * len(records)
-        if self.value_schemas is not None:
-            result.values, columns, schemas = self.value_schemas.decode_quickly(self._topic, records)
-        # The fast path checks the range of Avro's own times and decimals only.
-        origin = Origin.SCHEMA if self.decoders.value == CONNECT else Origin.SCHEMA_AND_ORDINARY
-        origins = [Origin.NONE if value is None else origin for value in result.values]
+        origins = [Origin.NONE] * len(records)
         documents = Documents(result, columns, origins, schemas)
-        for index in [index for index, value in enumerate(result.values) if value is None]:
-            if (data := records.values[index]) is None:
+        quick = self.value_schemas and self.value_schemas.quick_values(self._topic)
+        for index, data in enumerate(records.values):
+            if data is None:
+                continue
+            if quick and (found := quick(data, records.headers[index])):
+                result.values[index], origins[index], schemas[index], document = found
+                if document is not None:
+                    columns[index] = document
                 continue
             try:
                 part = Part(
@@ -230,6 +240,8 @@ class DocumentReader:
         data, headers = records.keys[index], records.headers[index]
         if data is None or (data[:1] > b"\1" and not headers and self.decoders.key == AUTO):  # Text, as most keys are.
             return data
+        if self._quick_key and (text := self._quick_key(data, headers)):
+            return json.loads(text).encode() if text.startswith(b'"') else text
         where = locations(partition, [records.offsets[index]])
         try:
             decoded = self._decoded(

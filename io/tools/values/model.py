@@ -101,8 +101,8 @@ def _refuse(value: object) -> NoReturn:
     raise _HasDecimal if isinstance(value, Decimal) else TypeError(f"{type(value).__name__} is not a value of JSON")
 
 
-_SPACED = json.JSONEncoder(ensure_ascii=False, default=_refuse)
-_COMPACT = json.JSONEncoder(ensure_ascii=False, default=_refuse, separators=(",", ":"))
+_SPACED = json.JSONEncoder(ensure_ascii=False, check_circular=False, default=_refuse)
+_COMPACT = json.JSONEncoder(ensure_ascii=False, check_circular=False, default=_refuse, separators=(",", ":"))
 
 
 def json_text(value: Any, compact: bool = False) -> str:

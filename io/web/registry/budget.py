@@ -5,8 +5,6 @@ The active budget is in a context variable, so parsers and checks call `spend` w
 Invariant: every loop over a client's schema or record calls `spend`, so it ends when its budget is empty or cancelled.
 """
 
-from collections.abc import Iterator
-from contextlib import contextmanager
 from contextvars import ContextVar
 
 from odradek.io.web.registry.errors import Code, RegistryError
@@ -32,17 +30,25 @@ class Budget:
         self.steps_max = STEPS_MAX if steps_max is None else steps_max
         self.spent = 0
 
-    @contextmanager
-    def active(self) -> Iterator[None]:
-        token = _ACTIVE.set(self)
-        try:
-            yield
-        finally:
-            _ACTIVE.reset(token)
+    def active(self) -> "_Activation":
+        return _Activation(self)
 
     def cancel(self) -> None:
         """End the work at its next step.  Any thread may call this."""
         self.steps_max = -1
+
+
+class _Activation:
+    """The result of `Budget.active`. It is entered for each record, where `contextmanager` would be too slow."""
+
+    def __init__(self, budget: Budget) -> None:
+        self._budget = budget
+
+    def __enter__(self) -> None:
+        self._token = _ACTIVE.set(self._budget)
+
+    def __exit__(self, *error: object) -> None:
+        _ACTIVE.reset(self._token)
 
 
 _ACTIVE: ContextVar[Budget | None] = ContextVar("budget", default=None)

@@ -5,18 +5,18 @@ Invariant: it registers no schema, and the work for one value is bounded.
 """
 
 import json
+from codecs import BOM_UTF8
 from collections import Counter
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
-from functools import partial
+from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, NamedTuple, NoReturn
 
 from odradek.io.tools.values.model import Loss, Undecodable, Unencodable
 from odradek.io.web.registry.budget import Budget, OverBudget
 from odradek.io.web.registry.decoding import BAD_DATA, SCHEMAS_MAX, Decoder, Reader
 from odradek.io.web.registry.errors import brief
+from odradek.io.web.registry.formats.avro_packing import AvroWriter
 from odradek.io.web.registry.formats.avro_schema import AvroSchema
-from odradek.io.web.registry.formats.avro_writing import avro_data
 from odradek.io.web.registry.formats.misfit import Misfit
 from odradek.io.web.registry.formats.proto_schema import ProtoSchema
 from odradek.io.web.registry.formats.proto_writing import ProtoWriter
@@ -24,6 +24,8 @@ from odradek.io.web.registry.jsontext import Digits
 from odradek.io.web.registry.rules.names import split
 
 __all__ = ["Encoder", "Unencodable", "Writer"]
+
+NOT_ENCODABLE = (Misfit, Undecodable, *BAD_DATA, AttributeError, ArithmeticError)
 
 Write = Callable[[Any, list[Loss]], bytes]
 
@@ -50,6 +52,7 @@ class Encoder:
         """`subject` is the one with which readers will look up an id, TOPIC-value or TOPIC-key."""
         self._decoder = decoder
         self._subject = subject
+        self._parser = _Parser()
         self._writers: dict[tuple[str | int, str | None], Writer] = {}
 
     def encode(
@@ -57,8 +60,11 @@ class Encoder:
     ) -> bytes:
         """Encode a value that has the form that `Decoder.decode` returns."""
         schema_id, kind, write = self.writer(schema, message)
-        with _bounded(f"it does not fit the {kind} schema {schema_id}"):
-            return b"\0" + schema_id.to_bytes(4, "big") + write(value, [] if losses is None else losses)
+        try:
+            with Budget().active():
+                return b"\0" + schema_id.to_bytes(4, "big") + write(value, [] if losses is None else losses)
+        except NOT_ENCODABLE as error:
+            raise _unencodable(f"it does not fit the {kind} schema {schema_id}", error) from None
 
     def encode_text(
         self, schema: str | int, text: bytes, message: str | None = None, losses: list[Loss] | None = None
@@ -66,7 +72,7 @@ class Encoder:
         """Encode a value that is given as JSON text. For a schema that takes a string, the text may also be that string
         without quotes."""
         try:
-            return self.encode(schema, _parsed(text, [] if losses is None else losses), message, losses)
+            return self.encode(schema, self._parser.parse(text, [] if losses is None else losses), message, losses)
         except Unencodable:
             if not text.lstrip().startswith((b"{", b"[", b'"')):
                 with suppress(Unencodable, UnicodeError):
@@ -79,15 +85,18 @@ class Encoder:
             schema_id, subject = (schema, self._subject) if isinstance(schema, int) else self._latest(schema)
             if len(self._writers) >= SCHEMAS_MAX:
                 del self._writers[next(iter(self._writers))]
-            with _bounded(f"the schema {schema_id} cannot be used"):
-                reader = self._decoder.schema(schema_id, subject)
-                if (
-                    subject != self._subject != ""
-                    and self._decoder.schema(schema_id, self._subject).source != reader.source
-                ):
-                    raise ValueError(f"readers of {self._subject} would take this id for a schema of another context")
-                self._writers[schema, message] = Writer(schema_id, reader.kind, self._write_of(reader, message))
+            try:
+                with Budget().active():
+                    self._writers[schema, message] = self._new_writer(schema_id, subject, message)
+            except NOT_ENCODABLE as error:
+                raise _unencodable(f"the schema {schema_id} cannot be used", error) from None
         return self._writers[schema, message]
+
+    def _new_writer(self, schema_id: int, subject: str, message: str | None) -> Writer:
+        reader = self._decoder.schema(schema_id, subject)
+        if subject != self._subject != "" and self._decoder.schema(schema_id, self._subject).source != reader.source:
+            raise ValueError(f"readers of {self._subject} would take this id for a schema of another context")
+        return Writer(schema_id, reader.kind, self._write_of(reader, message))
 
     def _latest(self, subject: str) -> tuple[int, str]:
         """The id of the latest version, and the subject with the context in which the registry has found it."""
@@ -103,38 +112,46 @@ class Encoder:
         if message is not None:
             raise ValueError("only Protobuf has message types")
         if isinstance(reader.parsed, AvroSchema):
-            return partial(avro_data, reader.parsed.root)
+            return AvroWriter(reader.parsed.root).data
         from odradek.io.web.registry.formats.json_writing import JsonWriter  # noqa: PLC0415 - start-up time
 
         writer = JsonWriter(reader.source.text, self._decoder.imports(reader.source, reader.subject))
         return lambda value, _: writer.data(value)
 
 
-@contextmanager
-def _bounded(what: str) -> Iterator[None]:
-    try:
-        with Budget().active():
-            yield
-    except OverBudget:
-        raise Unencodable(f"{what}: the check takes too many steps") from None
-    except (Misfit, Undecodable, *BAD_DATA, AttributeError, ArithmeticError) as error:
-        raise Unencodable(f"{what}: {brief(error, 600)}") from None
+def _unencodable(what: str, error: Exception) -> Unencodable:
+    why = "the check takes too many steps" if isinstance(error, OverBudget) else brief(error, 600)
+    return Unencodable(f"{what}: {why}")
 
 
-def _parsed(text: bytes, losses: list[Loss]) -> Any:
-    def as_object(members: list[tuple[str, Any]]) -> dict[str, Any]:
+class _Parser:
+    """A parser of JSON that keeps the digits of numbers, and notices repeated names. It is for use by one thread."""
+
+    def __init__(self) -> None:
+        self._losses: list[Loss] = []
+        self._decode = json.JSONDecoder(
+            parse_float=_fraction, parse_constant=_no_constant, object_pairs_hook=self._object
+        ).decode
+
+    def parse(self, text: bytes, losses: list[Loss]) -> Any:
+        self._losses = losses
+        try:
+            return self._decode(text.removeprefix(BOM_UTF8).decode())
+        except json.JSONDecodeError as error:
+            raise Unencodable(f"it is not JSON: {error.msg} at character {error.pos + 1}") from None
+        except (ValueError, RecursionError) as error:
+            raise Unencodable(f"it is not JSON: {brief(error)}") from None
+
+    def _object(self, members: list[tuple[str, Any]]) -> dict[str, Any]:
         if len(unique := dict(members)) < len(members):
             ((name, _),) = Counter(name for name, _ in members).most_common(1)
-            losses.append(Loss((name,), "is given twice, and only its last value is written"))
+            self._losses.append(Loss((name,), "is given twice, and only its last value is written"))
         return unique
 
-    try:
-        return json.loads(
-            text.decode("utf-8-sig"), parse_float=Digits, parse_constant=_no_constant, object_pairs_hook=as_object
-        )
-    except (ValueError, RecursionError) as error:
-        why = f"{error.msg} at character {error.pos + 1}" if isinstance(error, json.JSONDecodeError) else brief(error)
-        raise Unencodable(f"it is not JSON: {why}") from None
+
+def _fraction(text: str) -> float:
+    number = float(text)
+    return number if repr(number) == text else Digits(text)
 
 
 def _no_constant(name: str) -> NoReturn:

@@ -2,6 +2,7 @@
 bounded, and the types of fields are checked."""
 
 import json
+import math
 from decimal import Decimal
 from json.encoder import encode_basestring
 from typing import Any, NoReturn, TypeVar
@@ -11,6 +12,9 @@ from odradek.io.web.registry.errors import Code, InvalidSchema, RegistryError
 
 DEPTH_MAX = 200
 INT_MAX = 2**31 - 1
+DOUBLE_DIGITS = 15
+"""A double keeps this many decimal digits of any number in its range."""
+WORDS = {None: "null", True: "true", False: "false"}
 TYPE_NAMES = {str: "a string", int: "an integer", bool: "true or false", list: "an array", dict: "an object"}
 
 T = TypeVar("T")
@@ -28,6 +32,13 @@ class Digits(float):
 def is_number(value: Any) -> bool:
     """Whether a value of JSON is a number."""
     return isinstance(value, int | float | Decimal) and not isinstance(value, bool)
+
+
+def is_plain_double(value: Any) -> bool:
+    """A quick test for the numbers of JSON that a double certainly does not round, as `floats.is_rounded` means it."""
+    if type(value) is Digits:
+        return len(value.text) <= DOUBLE_DIGITS and (1e-300 < abs(value) < 1e300 or not value.text.strip("-0."))
+    return math.isfinite(value) if type(value) is float else type(value) is int and abs(value) < 10**DOUBLE_DIGITS
 
 
 def exact_number(value: float | str | Decimal) -> Decimal:
@@ -55,6 +66,8 @@ def write_json(value: Any, *, sort: bool = False, indent: str = "", depth: int =
     if type(value) is int or isinstance(value, Decimal):
         return str(value)
     if not value or not isinstance(value, dict | list):
+        if value is None or isinstance(value, bool):
+            return WORDS[value]
         return value.text if isinstance(value, Digits) else json.dumps(value)
     if depth >= DEPTH_MAX:
         raise InvalidSchema(f"it is nested deeper than {DEPTH_MAX} levels")

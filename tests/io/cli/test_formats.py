@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from odradek.core.records.read import Record
-from odradek.io.cli.records.formats import BadFormat, Field, literal, parse, printer
+from odradek.io.cli.records.formats import BadFormat, Field, Format, literal, parse
 from odradek.io.client import TopicPartition
 
 PLACE = TopicPartition("t", 3)
@@ -33,14 +33,14 @@ EMPTY = Record(8, -1, None, None, ())
 def test_a_format_prints(text, printed):
     if printed is BadFormat:
         with pytest.raises(BadFormat):
-            printer(text)
+            Format(text)
         return
-    assert printer(text)(PLACE, RECORD) == printed
+    assert Format(text)(PLACE, [RECORD]) == printed
 
 
 @pytest.mark.parametrize(("text", "printed"), [("%k|%v", b"NULL|NULL"), ("%K %V", b"-1 -1"), ("%v{hex}\\n", b"NULL\n")])
 def test_null_is_told_apart_from_empty_when_asked(text, printed):
-    assert printer(text, b"NULL")(PLACE, EMPTY) == printed
+    assert Format(text, b"NULL")(PLACE, [EMPTY]) == printed
 
 
 @pytest.mark.parametrize("text", ["%", "%q", "a%", "\\", "\\q", "\\x1", "\\xzz", "\\x+1"])
@@ -60,7 +60,7 @@ def test_any_text_is_a_format_or_refused_and_nothing_else(text):
 
 @given(st.text(alphabet=st.characters(exclude_characters="%\\", exclude_categories=("Cs",))))
 def test_text_without_signs_is_printed_as_it_is(text):
-    assert printer(text)(PLACE, RECORD) == text.encode()
+    assert Format(text)(PLACE, [RECORD]) == text.encode()
 
 
 def test_a_separator_has_escapes_but_no_fields():

@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 
 from odradek.core.records.read import Record
 from odradek.io.base.encodings import Utf8
-from odradek.io.cli.records.formats import BadFormat, printer
-from odradek.io.cli.records.reading import BadInput, LineFormat, Source, json_records, lines
+from odradek.io.cli.records.formats import BadFormat, Format
+from odradek.io.cli.records.reading import BadInput, LineFormat, Source, json_records, split_lines
 from odradek.io.client import TopicPartition
 from odradek.io.tools.formats.jsonlines import Wanted
 
@@ -32,13 +32,11 @@ def test_each_line_is_a_value_byte_for_byte(values, size, ended):
     if not values:
         data = b""
 
-    assert [record.value for record in lines(source(data, size), None)] == values
+    assert list(source(data, size).lines()) == values
 
 
 def test_a_key_is_what_stands_before_the_first_separator():
-    found = list(lines(source(b"a::b::c\nplain\n::\n"), b"::"))
-
-    assert found == [wanted(b"b::c", b"a"), wanted(b"plain"), wanted(b"", b"")]
+    assert split_lines([b"a::b::c", b"plain", b"::"], b"::") == ([b"a", None, b""], [b"b::c", b"plain", b""])
 
 
 blobs = st.none() | st.binary(max_size=20)
@@ -47,8 +45,8 @@ blobs = st.none() | st.binary(max_size=20)
 @given(st.lists(st.tuples(blobs, blobs, st.integers(-1, 2**62), st.integers(0, 99)), max_size=5), st.integers(1, 9))
 def test_sizes_in_a_format_carry_any_bytes_and_nulls(rows, size):
     form = "%T,%p,%K,%V,%k%v\\n"
-    show = printer(form)
-    data = b"".join([show(TopicPartition("t", p), Record(0, at, key, value)) for key, value, at, p in rows])
+    show = Format(form)
+    data = b"".join([show(TopicPartition("t", p), [Record(0, at, key, value)]) for key, value, at, p in rows])
 
     found = list(LineFormat(form).records(source(data, size)))
 
@@ -132,7 +130,7 @@ def test_text_that_is_not_as_its_first_bytes_say_is_refused():
     pieces = [codecs.BOM_UTF16_LE + b"a", b""]
 
     with pytest.raises(BadInput, match="it begins as utf-16-le, but contains other bytes"):
-        list(lines(Source(lambda: pieces.pop(0), decode=Utf8()), None))
+        list(Source(lambda: pieces.pop(0), decode=Utf8()).lines())
 
 
 def test_what_has_come_is_handed_out_before_more_is_waited_for():
@@ -143,7 +141,7 @@ def test_what_has_come_is_handed_out_before_more_is_waited_for():
         events.append("wait")
         return pieces.pop(0)
 
-    for record in lines(Source(more, idle=lambda: events.append("idle")), None):
-        events.append(record.value)
+    for line in Source(more, idle=lambda: events.append("idle")).lines():
+        events.append(line)
 
     assert events == ["idle", "wait", b"a", "idle", "wait", b"b", "idle", "wait"]

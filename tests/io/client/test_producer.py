@@ -11,7 +11,7 @@ from odradek.core.wire.produce import PartitionProduceResponse, ProduceResponse,
 from odradek.core.wire.producers import InitProducerIdResponse
 from odradek.io.client import Partition, Topic, TopicPartition, retries
 from odradek.io.client.errors import ClientError, ServerError, Unreachable
-from odradek.io.client.producer import BATCH_BYTES, Producer, murmur2
+from odradek.io.client.producer import BATCH_BYTES, Producer, murmur2, partition_of_key
 from odradek.io.client.retries import Backoff, Deadline
 from tests.support.patches import patch_for_own_threads
 
@@ -303,6 +303,21 @@ def test_without_acks_nothing_is_waited_for():
     assert [delivery.base_offset for delivery in told] == [-1]
     assert broker.kept == []  # no response was requested
     assert parse(broker.requests[0].topic_data[0].partition_data[0].records).producer_id == -1
+
+
+@pytest.mark.parametrize("partitions", [1, 3])
+def test_many_values_with_keys_keep_their_order_in_the_partition_of_each_key(partitions):
+    keys = [None if number % 4 == 0 else b"k%d" % (number % 7) for number in range(50)]
+    deliveries = []
+    producer = Producer(OneBroker(partitions=partitions), told=deliveries.append)
+    producer.put_values("t", None, [bytes([number]) for number in range(50)], 9, (), keys)
+    producer.flush()
+
+    assert sum(len(delivery.records) for delivery in deliveries) == 50
+    for place, written, *_ in deliveries:
+        assert [record.value for record in written] == sorted(record.value for record in written)
+        assert all(record.key == keys[record.value[0]] for record in written)
+        assert {partition_of_key(record.key, partitions) for record in written if record.key} <= {place.partition}
 
 
 @pytest.mark.parametrize("partition", [None, 1])

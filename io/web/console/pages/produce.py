@@ -17,7 +17,7 @@ from starlette.responses import Response
 from odradek.core.records.read import Record, RecordHeader
 from odradek.io.client import Topic
 from odradek.io.client.producer import Delivery, Producer
-from odradek.io.tools.formats.jsonlines import SPELT_OUT
+from odradek.io.tools.formats.jsonlines import spelt_out
 from odradek.io.tools.values.model import Decoded, Loss, Part, Undecodable
 from odradek.io.web.console.contents import Content, Lens
 from odradek.io.web.console.errors import Rejected
@@ -151,7 +151,7 @@ def _form_text(json_text: str, part: str) -> str:
     """JSON as the form shows it. The field of the key has only one line."""
     if part == "value" and len(json_text) <= INDENTED_CHARS_MAX:
         json_text = indented(json_text)
-    return json_text.translate(SPELT_OUT).encode(errors="backslashreplace").decode()
+    return spelt_out(json_text).encode(errors="backslashreplace").decode()
 
 
 def _bytes(text: str, name: str, encoding: str) -> bytes | None:

@@ -21,7 +21,7 @@ JSON_TYPES |= {"int": "integer", "long": "integer", "float": "fraction", "double
 def shown(union: AvroType, index: int, value: Any) -> Any:
     """Return the JSON for a union's `value`, which was read with the branch at `index`. That is the value alone, or
     {"BranchName": value} if an encoder would otherwise choose another branch."""
-    if value is None or _is_optional(union):
+    if value is None or is_optional(union):
         return value
     name = branch_name(union.parts[index])
     for form in (value, {name: value}):
@@ -36,7 +36,7 @@ def shown(union: AvroType, index: int, value: Any) -> Any:
 def branch_of(union: AvroType, form: Any) -> tuple[int, Any]:
     """Return the index of the branch and the plain value for the JSON `form` of a union's value, which may be wrapped
     as {"BranchName": value}. This is the inverse of `shown`."""
-    if _is_optional(union):
+    if is_optional(union):
         return int((union.parts[0].kind == "null") != (form is None)), form
     candidates = [(index, inner) for index, inner in attempts(union, form) if _may_take(union.parts[index], inner)]
     for index, inner in candidates[:-1]:
@@ -49,7 +49,7 @@ def may_be_named(union: AvroType, index: int) -> bool:
     """Whether `shown` might wrap a value of the union's branch at `index` as {"BranchName": value}. This depends only
     on the schema, so a compiled reader can check it once for all values."""
     branch = union.parts[index]
-    if branch.kind == "null" or _is_optional(union):
+    if branch.kind == "null" or is_optional(union):
         return False
     if branch.kind == "map" or (branch.kind == "record" and any(f.name.startswith(FORCED) for f in branch.fields)):
         return True
@@ -59,7 +59,7 @@ def may_be_named(union: AvroType, index: int) -> bool:
     return any(_overlap(part, branch) for part in earlier)
 
 
-def _is_optional(union: AvroType) -> bool:
+def is_optional(union: AvroType) -> bool:
     """Whether the union is null and one other type, as most unions are. The JSON of its values never needs the name of
     the branch."""
     return len(union.parts) == 2 and "null" in (union.parts[0].kind, union.parts[1].kind)

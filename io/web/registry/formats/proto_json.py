@@ -13,6 +13,8 @@ from odradek.io.web.registry.formats.proto_any import ANY, packed_type
 Path = tuple[str, ...]
 WELL_KNOWN = tuple(f"google/protobuf/{name}.proto" for name in ("any", "duration", "field_mask", "struct", "timestamp"))
 WRAPPERS = "google/protobuf/wrappers.proto"
+STRINGS = ("google.protobuf.Timestamp", "google.protobuf.Duration", "google.protobuf.FieldMask")
+"""The message types whose JSON is a string."""
 
 
 def is_map(field: Any) -> bool:

@@ -18,7 +18,7 @@ from odradek.io.web.registry.formats.proto_any import ANY, STAND_IN, StandInPool
 from odradek.io.web.registry.formats.proto_json import JsonWalk
 from odradek.io.web.registry.formats.proto_parser import NESTING_MAX
 from odradek.io.web.registry.formats.proto_schema import ProtoSchema
-from odradek.io.web.registry.formats.proto_writing import MessageTypes
+from odradek.io.web.registry.formats.proto_writing import MessageTypes, Positions
 
 DEPTH_MAX = 100
 VARINT, FIXED64, SIZED, GROUP, GROUP_END, FIXED32 = range(6)
@@ -27,12 +27,12 @@ FIRST_FIELD_SIZED = 1 << 3 | SIZED
 LOSSES_MAX = 20
 
 
-def proto_value(schema: ProtoSchema, types: MessageTypes, payload: bytes) -> tuple[Any, list[Loss], tuple[int, ...]]:
+def proto_value(schema: ProtoSchema, types: MessageTypes, payload: bytes) -> tuple[Any, list[Loss], Positions]:
     """Decode a payload that begins by naming its message type. Return the value, what it does not show, and the
     positions of the type. Raises ValueError, LookupError and the errors of the Protobuf runtime."""
-    wire = Wire(payload, schema.pool)
-    positions = _type_by_name(schema, payload, wire) or _type_by_positions(wire)
-    kind, start = schema.message_class(positions), wire.at
+    positions, start = message_type(schema, payload)
+    kind = schema.message_class(list(positions))
+    wire = Wire(payload, schema.pool, start)
     wire.charge(kind.DESCRIPTOR, len(payload), ())
     message = kind.FromString(payload[start:])
     size = len(message.SerializePartialToString())
@@ -47,7 +47,14 @@ def proto_value(schema: ProtoSchema, types: MessageTypes, payload: bytes) -> tup
     )
     if wire.has_unknown_any or wire.has_map:
         value = _Shown(schema.pool).message(kind.DESCRIPTOR, value, ())
-    return types.shown(tuple(positions), value), wire.losses, tuple(positions)
+    return types.shown(positions, value), wire.losses, positions
+
+
+def message_type(schema: ProtoSchema, payload: bytes) -> tuple[Positions, int]:
+    """Return the positions of the type that a payload names, and the index at which its message begins. Raises
+    ValueError."""
+    wire = Wire(payload, schema.pool)
+    return tuple(_type_by_name(schema, payload, wire) or _type_by_positions(wire)), wire.at
 
 
 def _type_by_positions(wire: "Wire") -> list[int]:
@@ -82,8 +89,8 @@ class _Shown(JsonWalk):
 class Wire:
     """A scanner of the wire format of one record, which charges the cost of decoding it to the budget."""
 
-    def __init__(self, data: bytes, pool: Any) -> None:
-        self.at = 0
+    def __init__(self, data: bytes, pool: Any, at: int = 0) -> None:
+        self.at = at
         """The index of the next byte."""
         self.losses: list[Loss] = []
         self.has_unknown_field = False

@@ -20,6 +20,7 @@ from odradek.io.web.registry.formats.misfit import Misfit, quoted
 from odradek.io.web.registry.formats.once import once
 from odradek.io.web.registry.formats.proto_any import ANY, STAND_IN, StandInPool, unwrap_unknown
 from odradek.io.web.registry.formats.proto_json import JsonWalk, Path, has_own_json
+from odradek.io.web.registry.formats.proto_packing import MessageBuilder
 from odradek.io.web.registry.formats.proto_schema import ProtoSchema
 from odradek.io.web.registry.jsontext import exact_number, is_number
 
@@ -65,6 +66,8 @@ class MessageTypes:
         """Return the position of the message type for a JSON value without "@type": the schema's first type if that has
         all the value's fields, or else the only top-level type that has them. Return None if no type or several types
         have them."""
+        if value.keys() <= self._field_names[FIRST]:
+            return FIRST
         names = {name for name in value if not name.startswith("[")}  # An extension is in brackets.
         if names <= self._field_names[FIRST]:
             return FIRST
@@ -89,6 +92,7 @@ class ProtoWriter:
 
     def __init__(self, schema: ProtoSchema, name: str | None) -> None:
         self._pool = schema.pool
+        self._builder = MessageBuilder()
         self._types = MessageTypes(schema)
         if not self._types.classes:
             raise Misfit((), "it has no message type")
@@ -99,6 +103,9 @@ class ProtoWriter:
         `losses`. Raises `Misfit`."""
         positions, value = self._typed(value)
         kind = self._types.classes[positions]
+        prefix = b"\0" if positions == FIRST else b"".join(map(_zigzag, [len(positions), *positions]))
+        if (data := self._builder.data(kind, value)) is not None:
+            return prefix + data
         _charge(value)
         walk = _Prepared(self._pool, losses)
         pool: Any = StandInPool(self._pool)
@@ -109,7 +116,7 @@ class ProtoWriter:
             data = bytes(filled.SerializeToString(deterministic=True))
         except (json_format.Error, message.Error) as error:
             raise Misfit(tuple(STEP.findall(str(error))), STEP.sub("", str(error)).rstrip(".")) from None
-        return (b"\0" if positions == FIRST else b"".join(map(_zigzag, [len(positions), *positions]))) + data
+        return prefix + data
 
     def _typed(self, value: Any) -> tuple[Positions, Any]:
         """The type of a value, and the value without "@type"."""

@@ -8,8 +8,10 @@ from contextlib import contextmanager
 import pytest
 
 from odradek.io.web.registry.client import RegistryClient
+from odradek.io.web.registry.encoding import NOT_ENCODABLE
 from odradek.io.web.registry.errors import RegistryError
 from odradek.io.web.registry.formats.parsing import incompatibilities, parse
+from odradek.io.web.registry.jsontext import Digits
 from odradek.io.web.registry.rules.library import Library
 from odradek.io.web.registry.rules.routes import route
 from odradek.io.web.registry.rules.state import State
@@ -33,6 +35,55 @@ def parsed(kind, schema, imports=()):
     found = parse(kind, schema if kind == "PROTOBUF" else json.dumps(schema), imports)
     found.validate()
     return found
+
+
+ODD_VALUES = [
+    None,
+    True,
+    0,
+    -1,
+    2**31,
+    2**63,
+    2**53 + 1,
+    1.0,
+    0.1,
+    1e39,
+    "",
+    "1",
+    "01",
+    "S0",
+    "NaN",
+    "AA==",
+    "\ud83d",
+    [],
+    {},
+]
+ODD_VALUES += [[None], [1], {"": 1}, {"string": "a"}, "1970-01-01T00:00:00Z", "1.5s"]
+ODD_VALUES += map(Digits, ["1.50", "-0.00", "1e-400", "1e400", "0.10000000000000000001", "9007199254740993.0"])
+
+
+def mutated(chance, value):
+    """A copy of a JSON value in which one part is replaced, removed or added."""
+    if not value or not isinstance(value, dict | list) or chance.random() < 0.1:
+        return chance.choice(ODD_VALUES)
+    copy = value.copy()
+    step = chance.choice(list(value) if isinstance(value, dict) else range(len(value)))
+    if (kind := chance.random()) < 0.1:
+        del copy[step]
+    elif kind < 0.15 and isinstance(value, dict):
+        copy["other"] = copy.pop(step) if kind < 0.125 else 1
+    else:
+        copy[step] = mutated(chance, value[step])
+    return copy
+
+
+def outcome(write, value):
+    """The data and the losses with which a writer encodes a value, or the text of its error."""
+    losses = []
+    try:
+        return write(value, losses), losses
+    except NOT_ENCODABLE as error:
+        return str(error)
 
 
 def reasons(old, new, level="BACKWARD", **more):

@@ -1,16 +1,19 @@
-"""The quick reader of Avro gives what the general one gives, or nothing."""
+"""The fast reader and the fast writer of Avro agree with the general ones."""
 
 import io
-import json
+from functools import partial
 from itertools import count
 from random import Random
 
 import fastavro
 import pytest
 
+from odradek.io.tools.values.model import json_text
+from odradek.io.web.registry.formats.avro_packing import AvroWriter
 from odradek.io.web.registry.formats.avro_text import text_reader
 from odradek.io.web.registry.formats.avro_values import avro_value
-from tests.io.web.registry.schema_kit import field, parsed, record
+from odradek.io.web.registry.formats.avro_writing import DEPTH_MAX, avro_data
+from tests.io.web.registry.schema_kit import field, mutated, outcome, parsed, record
 
 LEAVES = [
     ("boolean", [True, False]),
@@ -49,8 +52,8 @@ def drawn(chance, names, depth=0):
     return inner if isinstance(inner, list) else ["null", inner], chance.choice([None, value])
 
 
-def general(root, data):
-    return json.dumps(avro_value(root, data), separators=(",", ":"), ensure_ascii=False).encode()
+def general(root, data, compact=True):
+    return json_text(avro_value(root, data), compact).encode()
 
 
 def test_sound_and_damaged_data_is_read_as_by_the_general_reader_or_left_to_it():
@@ -63,6 +66,7 @@ def test_sound_and_damaged_data_is_read_as_by_the_general_reader_or_left_to_it()
         read = text_reader(root)
 
         assert read(b"id" + data, 2) == general(root, data), seed
+        assert text_reader(root, compact=False)(data, 0) == general(root, data, compact=False), seed
         for _ in range(10):
             at = chance.randrange(len(data))
             damaged = data[:at] + chance.randbytes(chance.randint(0, 2)) + data[at + 1 :]
@@ -70,8 +74,31 @@ def test_sound_and_damaged_data_is_read_as_by_the_general_reader_or_left_to_it()
                 assert found == general(root, damaged), seed
 
 
-def test_a_recursive_schema_has_no_quick_reader():
-    assert text_reader(parsed("AVRO", record(field("r", ["null", "R"]))).root) is None
+def test_sound_and_unfit_values_are_written_as_by_the_general_writer():
+    for seed in range(300):
+        chance = Random(seed)
+        declared, value = drawn(chance, count())
+        schema, out = record(field("v", declared), field("d", ["long", "string"], default=7)), io.BytesIO()
+        fastavro.schemaless_writer(out, schema, {"v": value})
+        root = parsed("AVRO", schema).root
+        sound, write = avro_value(root, out.getvalue()), AvroWriter(root).data
+
+        for given in (sound, *(mutated(chance, sound) for _ in range(15))):
+            assert outcome(write, given) == outcome(partial(avro_data, root), given), seed
+
+
+def test_a_recursive_type_is_read_unless_it_is_too_deep_for_the_general_reader():
+    root = parsed("AVRO", record(field("r", ["null", "R"]))).root
+    read = text_reader(root)
+
+    assert read(b"\2" * (DEPTH_MAX + 1) + b"\0", 0) is None
+    assert read(b"\2" * 10 + b"\0", 0) == general(root, b"\2" * 10 + b"\0")
+
+
+def test_a_value_of_a_union_names_its_branch_as_in_the_general_reader():
+    root = parsed("AVRO", [record(field("a"), name="A"), record(field("a"), name="B")]).root
+
+    assert text_reader(root, compact=False)(b"\2\2", 0) == b'{"B": {"a": 1}}'
 
 
 @pytest.mark.parametrize("items", ["null", "long", {"type": "fixed", "name": "F", "size": 9}])

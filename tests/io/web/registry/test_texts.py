@@ -1,0 +1,95 @@
+"""The fast path reads keys and values of each format as `Decoder.detect` does, and the console searches its texts."""
+
+import json
+
+import pytest
+
+from odradek.core.records.read import Record
+from odradek.io.client.columns import RecordColumns
+from odradek.io.tools.values.decoders import Decoders
+from odradek.io.tools.values.model import Part
+from odradek.io.web.console import sieve
+from odradek.io.web.console.decoding import page_lens
+from odradek.io.web.console.filters import compiled
+from odradek.io.web.registry.decoding import Decoder
+from odradek.io.web.registry.encoding import Encoder
+from odradek.io.web.registry.texts import TextDecoder
+from tests.io.web.registry.schema_kit import Machine, client_of, field, record
+
+SCHEMAS = {
+    "AVRO": record(field("city", "string"), field("n")),
+    "PROTOBUF": 'syntax = "proto3"; message M { string city = 1; int32 n = 2; }',
+    "JSON": {"type": "object"},
+}
+
+
+def registry_of(kind, *subjects):
+    """A decoder that has fetched no schema, and a function that encodes a city and a number."""
+    machine = Machine()
+    for subject in subjects:
+        machine.add(subject, SCHEMAS[kind], schemaType=kind)
+    encoder = Encoder(Decoder(client_of(machine)))
+    return Decoder(client_of(machine)), lambda city, n=1: encoder.encode(1, {"city": city, "n": n})
+
+
+@pytest.mark.parametrize("kind", SCHEMAS)
+@pytest.mark.parametrize("part", ["key", "value"])
+@pytest.mark.parametrize("is_in_header", [False, True])
+def test_data_of_a_known_schema_has_the_text_that_the_decoder_gives(kind, part, is_in_header):
+    decoder, encode = registry_of(kind, f"t-{part}")
+    read = TextDecoder(decoder, "t", "auto", is_key=part == "key").read
+    data, headers = encode("Orléans"), ()
+    if is_in_header:
+        data, headers = data[5:], ((f"__{part}_schema_id".encode(), data[:5]),)
+
+    assert read(data, headers) is None
+    decoded = decoder.detect(Part("t", part == "key", data, headers))
+    text, data_type = read(data, headers)
+    assert (text.decode(), data_type.id, data_type.kind) == (decoded.text(), 1, kind)
+    assert read(data[:-1], headers) is None
+
+
+@pytest.mark.parametrize(("subject", "is_read"), [("t-key", True), ("t-value", False)])
+def test_a_key_that_may_be_a_number_is_read_only_with_a_schema_of_its_own_subject(subject, is_read):
+    decoder, encode = registry_of("AVRO", subject)
+    key = encode("a")
+    decoder.schema(1, "t-key")
+
+    assert len(key) == 8
+    assert (TextDecoder(decoder, "t", "auto", is_key=True).read(key, ()) is not None) == is_read
+
+
+def test_json_keeps_the_digits_of_its_numbers():
+    decoder, _ = registry_of("JSON", "t-value")
+    decoder.schema(1, "t-value")
+    read = TextDecoder(decoder, "t", "auto", is_key=False).read
+
+    assert read(b'\0\0\0\0\1{"n":0.10000000000000000001}', ())[0] == b'{"n": 0.10000000000000000001}'
+
+
+@pytest.mark.parametrize("kind", SCHEMAS)
+@pytest.mark.parametrize("backward", [False, True])
+def test_a_search_decodes_few_records_in_full_and_misses_none(kind, backward, monkeypatch):
+    monkeypatch.setattr(sieve, "RUN_BYTES", 20_000)
+    decoder, encode = registry_of(kind, "t-value")
+    values = [encode("Lyon" if n in (7, 500, 999) else "Paris", n) for n in range(1000)]
+    values[300] = values[300][:-1]
+    values[400] = json.dumps({"city": "Lyon"}).encode()
+    records = RecordColumns([Record(n, 0, None, value) for n, value in enumerate(values)])
+    lens, wanted = page_lens(decoder, "t", Decoders(), (), "auto"), compiled("$.city = Lyon")
+
+    kept = {n: wanted(lens.message(0, records[n])) for n in sieve.candidates(records, wanted.needles, lens, backward)}
+
+    assert [n for n, matches in kept.items() if matches] == sorted([7, 400, 500, 999], reverse=backward)
+    assert 300 in kept
+    assert len(kept) < 70
+
+
+@pytest.mark.parametrize("kind", SCHEMAS)
+def test_with_masks_every_record_is_decoded_and_the_field_stays_hidden(kind):
+    decoder, encode = registry_of(kind, "t-value")
+    records = RecordColumns([Record(n, 0, None, encode("Lyon")) for n in range(20)])
+    lens = page_lens(decoder, "t", Decoders(), ["city"], "auto")
+
+    assert list(sieve.candidates(records, compiled("Paris").needles, lens)) == list(range(20))
+    assert not any("Lyon" in lens.message(0, one).value.text for one in records)
