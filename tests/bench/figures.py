@@ -102,6 +102,8 @@ TABLES = {
 }
 """The rows of each table of absolute figures, by the heading of its section. Its columns are the measured `SIDES`,
 `COMPILED_COLUMN` and `RELEASE_COLUMN`. The load `full` runs at full speed, and the load `fixed` at a fixed rate."""
+UNPUBLISHED = ("Beside Apache Kafka", "Many clients")
+"""These tables are only printed, because the page has their ratios."""
 
 RATIOS_HEADING = "Ratios to Apache Kafka"
 RATIO_COLUMNS = {
@@ -117,7 +119,7 @@ RATIO_ROWS = {
     "the same with `batch.size=500000` and `linger.ms=10`": Row("produce large-batches", "per_s"),
     "consuming records of 1 kB": Row("consume 1k", "per_s"),
     "producing, and waiting for each acknowledgement": Row("produce one-by-one", "per_s"),
-    "50 producers, twelve small batches in a request: processor time (lower is better)": Row("batches", "cpu_us"),
+    "50 producers, twelve small batches in a request: CPU time (lower is better)": Row("batches", "cpu_us"),
     "50 readers, 100 records a second: median delay (lower is better)": Row("readers", "p50_ms"),
     "1,000 partitions, 3,000 records a second: median delay (lower is better)": Row("partitions", "p50_ms"),
 }

@@ -1,5 +1,5 @@
-"""Measures every figure of docs/reference/benchmarks.md, beside Odradek's last release and Apache Kafka, and writes
-them there with the commit and the machine. Only the OpenMessaging Benchmark is left out. README.md gets a few ratios.
+"""Measures every table of docs/reference/benchmarks.md, beside Odradek's last release and Apache Kafka, and writes
+them there with the commit and the machine. README.md gets a few ratios.
 
 It needs a plain `pip install .`, as in the README, whose Python modules are interpreted. It runs `odradek compile`
 into a directory of its own, and measures the broker with and without that build. It makes three separate runs, each of
@@ -45,13 +45,13 @@ that of Apache Kafka {kafka} with its defaults, so **below 1, Kafka wins**. All 
 """
 MEASUREMENT_HEADING = "The measurement"
 MEASUREMENT = """\
-`python -m tests.bench.readme` measured all figures except those of the OpenMessaging Benchmark at commit {commit}, \
-beside Apache Kafka {kafka}. A cell has the median of {runs} separate runs, and in brackets their range. **All nodes \
+`python -m tests.bench.readme` measured the tables at commit {commit}, \
+beside Apache Kafka {kafka}. A cell shows the median of {runs} separate runs, with their range in brackets. **All nodes \
 and clients shared {cores} cores** of the type {processor}, with {file_system} and CPython {python}. The \
-[record kernel](../operating/sizing.md#compiled-modules) was {kernel}. \
+record kernel was {kernel}. \
 The request path was interpreted, as after `pip install .`, \
 except in the columns *compiled*, which show what `odradek compile` or a release wheel gives. After the warm-up, \
-Kafka's JIT compilers still took up to {jit_percent:.0f} % of its processor time, which the tables leave out.
+Kafka's JIT compilers still took up to {jit_percent:.0f} % of its CPU time, which the tables leave out.
 """
 
 
@@ -132,7 +132,8 @@ def pages(runs: list[figures.Run], commit: str, kafka_version: str) -> dict[str,
     benchmarks = (CHECKOUT / BENCHMARKS).read_text("utf-8")
     benchmarks = replaced(benchmarks, MEASUREMENT_HEADING, PARAGRAPH_PATTERN, measurement(runs, commit, kafka_version))
     for heading, table in tables.items():
-        benchmarks = replaced(benchmarks, heading, TABLE_PATTERN, table)
+        if heading not in figures.UNPUBLISHED:
+            benchmarks = replaced(benchmarks, heading, TABLE_PATTERN, table)
     headlines = figures.headline_table(tables[figures.RATIOS_HEADING])
     readme = replaced((CHECKOUT / README).read_text("utf-8"), "Figures", TABLE_PATTERN, headlines)
     starts_ms, memories_mb = (row.medians(runs, "sync") for row in figures.START.values())

@@ -80,7 +80,7 @@ def test_a_ratio_has_the_median_and_the_range_of_separate_runs():
 def test_a_figure_stands_beside_those_of_kafka_and_of_the_last_release():
     head, first, *_ = cells(table_of(written(), "Small traffic"))
 
-    assert head[1:] == ["Kafka", "Odradek, `sync`", "`sync`, compiled", "`sync` / release 0.9.0"]
+    assert head[1:] == ["Kafka", "Odradek, `sync`", "`sync`, compiled", "`sync` / release 0.10.0"]
     assert first[1:] == ["200", "300 (150 to 600)", "100", "2.00 (1.00 to 4.00)"]
 
 
@@ -114,7 +114,7 @@ def test_every_load_is_published_and_no_quantity_twice():
 def test_a_figure_is_reported_only_if_it_is_worse_than_the_last_release_by_more_than_its_range():
     doubled = list(figures.regressions([made_up_run(2), made_up_run(2.2)]))
 
-    assert "Small traffic, µs for a record: 2.10 (2.00 to 2.20) times that of 0.9.0" in doubled
+    assert "Small traffic, µs for a record: 2.10 (2.00 to 2.20) times that of 0.10.0" in doubled
     assert [line for line in doubled if "records/s" in line] == []
     assert any("records/s" in line for line in figures.regressions([made_up_run(0.5), made_up_run(0.6)]))
     assert list(figures.regressions([made_up_run(0.9), made_up_run(1.5)])) == []
@@ -146,15 +146,14 @@ def test_the_page_names_the_commit_the_runs_and_the_machine():
     assert long_lines(text) == []
 
 
-def test_the_command_replaces_every_figure_and_commit_but_those_of_the_openmessaging_benchmark():
-    before, kept = (CHECKOUT / readme.BENCHMARKS).read_text().split("## The OpenMessaging Benchmark\n")
-    after, still_kept = written().split("## The OpenMessaging Benchmark\n")
+def test_the_command_replaces_every_figure_and_commit():
+    before = (CHECKOUT / readme.BENCHMARKS).read_text()
+    after = written()
 
     def figures_in(text):
         return {line for line in text.splitlines() if re.match(r"\| [^|]+ \| [\dn]", line)}
 
-    assert kept == still_kept
-    assert len(figures_in(before)) > 30
+    assert len(figures_in(before)) > 20
     assert figures_in(before) & figures_in(after) == set()
     assert re.findall(r"commit\s+([0-9a-f]{8})", after) == ["0123abcd"]
     assert re.findall(r"(?m)^#.*", after) == re.findall(r"(?m)^#.*", before)

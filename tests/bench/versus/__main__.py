@@ -8,7 +8,7 @@
     python -m tests.bench.versus tails        p99 and p99.9 from produce to consume, at half of the highest rate
     python -m tests.bench.versus idle         start-up and idle memory, beside an earlier commit of Odradek
     python -m tests.bench.versus --rows 1k,compacted --sides replicated,kafka --trials 5 --seconds 4
-    python -m tests.bench.versus production --sides 0.9.0-sync,sync,compiled-sync,kafka --compiled ./compiled
+    python -m tests.bench.versus production --sides 0.10.0-sync,sync,compiled-sync,kafka --compiled ./compiled
 
 It needs Java and Maven, and keeps its data in the temporary directory (TMPDIR).  Run it on a quiet machine.
 """

@@ -1,4 +1,4 @@
-"""The journey of `docs/using/change-data-capture.md`: PostgreSQL, Debezium and Odradek, then the console, SQL and
+"""The change data capture of `docs/using/iceberg.md`: PostgreSQL, Debezium and Odradek, then the console, SQL and
 Iceberg.
 
 At each station, the latest row of each key must equal the row in PostgreSQL.

@@ -21,7 +21,7 @@ from tests.jvm.spark.by_command import FLAGS
 from tests.support.jvm import compiled, java
 
 TIMEOUT_S = 400
-PAGE = (ROOT / "docs" / "using" / "change-data-capture.md").read_text("utf-8")
+PAGE = (ROOT / "docs" / "using" / "iceberg.md").read_text("utf-8")
 CURRENT_ROWS = " ".join(PAGE[PAGE.index("select after.* from (") :].partition("```")[0].split())
 
 
