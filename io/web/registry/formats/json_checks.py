@@ -7,16 +7,21 @@ Invariant: a check has the result of the general validator, and is charged to th
 """
 
 import operator
-from collections.abc import Callable, Container, Sized
+from collections.abc import Callable, Container, Iterable, Sized
 from functools import partial
 from typing import Any
 
 from odradek.io.web.registry.budget import spend
-from odradek.io.web.registry.jsontext import is_number
+from odradek.io.web.registry.jsontext import Digits, is_number
 
 Check = Callable[[Any], bool]
 
 TYPES = {"null": type(None), "boolean": bool, "integer": int, "string": str, "array": list, "object": dict}
+COMBINATIONS: dict[str, Callable[[Iterable[bool]], bool]] = {
+    "allOf": all,
+    "anyOf": any,
+    "oneOf": lambda verdicts: sum(verdicts) == 1,
+}
 BOUNDS = {"minimum": operator.ge, "maximum": operator.le}
 SIZES: dict[str, tuple[type[Sized], Callable[[int, int], bool]]] = {
     "minLength": (str, operator.ge),
@@ -53,7 +58,7 @@ class Checks:
             return general
         words = [word for word in schema if word in self._keywords and word != "format"]  # No format is enforced.
         if words == ["$ref"]:
-            return self._choice([self._target(schema)], 1, 1)
+            return self._combined([self._target(schema)], all)
         checks = [check for word in words if (check := self._keyword(word, schema[word], schema))]
         if len(checks) < len(words):
             return general
@@ -84,13 +89,14 @@ class Checks:
                 symbols = set(argument)
                 return lambda value: isinstance(value, str) and value in symbols
             case "anyOf" | "oneOf" | "allOf", list():
-                least = len(argument) if word == "allOf" else 1
-                return self._choice(argument, least, 1 if word == "oneOf" else len(argument))
+                return self._combined(argument, COMBINATIONS[word])
             case _:
                 return _limit(word, argument, schema)
 
     def _type(self, names: list[str]) -> Check:
-        kinds = {TYPES[name] for name in names if name in TYPES} | ({int, float} if "number" in names else set())
+        kinds = {TYPES[name] for name in names if name in TYPES} | (
+            {int, float, Digits} if "number" in names else set()
+        )
         only_type = {"type": names}
         plain = set(TYPES.values())  # The draft decides whether 1.0 is an integer.
         return lambda value: type(value) in kinds or (type(value) not in plain and self._general(only_type, value))
@@ -109,12 +115,12 @@ class Checks:
         spend(1 + len(value))
         return all(map(partial(self.is_valid, schema), value))
 
-    def _choice(self, schemas: list[Any], least: int, most: int) -> Check:
-        def has_enough(value: Any) -> bool:
+    def _combined(self, schemas: list[Any], combine: Callable[[Iterable[bool]], bool]) -> Check:
+        def combined(value: Any) -> bool:
             spend(1 + len(schemas))
-            return least <= sum([self.is_valid(schema, value) for schema in schemas]) <= most
+            return combine(self.is_valid(schema, value) for schema in schemas)
 
-        return has_enough
+        return combined
 
 
 def _limit(word: str, limit: Any, schema: dict[str, Any]) -> Check | None:

@@ -75,7 +75,7 @@ def test_a_search_decodes_few_records_in_full_and_misses_none(kind, backward, mo
     values = [encode("Lyon" if n in (7, 500, 999) else "Paris", n) for n in range(1000)]
     values[300] = values[300][:-1]
     values[400] = json.dumps({"city": "Lyon"}).encode()
-    records = RecordColumns([Record(n, 0, None, value) for n, value in enumerate(values)])
+    records = RecordColumns([Record(n, 0, n.to_bytes(8), value) for n, value in enumerate(values)])
     lens, wanted = page_lens(decoder, "t", Decoders(), (), "auto"), compiled("$.city = Lyon")
 
     kept = {n: wanted(lens.message(0, records[n])) for n in sieve.candidates(records, wanted.needles, lens, backward)}
