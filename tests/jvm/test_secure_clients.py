@@ -17,7 +17,7 @@ from tests.support.peers import need, unavailable
 def page():
     with ExitStack() as stack:
         page = Page("docs/using/secure-clients.md", stack)
-        for heading in ("A node to try it with", "Test the credentials first", "Java", "Go", "Node.js"):
+        for heading in ("A cluster to try it with", "Test the credentials first", "Java", "Go", "Node.js"):
             page.run(heading)
         yield page
 
@@ -50,4 +50,4 @@ def test_a_program_stores_its_record(page, language, prepare):
 
     subprocess.run(prepare(directory), cwd=directory, env=variables, check=True, timeout=go.BUILD_TIMEOUT_S)
 
-    assert f"from {language}\n" in page.shell("odradek consume orders -e --command-config client.properties")
+    assert f"from {language}\n" in page.shell("odradek consume orders -e --profile trial")
