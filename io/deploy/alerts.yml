@@ -198,7 +198,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The mirror stands still in {{ $value }} partitions."
+          summary: "The mirror is stalled in {{ $value }} partitions."
           runbook: docs/operating/moving-from-kafka.md#a-partition-is-stalled
       - alert: OdradekCertificateExpiring
         expr: max by (cluster) (odradek_health_findings{finding="certificate-expiring"}) > 0

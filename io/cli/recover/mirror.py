@@ -384,7 +384,7 @@ def _promote_options(argv: list[str]) -> argparse.Namespace:
 
 VERBS = {
     "run": (run_mirror, "copy topics and groups from another cluster, until it is stopped"),
-    "status": (status, "show the lag of each mirrored partition, or why it stands still"),
+    "status": (status, "show the lag of each mirrored partition, or why it is stalled"),
     "verify": (verify, "read both clusters, and compare their records"),
     "promote": (promote, "open mirrored topics to producers"),
 }

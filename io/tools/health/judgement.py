@@ -437,7 +437,7 @@ def _hanging(evidence: Evidence) -> Iterator[Finding]:
 def _mirrors(evidence: Evidence) -> Iterator[Finding]:
     if stopped := [mirror for mirror in evidence.mirrors if mirror.state == STOPPED]:
         where = _first(mirror.place for mirror in stopped)
-        text = f"the mirror stands still in {_some(len(stopped), 'partition')} ({where}): {stopped[0].problem}"
+        text = f"the mirror is stalled in {_some(len(stopped), 'partition')} ({where}): {stopped[0].problem}"
         advice = "`odradek mirror status` gives the reason for each."
         yield Finding(kinds.MIRROR_STOPPED, text, advice, amount=len(stopped))
 
