@@ -47,7 +47,7 @@ def plan_acls(plan: Plan, principals: Principals) -> None:
 def _refuse_overlapping_teams(plan: Plan) -> set[Acl]:
     """Add an error for each new team whose prefix belongs to others in the cluster, and return the ACLs of these teams.
     An ACL that the files declare is no obstacle, because their author knows of it."""
-    refused = set()
+    refused: set[Acl] = set()
     for prefix, team in plan.declared.teams.items():
         owners = other_owners(prefix, team, plan.state.declared.acls)
         if owner := next((acl for acl in owners if acl not in plan.declared.acls), None):
