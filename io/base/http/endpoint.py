@@ -125,7 +125,18 @@ class HttpEndpoint:
 
     @property
     def has_login(self) -> bool:
-        return any(server.authorization for server in self._servers)
+        """Whether requests carry a password, a token or a client certificate."""
+        return self._security.has_certificate or any(server.authorization for server in self._servers)
+
+    def with_authorization(self, authorization: str) -> "HttpEndpoint":
+        """Make an endpoint for the same servers that sends this Authorization header. A proxy could read the header of
+        a plain request, so only HTTPS may use one."""
+        urls = [server.url for server in self._servers]
+        is_encrypted = all(url.scheme == "https" for url in urls)
+        policy = self._policy if is_encrypted else self._policy._replace(proxy=ProxyUse.NEVER)
+        endpoint = HttpEndpoint(urls, policy, self._security)
+        endpoint._servers = [_Server(url, authorization) for url in urls]
+        return endpoint
 
     def request(
         self,

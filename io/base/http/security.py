@@ -32,6 +32,11 @@ class HttpSecurity:
         self.spelled = spelled
         self._contexts: Reloading[ssl.SSLContext] | None = None
 
+    @property
+    def has_certificate(self) -> bool:
+        """Whether the client proves itself with a certificate."""
+        return any(name.startswith(("ssl.keystore.", "ssl.certificate.")) for name in self._properties)
+
     def tls_context(self) -> ssl.SSLContext:
         """The context for a new connection. It follows the files when they are renewed. Raises `ConfigError` if they
         have never been usable."""

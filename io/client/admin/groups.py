@@ -26,6 +26,7 @@ from odradek.core.wire.commits import (
     OffsetFetchResponseGroup,
 )
 from odradek.core.wire.groups import DeleteGroupsRequest, ListGroupsRequest
+from odradek.core.wire.membership import FindCoordinatorRequest
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.fenced import note_missing_coordinators
 from odradek.io.client.admin.group_kinds import CLASSIC, CONSUMER, GROUPS_AT_ONCE, SHARE, describe_at
@@ -110,6 +111,20 @@ def groups_by_broker(client: Client) -> Results[int, list[Listed]]:
 def list_groups(client: Client) -> list[Listed]:
     """List the groups of all brokers, sorted by name. Raises the first error."""
     return merged(groups_by_broker(client).checked().values())
+
+
+def describable_groups(client: Client, names: Iterable[str]) -> list[str]:
+    """Return those of the groups that this user may describe, whether they exist or not. Any broker checks that before
+    it looks for the coordinator. It logs a denial for each of the others."""
+    link = client.any()
+    codes: dict[str, int] = {}
+    if link.version(FindCoordinatorRequest) >= 4:
+        for keys in batched(names, GROUPS_AT_ONCE):
+            found = link.ask(FindCoordinatorRequest(coordinator_keys=keys)).coordinators
+            codes |= {coordinator.key: coordinator.error_code for coordinator in found}
+    else:
+        codes = {name: link.ask(FindCoordinatorRequest(key=name)).error_code for name in names}
+    return [name for name, code in codes.items() if code in (ErrorCode.NONE, ErrorCode.COORDINATOR_NOT_AVAILABLE)]
 
 
 def merged(lists: Iterable[Iterable[Row]]) -> list[Row]:

@@ -67,8 +67,9 @@ def pending_offsets(
         Cause.PENDING_OFFSETS,
         consequence + _pending(pending, transactions, now_ms),
         f"skip no record: {_ending(transactions)}",
-        consequence + _pending(pending, (), now_ms),
+        f"{consequence}offsets of the group are pending in an open transaction",
         partitions=tuple(stuck),
+        public_advice=f"skip no record: {_ending(())}",
     )
 
 
@@ -89,13 +90,27 @@ def records_behind_transaction(
         f"consumers with read_committed wait for the open transaction at offset {offset} of {first_few(partitions)}"
     )
     fact = f"{public}: it has {_transaction(transaction, now_ms)}"
-    return Observation(Cause.OPEN_TRANSACTION, fact, _ending([transaction]), public, partitions=tuple(partitions))
+    return Observation(
+        Cause.OPEN_TRANSACTION,
+        fact,
+        _ending([transaction]),
+        public,
+        partitions=tuple(partitions),
+        public_advice=_ending(()),
+    )
 
 
 def long_transaction(partitions: Sequence[TopicPartition], transaction: Transaction, now_ms: int) -> Observation:
     public = f"a transaction is open in {first_few(partitions)}, and consumers with read_committed wait at its records"
     fact = f"{public}: it has {_transaction(transaction, now_ms)}"
-    return Observation(Cause.OPEN_TRANSACTION, fact, _ending([transaction]), public, partitions=tuple(partitions))
+    return Observation(
+        Cause.OPEN_TRANSACTION,
+        fact,
+        _ending([transaction]),
+        public,
+        partitions=tuple(partitions),
+        public_advice=_ending(()),
+    )
 
 
 # Groups ---------------------------------------------------------------------------------------------------------------

@@ -76,6 +76,8 @@ class Observation(NamedTuple):
     """The number of records that were deleted unread."""
     is_recent: bool = True
     """False for something that is over, and is only kept for a later investigation."""
+    public_advice: str | None = None
+    """The advice without a transactional id, if it has one."""
 
     @property
     def text(self) -> str:
@@ -87,7 +89,7 @@ class Observation(NamedTuple):
         return self.public().text
 
     def public(self) -> "Observation":
-        return self._replace(fact=self.public_fact)
+        return self._replace(fact=self.public_fact, advice=self.public_advice or self.advice)
 
     def concerns(self, partition: TopicPartition) -> bool:
         return self.is_recent and (not self.partitions or partition in self.partitions)

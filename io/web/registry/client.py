@@ -7,6 +7,7 @@ Invariant: the client needs no package of an extra, and shows no password. Threa
 
 import json
 from collections.abc import Callable, Mapping
+from copy import copy
 from typing import Any, NamedTuple, TypeVar
 from urllib.parse import quote, urlsplit
 
@@ -85,6 +86,12 @@ class RegistryClient:
         makes the Authorization header for all further requests."""
         self._authorization: Callable[[], str] | None = None
 
+    def with_authorization(self, authorization: str) -> "RegistryClient":
+        """Make a client for the same registry that sends this Authorization header."""
+        client = copy(self)
+        client.endpoint = self.endpoint.with_authorization(authorization)
+        return client
+
     def subjects(self) -> list[str]:
         return [str(name) for name in self.ask(list, "GET", "/subjects")]
 
@@ -135,8 +142,13 @@ class RegistryClient:
             return self.located(schema_id, serialized=serialized)  # Some registries know no other use of an id.
         return member(document, "subject", str) or subject, source_of(document)
 
-    def subjects_of(self, schema_id: int, subject: str = "") -> list[str]:
-        """The subjects that have a schema, also deleted ones. `subject` selects the context."""
+    def subjects_of(self, schema_id: int | str, subject: str = "") -> list[str]:
+        """The subjects that have the schema with an id or a guid, also deleted ones. `subject` selects the context of
+        an id."""
+        if isinstance(schema_id, str):
+            uses = self.ask(list, "GET", f"/schemas/guids/{_step(schema_id)}/ids")
+            ids = [(member(use, "id", int) or 0, f":{member(use, 'context', str) or '.'}:") for use in uses]
+            return [name for number, context in ids for name in self.subjects_of(number, context)]
         target = f"/schemas/ids/{schema_id}/subjects?deleted=true" + f"&subject={_step(subject)}" * bool(subject)
         return [str(name) for name in self.ask(list, "GET", target)]
 

@@ -202,7 +202,12 @@ def sendings_of(visit: Visit, topic: Topic, positions: list[Position]) -> dict[P
     readers = snapshot.topics[topic.name].groups if topic.name in snapshot.topics else ()
     groups = [name for name in readers if not snapshot.groups[name].members]
     with visit.client() as client:
-        return visit.backend.replayed.among(client, topic, groups, positions)
+        sendings = visit.backend.replayed.among(client, topic, groups, positions)
+    # Teams may share a dead-letter topic, and send its records to topics that the others may not describe.
+    return {
+        position: sending if sending.target in snapshot.topics else sending._replace(target="another topic")
+        for position, sending in sendings.items()
+    }
 
 
 def _letter_positions(visit: Visit, messages: list[Message]) -> list[Position]:

@@ -18,11 +18,13 @@ def metrics(visit: Visit) -> Response:
 
 
 def health(visit: Visit) -> Response:
+    assert visit.backend.health is not None, "the page needs DESCRIBE on the cluster"
     return Response(health_metrics.exposition(visit.backend.health.current()), media_type=PROMETHEUS)
 
 
 def burrow(visit: Visit) -> Response:
-    path = visit.request.scope["raw_path"].decode("latin-1").removeprefix(visit.options.base_path)
+    scope = visit.request.scope
+    path = scope["raw_path"].decode("latin-1").removeprefix(scope["root_path"])  # The base path, and that of a cluster.
     status, body = answer(_report(visit), path, visit.options.name, visit.options.interval_s)
     return JSONResponse(body, status)
 
