@@ -194,7 +194,7 @@ class ConnectClient:
         else:
             remarks = secrets.hidden_in(self._endpoint.remarks(reply)) or ": it gives no reason"
         if reply.status in (401, 403):
-            remarks += "; give the console a login with the right for this, as in --connect https://USER:PASSWORD@HOST"
+            remarks += "; give the console a login with permission for this, as in --connect https://USER:PASSWORD@HOST"
         status = reply.status if reply.status == 409 else 502
         raise Rejected(f"Kafka Connect at {self.url} has responded with HTTP {reply.status}{remarks}", status)
 

@@ -26,7 +26,7 @@ ABORTED, OPEN, UNKNOWN = "aborted", "open", "unknown"
 OUTCOMES = {
     ABORTED: "Its transaction was aborted: consumers with read_committed skip it.",
     OPEN: "Its transaction is still open: consumers with read_committed wait before it.",
-    UNKNOWN: "It is part of a transaction whose outcome cannot be read yet, as when an earlier transaction is open.",
+    UNKNOWN: "It is part of a transaction whose outcome cannot be read yet, for example behind an earlier open one.",
 }
 
 _Outcome = tuple[TopicPartition, int, str]

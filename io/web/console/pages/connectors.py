@@ -183,7 +183,7 @@ def change(visit: Visit) -> Response:
 
 def _client(visit: Visit) -> ConnectClient:
     if visit.backend.kafka_connect is None:
-        raise Rejected("This console knows no Kafka Connect for this cluster: start it with --connect URL.", 404)
+        raise Rejected("This console has no Kafka Connect for this cluster: start it with --connect URL.", 404)
     return visit.backend.kafka_connect
 
 

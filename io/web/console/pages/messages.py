@@ -287,7 +287,7 @@ def _times(visit: Visit, origin: str) -> dict[str, int]:
     readers = {"earliest": visit.time_ms, "latest": visit.last_ms}
     times = {name: read(name) for name, read in readers.items() if visit.text(name).strip()}
     if times.get("earliest", 0) > times.get("latest", INT64_MAX):
-        raise Rejected("The time in “Not before” is later than the time in “Not after”: exchange them.")
+        raise Rejected("The time in “Not before” is later than the time in “Not after”: swap them.")
     return times | ({"at": visit.time_ms("at")} if origin == "time" else {})
 
 

@@ -65,7 +65,7 @@ def produce(visit: Visit) -> Response:
         if found is None or framed or visit.text("plain") or not (unknown or part in schemas):
             return found
         why = unknown or f"The {part}s of this topic have a schema, and its consumers may fail on other data."
-        raise Rejected(f"Nothing was produced. {why} To write this {part} as it is, tick “Write without a schema”.")
+        raise Rejected(f"Nothing was produced. {why} To write this {part} as it is, select “Write without a schema”.")
 
     def act() -> Response:
         partition = visit.number("partition", 0, len(topic.partitions) - 1, -1)

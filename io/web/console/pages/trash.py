@@ -26,14 +26,14 @@ LIST_WAIT_S = 10.0
 
 MEANINGS = {
     Reason.MOVED.value: "A replica whose partition was assigned to other brokers",
-    Reason.CUT.value: "Records that a follower truncated, and did not know as committed",
+    Reason.CUT.value: "Records that a follower truncated, without knowing whether they were committed",
     Reason.TAIL.value: "The broken end of a log, removed after a crash",
     Reason.RESET.value: "A log that was emptied, to be copied again or to continue at a later offset",
     Reason.DAMAGED.value: "A damaged replica that was copied again",
     Reason.DELETED.value: "A deleted topic",
     Reason.LOST.value: "Truncated records that may have been committed",
-    Reason.HELD.value: "A replica that has moved away, and may have the last copy of some records",
-    Reason.FORGOTTEN.value: "Logs that the metadata lacks",
+    Reason.HELD.value: "A replica that has moved away, and may contain the last copy of some records",
+    Reason.FORGOTTEN.value: "Logs that are missing from the metadata",
     Reason.REPAIR.value: "The files that a repair has replaced",
 }
 

@@ -156,7 +156,7 @@ def test_a_broker_that_hangs_is_not_called_healthy(serve, broker, monkeypatch):
     wait_until(lambda: ask(f"{url}/metrics").status == 200, "the first metrics")
     broker.pause()
     try:
-        wait_until(lambda: "slow to answer" in ask(url).text, "the notice of a slow cluster")
+        wait_until(lambda: "slow to respond" in ask(url).text, "the notice of a slow cluster")
         assert "Healthy" not in ask(url).text
     finally:
         broker.resume()

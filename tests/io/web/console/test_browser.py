@@ -252,7 +252,7 @@ def test_odd_records_are_shown_as_what_they_are(page):
     page.goto("messages?topic=odd")
     look(page, "odd", MARKUP, "10.0 MB", "null", "empty", "=1+1", "9007199254740993", "1.10", "00 01 02", "\\u202e")
     follow(page, "Partition 0, offset 0")
-    look(page, "large", "The download has the whole value")
+    look(page, "large", "The download contains the whole value")
     assert saved(page, "#value >> text=Download") == LARGE
     follow(page, "Next")
     look(page, "markup")
@@ -433,7 +433,7 @@ def test_schemas_acls_and_purges_have_forms(page, world):
     look(page, "delete-acl", "User:eve")
     submit(page, "Delete ACL", confirm="User:eve")
     page.goto("create-user")
-    look(page, "create-user", "The password again")
+    look(page, "create-user", "Repeat the password")
     page.goto("delete-subject?subject=notes-value")
     look(page, "delete-subject", "deletes version 1 of subject")
     page.goto("purge-topic?topic=orders")

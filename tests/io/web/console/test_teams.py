@@ -308,15 +308,18 @@ def test_a_team_changes_nothing_of_the_other_with_any_form(scene, url):
 
     before = state()
     names = names_of(scene, "shop")
+    subject = names["subject"]
     acl = grants("pay", ResourceType.TOPIC, "shop.", Operation.ALL)[0]
     own_acl = team_grants("shop", "shop.")[0]
     fields = {"value": "1", "old": "604800000", "partitions": 5, "offsets": "shop.orders:0:0", "action": "pause"}
     fields |= {"level": "NONE", "schema": '"string"', "password": "p", "repeated": "p", "plain": "on"}
     forms = {
-        **dict.fromkeys(("change-setting", "add-partitions", "purge-topic", "delete-topic"), {"confirm": ORDERS.topic}),
-        **dict.fromkeys(("register-schema", "delete-subject", "set-compatibility"), {"confirm": names["subject"]}),
-        **dict.fromkeys(("reset-offsets", "delete-group"), {"confirm": "shop.app"}),
-        **dict.fromkeys(("produce", "change-connector"), {}),
+        **{path: {"confirm": ORDERS.topic} for path in ("add-partitions", "purge-topic", "delete-topic")},
+        **{path: {"confirm": subject} for path in ("register-schema", "delete-subject", "set-compatibility")},
+        **{path: {"confirm": "shop.app"} for path in ("reset-offsets", "delete-group")},
+        "change-setting": {},
+        "produce": {},
+        "change-connector": {},
         "create-topic": {"name": "shop.new"},
         "replay": {"topic": BILLS.topic, "to": ORDERS.topic, "previewed_to": ORDERS.topic, "previewed": "0.0"},
         "restore-topic": {"id": scene.trash_ids["shop"], "name": "pay.stolen"},
