@@ -33,6 +33,15 @@ def test_a_page_is_found_by_its_address_a_link_and_its_name(odradek, name):
     assert odradek.ok("manual", name).bytes == (manual.ROOT / "docs/operating/disk-full.md").read_bytes()
 
 
+def test_a_name_that_two_pages_have_is_refused_with_both(odradek, small_manual, tmp_path):
+    (tmp_path / "docs/using").mkdir()
+    (tmp_path / "docs/using/page.md").write_text(PAGE)
+
+    ran = odradek("manual", "page")
+
+    assert (ran.code, "choose docs/page.md or docs/using/page.md" in ran.err) == (1, True)
+
+
 def test_an_anchor_selects_a_section_with_its_subsections(odradek, small_manual):
     assert odradek.ok("manual", "page#first").out == "## First\n\n```sh\n# A comment\n```\n\n### Below\n\ntext\n"
     assert odradek.ok("manual", "page#second").out == "## Second\n\nlast\n"
@@ -44,7 +53,6 @@ def test_an_anchor_selects_a_section_with_its_subsections(odradek, small_manual)
     [
         ("docs/operating/helth.md", "try docs/operating/health.md"),
         ("decommission", "try docs/operating/add-remove-nodes.md"),
-        ("console", "choose docs/operating/console.md or docs/using/console.md"),
         ("health#node-down", "try #a-node-is-down"),
         ("xyzzy", "no page 'xyzzy': list all pages with `odradek manual`"),
     ],
