@@ -41,7 +41,7 @@ class Rejected(Exception):
 
 
 class Gate(NamedTuple):
-    """An application's own login for all its paths. It comes before the body is read, so that strangers cannot use up
+    """An application's own login. It comes before the body is read, so that strangers cannot use up
     the memory for bodies."""
 
     realm: str
@@ -49,15 +49,22 @@ class Gate(NamedTuple):
     """Returns the visitor with an Authorization header. Raises `Rejected`."""
 
 
+GateOf = Callable[[str], Gate | None]
+"""Returns the gate of a path, if it has one."""
+
+
+def challenge(realm: str) -> str:
+    """The WWW-Authenticate header of a response with the status 401."""
+    return f'Basic realm="{realm}", charset="UTF-8"'
+
+
 class Guard:
     """An ASGI application that passes to `app` only the requests that pass all checks, and rejects the others with
     `refusal`."""
 
-    def __init__(
-        self, app: ASGIApp, site: Site, body_bytes_max: int, refusal: Refusal, gate: Gate | None = None
-    ) -> None:
+    def __init__(self, app: ASGIApp, site: Site, body_bytes_max: int, refusal: Refusal, gate_of: GateOf) -> None:
         self._app = app
-        self._gate = gate
+        self._gate_of = gate_of
         self._site = site
         self._host_check = HostCheck(site.sock, site.hosts)
         self._body_bytes_max = body_bytes_max
@@ -72,20 +79,20 @@ class Guard:
             return
         headers = Headers(scope=scope)
         body = bytearray()
+        gate = self._gate_of(scope["path"])
         try:
             if why := self._host_check.why_refused(headers.get("host")):
                 raise Rejected(403, why)
             if scope["method"] not in READING:
                 self._check_origin(headers)
             scope["user"] = await self._user(headers.get("authorization", ""))
-            scope["visitor"] = self._gate and await self._gate.admit(headers.get("authorization", ""))
+            scope["visitor"] = gate and await gate.admit(headers.get("authorization", ""))
             await self._read(headers, receive, body)
         except Rejected as error:
             response = self._refusal(*error.args)
             response.headers["X-Content-Type-Options"] = "nosniff"
             if response.status_code == 401:
-                realm = self._gate.realm if self._gate else "odradek"
-                response.headers["WWW-Authenticate"] = f'Basic realm="{realm}", charset="UTF-8"'
+                response.headers["WWW-Authenticate"] = challenge(gate.realm if gate else "odradek")
             await response(scope, receive, send)
         else:
             await self._app(scope, _replaying(bytes(body), receive), send)

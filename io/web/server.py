@@ -14,7 +14,7 @@ from starlette.types import ASGIApp
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
 from odradek.io.base.errors import Failed
-from odradek.io.web.guard import Gate, Guard, Refusal, plain
+from odradek.io.web.guard import GateOf, Guard, Refusal, plain
 from odradek.io.web.site import Site
 
 BODY_BYTES_MAX = 1024 * 1024
@@ -38,13 +38,13 @@ class WebServer:
         *,
         body_bytes_max: int = BODY_BYTES_MAX,
         refusal: Refusal = plain,
-        gate: Gate | None = None,
+        gate_of: GateOf = lambda path: None,
     ) -> None:
         self.url = site.url
         self._sock = site.sock
         tls = site.tls
         config = uvicorn.Config(
-            Guard(app, site, body_bytes_max, refusal, gate),
+            Guard(app, site, body_bytes_max, refusal, gate_of),
             http=BoundedConnection,
             ws="none",
             loop="asyncio",

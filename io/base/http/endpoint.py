@@ -125,8 +125,12 @@ class HttpEndpoint:
 
     @property
     def has_login(self) -> bool:
-        """Whether requests carry a password, a token or a client certificate."""
-        return self._security.has_certificate or any(server.authorization for server in self._servers)
+        return any(server.authorization for server in self._servers)
+
+    @property
+    def is_anonymous(self) -> bool:
+        """Whether requests carry neither a login nor a client certificate."""
+        return not (self.has_login or self._security.has_certificate)
 
     def with_authorization(self, authorization: str) -> "HttpEndpoint":
         """Make an endpoint for the same servers that sends this Authorization header. A proxy could read the header of

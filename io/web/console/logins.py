@@ -10,26 +10,33 @@ from collections import OrderedDict
 from collections.abc import Collection
 from functools import partial
 from time import monotonic
+from urllib.parse import quote
 
 from odradek.core.security.acl import Operation
 from odradek.io.client import Client
-from odradek.io.web.console.views import View, Views
+from odradek.io.client.errors import ClientError
+from odradek.io.web.console.views import Views, describable_topics
 from odradek.io.web.console.visit import Backend
 from odradek.io.web.console.visitor_pool import VisitorPool
 from odradek.io.web.console.watch import Watch
+from odradek.io.web.guard import Gate
 from odradek.io.web.registry.client import RegistryClient
 from odradek.io.web.registry.decoding import KEPT_STEPS_MAX, Decoder
-from odradek.io.web.registry.rules.permissions import topic_of
-from odradek.io.web.visitors import CLUSTER, FRESH_S, OUTAGE_S, TRUST_S, Visitor, Visitors
+from odradek.io.web.registry.errors import Code, RegistryError
+from odradek.io.web.registry.rules.permissions import governing_topic
+from odradek.io.web.visitors import ASK_S, CLUSTER, FRESH_S, OUTAGE_S, TRUST_S, Visitor, Visitors
 
 DECODERS_MAX = 100
 
 
 class ClusterLogins:
-    """The visitors of one cluster. Only the server's event loop uses this object. `own` is a client of the console."""
+    """The visitors of one cluster. Only the server's event loop uses this object. `own` is a client of the console,
+    and `name` the console's name for the cluster."""
 
-    def __init__(self, own: Client, watch: Watch) -> None:
+    def __init__(self, own: Client, name: str, watch: Watch) -> None:
         self._visitors = Visitors(own, "odradek-console")
+        # A browser keeps one login for each realm, and each cluster has its own users.
+        self.gate = Gate(f"odradek {quote(name)}", self._visitors.admit)
         self._views = Views(watch)
         self._pool = VisitorPool(own)
         self._decoders = _Decoders()
@@ -47,13 +54,12 @@ class ClusterLogins:
         return visitor
 
     def backend_of(self, visitor: Visitor, shared: Backend) -> Backend:
-        view = self._views.of(visitor)
-        decoder = None if shared.registry is None else self._decoders.of(visitor, shared.registry, view)
+        decoder = None if shared.registry is None else self._decoders.of(visitor, shared.registry)
         # The fields are listed, so that a new one does not reach the visitors unnoticed.
         return Backend(
             options=shared.options,
             address=shared.address,
-            watch=view,
+            watch=self._views.of(visitor),
             health=shared.health if visitor.may(Operation.DESCRIBE) else None,
             borrow=partial(self._pool.borrowed, visitor),
             registry=None if decoder is None else decoder.client,
@@ -79,10 +85,10 @@ class _Decoders:
         self._decoders: OrderedDict[Visitor, tuple[Decoder, float]] = OrderedDict()
         """Each with the monotonic time at which it expires. The one that was used last is at the end."""
 
-    def of(self, visitor: Visitor, registry: RegistryClient, view: View) -> Decoder:
+    def of(self, visitor: Visitor, registry: RegistryClient) -> Decoder:
         decoder, ends_at = self._decoders.pop(visitor, (None, 0.0))
         if decoder is None or monotonic() >= ends_at:
-            decoder = _decoder(visitor, registry, view)
+            decoder = _decoder(visitor, registry)
             ends_at = monotonic() + TRUST_S
         kept_steps = sum(other.kept_steps for other, _ in self._decoders.values())
         while self._decoders and (len(self._decoders) >= DECODERS_MAX or kept_steps > KEPT_STEPS_MAX):
@@ -92,13 +98,20 @@ class _Decoders:
         return decoder
 
 
-def _decoder(visitor: Visitor, registry: RegistryClient, view: View) -> Decoder:
-    if not registry.endpoint.has_login:
+def _decoder(visitor: Visitor, registry: RegistryClient) -> Decoder:
+    if registry.endpoint.is_anonymous:
         return Decoder(registry.with_authorization(visitor.authorization))
+    # The registry sees only the console, so a team could write a record with any schema id to learn that schema.
+    return Decoder(registry, partial(_may_read_any, visitor))
 
-    def may_read(subject: str) -> bool:
-        """The registry sees only the console. A team could write a record with any schema id, to learn that schema."""
-        topic, is_shared = topic_of(subject)
-        return is_shared or visitor.may(Operation.DESCRIBE_CONFIGS) or topic in view.latest.topics
 
-    return Decoder(registry, may_read)
+def _may_read_any(visitor: Visitor, subjects: list[str]) -> bool:
+    """Whether a registry that checked the visitor would allow one of these subjects. Raises `RegistryError`."""
+    is_shared_by_topic = dict(map(governing_topic, subjects))
+    if visitor.may(Operation.DESCRIBE_CONFIGS) or any(is_shared_by_topic.values()):
+        return True
+    try:
+        with visitor.client(ASK_S) as client:
+            return bool(describable_topics(client, is_shared_by_topic))
+    except ClientError as error:
+        raise RegistryError(Code.UNAVAILABLE, f"your permissions cannot be checked: {error}") from None

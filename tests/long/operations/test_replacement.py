@@ -15,7 +15,7 @@ import pytest
 
 from odradek.io.web.registry.client import RegistryClient
 from tests.io.web.registry.schema_kit import numbered
-from tests.long.operations.cluster import Cluster
+from tests.long.operations.cluster import ADMIN, Cluster
 from tests.long.operations.deployment import Deployment
 from tests.long.operations.judge import Journal
 from tests.long.operations.procedures import commission, decommission
@@ -34,7 +34,8 @@ class Service(NamedTuple):
 
 
 def start(cluster: Cluster, log: Path, *command: str) -> Service:
-    """Start a command that serves HTTP, with the present nodes as its bootstrap servers."""
+    """Start a command that serves HTTP, with the present nodes as its bootstrap servers. The URL has the
+    administrator's login, because the registry and the console admit only users of the cluster."""
     arguments = ["odradek", *command, "--listen", "127.0.0.1:0", "-b", cluster.addresses("CLIENTS")]
     with log.open("w") as output:
         process = cluster.spawn(arguments, env=cluster.variables, stdout=output, stderr=subprocess.STDOUT)
@@ -43,7 +44,8 @@ def start(cluster: Cluster, log: Path, *command: str) -> Service:
         assert process.poll() is None, log.read_text()
         return re.search(r"ready on (http://[\d.:]+)", log.read_text())
 
-    return Service(wait_until(ready_line, f"odradek {command[0]} to be ready")[1], process)
+    url = wait_until(ready_line, f"odradek {command[0]} to be ready")[1]
+    return Service(url.replace("//", f"//{ADMIN.user}:{ADMIN.password}@"), process)
 
 
 def check_registries(leader: Service, standby: Service) -> None:

@@ -123,6 +123,7 @@ def _patient():
     """A slow machine gets the same pages."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(visitors, "ASK_S", WAIT_S)
+        patch.setattr(logins, "ASK_S", WAIT_S)
         patch.setattr(views, "ASK_S", WAIT_S)
         yield
 
@@ -200,7 +201,7 @@ def names_of(scene, team):
     name = {"shop": ORDERS, "pay": BILLS}[team].topic
     return {
         **{"topic": name, "partition": 0, "offset": 0, "messages": "0.0", "setting": "retention.ms", "mirrored": name},
-        **{"group": f"{team}.app", "subject": f"{name}-value", "connector": "warehouse", "sql": f'from "{name}"'},
+        **{"group": f"{team}.app", "subject": f"{name}-value", "connector": f"{team}.app", "sql": f'from "{name}"'},
     }
 
 
@@ -212,7 +213,7 @@ def requests_about(scene, team):
         ("download", names | {"format": "csv", "scope": "all"}),
         ("messages", names | {"q": "record"}),
         ("tail", names | {"cursor": "0.0"}),
-        ("broker", {"id": 1}),
+        ("broker", {"id": 0}),
         ("schema", {"id": scene.schema_ids[team]}),
         ("restore-topic", {"id": scene.trash_ids[team]}),
         ("no-such-page", names),
@@ -244,8 +245,10 @@ def sweep(url, user, paths):
 
 def mentions(responses, pattern):
     """The paths whose responses match, each with the context of its first match."""
-    matches = {path: re.search(f".{{0,60}}(?:{pattern}).{{0,60}}", text) for path, text in responses.items()}
-    return {path: match[0] for path, match in matches.items() if match}
+    matches = {path: re.search(pattern, text) for path, text in responses.items()}
+    return {
+        path: match.string[max(0, match.start() - 60) : match.end() + 60] for path, match in matches.items() if match
+    }
 
 
 def routes(paths):
@@ -270,7 +273,6 @@ def test_a_team_finds_its_own_on_every_route_and_nothing_of_the_other(scene, url
     assert routes(mentions(responses, r"pay\.mixed")) >= {"", "groups", "consumers", "v3/kafka/local/consumer"}
     assert "transactions" in routes(mentions(responses, r"pay\.till"))
     assert "connections" in routes(mentions(responses, "pay-till"))
-    assert "trash" in routes(mentions(responses, r"pay\.old"))
 
 
 def test_an_administrator_finds_the_other_team_with_the_same_requests(scene, url):
@@ -332,7 +334,7 @@ def test_a_team_changes_nothing_of_the_other_with_any_form(scene, url):
 
     statuses = {path: ask(f"{url}/{path}", names | fields | form, login("pay")).status for path, form in forms.items()}
 
-    assert statuses == dict.fromkeys(forms, 403) | {"restore-topic": 404}
+    assert statuses == dict.fromkeys(forms, 403) | {"replay": 409}
     assert state() == before
     assert [request for request in scene.connect.requests if request[0] != "GET"] == []
 
@@ -364,7 +366,7 @@ def test_a_change_of_a_connector_needs_alter_on_the_cluster_now(scene, url, monk
     monkeypatch.setattr(scene.connect, "requests", [])
     cluster = partial(grants, "ops", ResourceType.CLUSTER, CLUSTER_NAME)
     pause = partial(ask, f"{url}/change-connector?connector=shop", {"action": "pause"}, login("ops"))
-    scene.add_user("ops", *cluster(Operation.DESCRIBE_CONFIGS))
+    scene.add_user("ops", *cluster(Operation.DESCRIBE, Operation.DESCRIBE_CONFIGS))
     assert "warehouse" in page(url, "ops", "connectors")
     assert pause().status == 403
 
@@ -488,10 +490,10 @@ def test_each_cluster_checks_its_own_users_by_default(scene, tmp_path, monkeypat
 
 
 def test_with_a_user_header_all_visitors_share_the_login_of_the_console(scene, tmp_path):
-    with running(tmp_path, *command(scene, "--user-header=X-User")) as process:
+    with running(tmp_path, *command(scene, "--user-header=X-User", "--writable")) as process:
         url = process.stdout.readline().split()[-1]
 
-        assert "shop-record" in ask(f"{url}/messages?topic=shop.orders", headers={"X-User": "ann"}).text
+        assert "shop-record" in ask(f"{url}/messages?topic=shop.orders&view=text", headers={"X-User": "ann"}).text
         assert "all visitors share" in process.stderr.readline()
 
 

@@ -59,10 +59,10 @@ def test_a_busy_user_leaves_clients_for_the_others(monkeypatch):
 def test_the_decoders_of_other_visitors_are_dropped_when_they_keep_too_many_schemas():
     decoders, registry = logins._Decoders(), RegistryClient(UNUSED)
     first, second, third = map(visitor, ("first", "second", "third"))
-    oldest, newer = (decoders.of(owner, registry, None) for owner in (first, second))
+    oldest, newer = (decoders.of(owner, registry) for owner in (first, second))
     oldest.kept_steps = newer.kept_steps = KEPT_STEPS_MAX
 
-    decoders.of(third, registry, None)
+    decoders.of(third, registry)
 
-    assert decoders.of(second, registry, None) is newer
-    assert decoders.of(first, registry, None) is not oldest
+    assert decoders.of(second, registry) is newer
+    assert decoders.of(first, registry) is not oldest
