@@ -1,7 +1,7 @@
 """The pages of `docs/reference/` that are made from the code, or from the changelog.
 
 A module for each page has a function `parts()`, which yields its paragraphs, headings and tables.  To add a page, add
-its module to `PAGES` and a row to `docs/README.md`.
+its module to `PAGES` and a link to `docs/README.md`.
 """
 
 from importlib import import_module
