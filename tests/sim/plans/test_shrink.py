@@ -1,10 +1,12 @@
 """A failing plan is made small and still fails."""
 
+from collections import Counter
+
 import attrs
 
 from odradek.sim.canaries import CANARIES, planted
 from odradek.sim.plans.draw import draw_plan
-from odradek.sim.plans.shrink import shrunk
+from odradek.sim.plans.shrink import ROUNDS, shrunk
 from odradek.sim.run import OK, WRONG, Outcome, perform
 
 PLAN = draw_plan("9", 30_000, within=True)
@@ -74,6 +76,28 @@ def test_no_more_runs_are_taken_than_allowed():
     shrunk(PLAN, 7, lambda line: None, run)
 
     assert len(runs) == 8
+
+
+def test_a_rejected_cut_is_tried_only_once_in_each_round():
+    def moments(plan):
+        return {(fault.at_ms, fault.kind) for fault in plan.faults}
+
+    needed = moments(attrs.evolve(PLAN, faults=PLAN.faults[:3]))
+    kept = []
+    rejected = Counter()
+
+    def run(plan):
+        if len(plan.clients) < len(PLAN.clients):
+            return outcome(OK)
+        if needed <= moments(plan) and plan.clients[0] == PLAN.clients[0] and plan.safety_ms == PLAN.safety_ms:
+            return outcome(WRONG, "Planted")
+        rejected[frozenset(moments(kept[-1]) - moments(plan)), plan.clients[0].ops, plan.safety_ms] += 1
+        return outcome(OK)
+
+    small, _ = shrunk(PLAN, 2000, lambda line: None, run, kept.append)
+
+    assert (moments(small), {client.ops for client in small.clients[1:]}) == (needed, {1})
+    assert max(rejected.values()) == ROUNDS
 
 
 def test_a_planted_bug_is_shrunk_and_still_found():
