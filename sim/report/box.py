@@ -38,7 +38,8 @@ def box(outcome: Outcome, seed: str, command: str) -> str:
         rows.insert(3, ("known", f"a limit of the broker, as in traces/open/{outcome.known_limit.value}.json"))
     lines = [f"┌─ {HEADINGS[outcome.code]} " + "─" * (WIDTH - len(HEADINGS[outcome.code]) - 3)]
     for name, text in rows:
-        parts = [text[at : at + WIDTH - 12] for at in range(0, max(1, len(text)), WIDTH - 12)]
+        width = WIDTH - LABEL
+        parts = [line[at : at + width] for line in text.splitlines() for at in range(0, len(line), width)] or [""]
         lines.append(f"│ {name:<8} {parts[0]}")
         lines += [f"│ {'':<8} {part}" for part in parts[1:12]]
     lines += [f"│ {'':<8} {line}"[: WIDTH + 1] for line in outcome.traceback_text.splitlines()[-TRACEBACK_LINES:]]

@@ -8,15 +8,18 @@ from typing import Any, TextIO
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.kernel.lifecycle import Stage
+from odradek.core.metadata.metadata_log import known_topics
 from odradek.core.types import MS
 from odradek.sim.plans.plan import Plan
 from odradek.sim.report.box import box
 from odradek.sim.report.dialogue import Dialogue
-from odradek.sim.run import OK, perform
+from odradek.sim.run import OK, Run, perform
 from odradek.sim.world import Step
 from odradek.sim.world.canon import canonical_text
 
 HEAD = f"{'step':>7} {'time ms':>12} {'who':<4} {'event':<10} {'of':<60} effects"
+STAGES_WITH_METADATA = (Stage.JOINING, Stage.SERVING, Stage.STOPPING)
 
 
 def explained(plan: Plan, wanted: str, last: int, to: TextIO, repeat_command: str) -> int:
@@ -25,8 +28,12 @@ def explained(plan: Plan, wanted: str, last: int, to: TextIO, repeat_command: st
     print(HEAD, file=to)
     kept: deque[str] = deque(maxlen=last or None)
     dialogue = Dialogue()
+    runs: list[Run] = []
 
     def write(step: Step) -> None:
+        host = runs[0].hosts.get(step.subject)
+        if host is not None and host.node is not None and host.node.stage in STAGES_WITH_METADATA:
+            dialogue.topic_names.update(known_topics(host.node.broker.metadata))
         line = shown(step, dialogue)
         if wanted in line:
             if last:
@@ -34,7 +41,7 @@ def explained(plan: Plan, wanted: str, last: int, to: TextIO, repeat_command: st
             else:
                 print(line, file=to)
 
-    outcome = perform(plan, write)
+    outcome = perform(plan, write, on_start=runs.append)
     for line in kept:
         print(line, file=to)
     if outcome.code != OK:
