@@ -10,6 +10,7 @@ import importlib
 import inspect
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import cache
 from pathlib import Path
 from types import CodeType, FunctionType, ModuleType
 from typing import NamedTuple
@@ -44,7 +45,8 @@ def edited(name: str, source: str) -> Iterator[None]:
     """Let the functions of a module run this source for the duration of the block."""
     module = importlib.import_module(name)
     file = inspect.getfile(module)
-    old, new = (list(_codes(compile(text, file, "exec"))) for text in (source_of(name), source))
+    old = _original_codes(name, file)
+    new = list(_codes(compile(source, file, "exec")))
     if [code.co_qualname for code in old] != [code.co_qualname for code in new]:
         raise ValueError(f"the change adds or removes a function of {name}")
     # A property and its setter have the same name.
@@ -57,6 +59,11 @@ def edited(name: str, source: str) -> Iterator[None]:
     finally:
         for function, code in before.items():
             function.__code__ = code
+
+
+@cache
+def _original_codes(name: str, file: str) -> list[CodeType]:
+    return list(_codes(compile(source_of(name), file, "exec")))
 
 
 def _codes(outer: CodeType) -> Iterator[CodeType]:

@@ -9,7 +9,7 @@ must violate none.
 """
 
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -859,11 +859,18 @@ RELAPSES: Final[dict[str, Relapse]] = {
 bug back, and the checks that may then fail."""
 
 
-def relapsed(relapse: Relapse, plan: Plan) -> Outcome:
-    """Perform one run without the fix."""
+@contextmanager
+def reverted(relapse: Relapse) -> Iterator[None]:
+    """Revert a fix in this process for the duration of the block."""
     with ExitStack() as stack:
         for module, source in relapse.sources().items():
             stack.enter_context(edited(module, source))
+        yield
+
+
+def relapsed(relapse: Relapse, plan: Plan) -> Outcome:
+    """Perform one run without the fix."""
+    with reverted(relapse):
         return perform(plan, hashed=False)
 
 

@@ -9,8 +9,11 @@ import pytest
 from odradek.core.log.partition.log import Log
 from odradek.core.log.store import Store
 from odradek.sim.canaries import CANARIES, planted, run_planted
+from odradek.sim.canaries.__main__ import stale_bugs
+from odradek.sim.canaries.edits import Edit
 from odradek.sim.canaries.hunt import clean, hunt_once
 from odradek.sim.canaries.planted import TIED
+from odradek.sim.canaries.relapses import RELAPSES, Relapse
 from odradek.sim.run import OK
 
 RECORDED = json.loads((Path(__file__).parent / "canaries.json").read_text())
@@ -66,6 +69,14 @@ def test_when_a_canary_flew_everything_is_as_it_was():
             pass
 
     assert (Log.__dict__["acked_end"], Store.__dict__["failed"]) == before
+
+
+def test_the_check_names_exactly_the_bug_whose_text_the_source_has_lost(monkeypatch):
+    monkeypatch.setitem(RELAPSES, "renamed", Relapse(Edit("odradek.core.log.store", "a_former_name", "None"), ()))
+
+    (line,) = stale_bugs()
+
+    assert line.startswith("traces/renamed.json: ") and "'a_former_name' 0 times" in line
 
 
 def test_each_bug_has_a_name_and_a_record_of_its_own():

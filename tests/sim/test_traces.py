@@ -92,11 +92,6 @@ def test_every_trace_has_an_edit_and_every_scene_a_trace():
     assert {path.stem for path in TRACES} == set(RELAPSES) >= set(SCENES)
 
 
-@pytest.mark.parametrize("name", RELAPSES)
-def test_a_fix_can_still_be_taken_back(name):
-    assert all(compile(source, module, "exec") for module, source in RELAPSES[name].sources().items())
-
-
 def test_the_faults_that_elect_the_shortest_log_lose_nothing_with_durability_sync():
     plan = from_json(SHORTEST_LOG.read_text())
     topics = tuple(attrs.evolve(topic, config=topic.config | {"durability": "sync"}) for topic in plan.topics)
