@@ -139,8 +139,7 @@ def _add_verdict(group: argparse._ArgumentGroup) -> None:
         "TARGET",
         "what is not compared at all; 'group NAME' need not commit, 'service NAME' may idle",
     )
-    about = "fail for a new outcome, a wrong order, a race, or a total that counts an input twice"
-    add("--strict", action="store_true", help=about)
+    add("--strict", action="store_true", help="also fail for a new outcome, a wrong order or a race")
     add("--approve", action="store_true", help="write all outcomes but losses to a file; with it, any other one fails")
     add("--approved-file", metavar="FILE", help="that file (NAME.outcomes, after the system file or the service)")
     add("--exactly-once", action="store_true", help="fail if an input has an effect twice")

@@ -64,7 +64,9 @@ class Details:
                 if alike and summary not in self._usual.repetitions:
                     self._assess(self._facts.with_faults(index, summary, alike), index, summary.target, assessment)
 
-    def assess_total(self, total: Total, run: Observation, unusual: list[int], assessment: Assessment) -> None:
+    def assess_total(
+        self, total: Total, run: Observation, unusual: list[int], assessment: Assessment, may_count_twice: bool
+    ) -> None:
         """Add to an assessment what the `unusual` inputs of a run have added to a total. If the file says what they
         must add, that total counts as compared."""
         outcomes = {index: assessment.outcomes[index].outcome for index in unusual}
@@ -72,7 +74,6 @@ class Details:
         doubtful = {index for index, own in assessment.outcomes.items() if own.kind in (Kind.LOSS, Kind.UNCOMPARED)}
         # If a request has no effect but on totals, its outcome does not show whether it was carried out.
         doubtful.update(index for index in unusual if not all(own.summaries for own in self._usual.of_input(index)))
-        may_count_twice = not (self._demands.strict or self._demands.exactly_once)
         repeated = run.redelivered if may_count_twice else frozenset()
         for sighting in total.sightings(run, outcomes, doubtful, repeated):
             self._assess(sighting, first_inputs[sighting.subject], total.state.target, assessment)

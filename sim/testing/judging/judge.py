@@ -25,6 +25,7 @@ from odradek.sim.testing.judging.batches import Batches
 from odradek.sim.testing.judging.details import Details
 from odradek.sim.testing.judging.fields import Fields, field_label, grouped
 from odradek.sim.testing.judging.model import (
+    ALL_INPUTS,
     Assessment,
     Demands,
     Difference,
@@ -48,10 +49,10 @@ from odradek.sim.testing.judging.usual import Usual
 from odradek.sim.testing.judging.values import Values
 from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, NEW_OUTCOME, WRONG_ORDER, WRONG_STATE
 
-ALL_INPUTS: Final = "all inputs together"
-"""The `Outcome.source` of effects that belong to no single input, such as totals."""
 OTHER_NUMBERS: Final = "other numbers of the "
 """The beginning of the outcome of a run in which too many inputs get what timing decides, such as a seat."""
+WRONG_TOTAL: Final = "wrong total in "
+"""The beginning of the outcome of a run in which a number counts an input twice."""
 NO_DEMANDS: Final = Demands()
 
 
@@ -197,7 +198,8 @@ class Judge:
             self._assess_final_states(run, outcomes, assessment)
             assessment.differences.extend(self._wrong_orders(run))
         self.details.assess_effects(outcomes.effects, assessment)
-        return assessment._replace(differences=list(filterfalse(self._is_harmless_duplicate, assessment.differences)))
+        differences = filterfalse(self._is_harmless_duplicate, assessment.differences)
+        return assessment._replace(differences=list(map(self._with_wrong_total, differences)))
 
     def _assess_each_input(self, run: Observation, outcomes: RunOutcomes, assessment: Assessment) -> None:
         """Add the outcome and the differences of each input, and count the targets in which it was compared."""
@@ -267,7 +269,7 @@ class Judge:
             assessment.compared[target] += len(certain.expected)
             for total in self.details.totals:
                 if unusual and total.state.target == target and total.path in state.trends:
-                    self.details.assess_total(total, run, unusual, assessment)
+                    self.details.assess_total(total, run, unusual, assessment, self._may_count_twice(target))
 
     def _wrong_orders(self, run: Observation) -> Iterator[Difference]:
         # A request without a response may still be in progress when the next one is sent.
@@ -284,6 +286,21 @@ class Judge:
 
     def _of_all_inputs(self, *effects: Summary | str) -> Outcome:
         return Outcome.of(ALL_INPUTS, "", map(self.usual.text, effects))
+
+    def _with_wrong_total(self, difference: Difference) -> Difference:
+        """Give a total that counts an input twice an outcome, so that the approved file can allow it."""
+        if not difference.inflates_total or self.demands.exactly_once:  # That option accepts no approval.
+            return difference
+        judged = Judged(self._wrong_total(difference.target), Kind.NEW, is_confirmed=True)
+        return difference._replace(judged=self._with_approval(judged))
+
+    def _wrong_total(self, target: Target) -> Outcome:
+        return self._of_all_inputs(WRONG_TOTAL + self.usual.text(Summary(target)))
+
+    def _may_count_twice(self, target: Target) -> bool:
+        approvals = self.demands.approvals
+        is_allowed = approvals is not None and self._wrong_total(target) in approvals.allowed
+        return is_allowed and not self.demands.exactly_once
 
     def _is_harmless_duplicate(self, difference: Difference) -> bool:
         is_idempotent = difference.target.allows_duplicates and not difference.inflates_total
@@ -317,11 +334,13 @@ class Judge:
         """Return whether a difference fails its run. The verdict only names the others."""
         if not self._can_fail(difference.target):
             return False
+        if difference.inflates_total:
+            is_accepted = self.demands.approves or self._may_count_twice(difference.target)
+            return self.demands.exactly_once or not is_accepted
         if difference.judged is not None:
             return self.forbids(difference.judged)
         if difference.rule == DUPLICATE:
-            is_forbidden = self.demands.exactly_once and not difference.target.allows_duplicates
-            return is_forbidden or (self.demands.strict and difference.inflates_total)
+            return self.demands.exactly_once and not difference.target.allows_duplicates
         return self.demands.strict or difference.rule != WRONG_ORDER
 
     def _can_fail(self, target: Target) -> bool:

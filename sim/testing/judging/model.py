@@ -14,6 +14,8 @@ SETUP: Final = "set-up"
 HOUR_S: Final = 3600
 NOTHING: Final = "nothing"
 """What an outcome without effects shows."""
+ALL_INPUTS: Final = "all inputs together"
+"""The `Outcome.source` of effects that belong to no single input, such as totals."""
 SERVER_ERROR: Final = 500
 REFUSED_WITH: Final = " with "
 """In the response of an outcome, this introduces the field that shows a refusal, as in `200 with errors`."""
@@ -316,7 +318,7 @@ class Demands(NamedTuple):
     """The roles that the user has assigned, by the name of a target or by a pattern."""
     exactly_once: bool = False
     strict: bool = False
-    """Whether a new outcome, a wrong order, a race, and a total that counts an input twice fail the test."""
+    """Whether a new outcome, a wrong order and a race fail the test."""
     approvals: Approvals | None = None
     approves: bool = False
     """Whether the test collects outcomes for the file, so that no new one fails it."""
@@ -471,7 +473,7 @@ class Difference(NamedTuple):
     inflates_total: bool = False
     """Whether this is a duplicate that a number counts twice, so that no reader can filter it out."""
     judged: Judged | None = None
-    """The outcome of the input, if this difference makes it a loss or a new outcome."""
+    """The outcome of the input, if this difference makes it a loss or a new outcome; or that of a wrong total."""
 
 
 class Assessment(NamedTuple):

@@ -357,9 +357,11 @@ class Diagnosis:
             return UNKNOWN
         for position in self._history.of_life(life, (FAULT,), 0, commit):
             fault = self._events[position]
-            if fault.detail == observed.CALL_REFUSED and fault.ms + fault.seconds * 1000 >= self._events[delivery].ms:
+            if fault.detail in observed.REFUSALS and fault.ms + fault.seconds * 1000 >= self._events[delivery].ms:
                 text = f"{life} committed past it, although its calls were refused, so that it never reached {target}."
                 advice = "Check the result of every call. After an error, retry, write a dead letter, or exit."
+                if fault.detail == observed.CALL_REFUSED_ONCE:
+                    advice += " A retry must send all the data again."
                 deliveries = sum(self._events[own].who == life for own in record.deliveries if position < own < commit)
                 if deliveries > 1:
                     advice = f"It had read the record again and again. {LIMITED_RETRIES}"

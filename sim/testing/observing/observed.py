@@ -88,6 +88,12 @@ CALL_NO_REPLY: Final = "call-no-reply"
 CALL_SLOW: Final = "call-slow"
 """These four are the `detail` of the faults that `sim service` aims at a call: it does not reach its server, it gets
 the status 503, it succeeds without a reply, or its reply comes late."""
+CALL_REFUSED_ONCE: Final = "call-refused-once"
+CALL_ERROR_ONCE: Final = "call-error-once"
+"""These two end after one attempt, so that the service's retry succeeds."""
+REFUSALS: Final = (CALL_REFUSED, CALL_REFUSED_ONCE)
+ERRORS: Final = (CALL_ERROR, CALL_ERROR_ONCE)
+SINGLE_FAILURES: Final = (CALL_ERROR_ONCE, CALL_REFUSED_ONCE)
 LOST_REPLIES: Final = (LOST_RESPONSE, "db-lost-reply", CALL_NO_REPLY)
 
 NO_STALL: Final = "no partition stalls"

@@ -45,11 +45,11 @@ def test_the_first_round_is_small_unless_the_options_say_otherwise(options, expe
     assert [(nodes, test.services[0].instances, len(test.inputs)) for test, nodes in sizes(options)] == expected
 
 
-def test_two_sweeps_and_three_single_runs_strike_all_cells_and_the_kills_keep_their_seeds():
+def test_three_sweeps_and_three_single_runs_strike_all_cells_and_the_kills_keep_their_seeds():
     aims = aims_of(PROFILE, sizes()[0].test, tuple(AIMED_KINDS), overwrites=False, is_real=False)
 
-    sweeps, singles = aims.first_seeds()[:2], aims.first_seeds()[2:]
-    assert sweeps == [2_000_000, 2_000_001]
+    endings, calls, *singles, single_failures = aims.first_seeds()
+    assert (endings, calls, single_failures) == (2_000_000, 2_000_001, 2_150_000)
     assert [aims.names()[seed] for seed in singles] == [
         "an outage of the cluster",
         "an input that cannot be parsed, with a kill",

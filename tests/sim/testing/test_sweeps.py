@@ -33,7 +33,8 @@ def test_a_sweep_goes_on_if_a_refused_commit_is_repeated_only_with_the_next_reco
     output = capsys.readouterr()
     assert code == 0, output
     assert "[1] seed 2000000, 3 aimed faults in turn: ok" in output.err
-    assert "[2]" not in output.err
+    assert "[2] seed 2150000, 3 aimed faults in turn: ok" in output.err
+    assert "[3]" not in output.err
 
 
 FORWARDS_ANY_BODY = """

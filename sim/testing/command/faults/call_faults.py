@@ -4,6 +4,9 @@ A refused call never reaches its server, and its connection breaks. A refusal la
 process ends, or it makes no further attempt, or it has dealt with all its inputs in another way. A client that still
 retries at the bound of the refusal gets through with its next attempt, so no back-off is under way when the fault ends.
 
+Such a refusal finds a service that gives up. But it can outlast `max.poll.interval.ms`: the consumer then leaves its
+group and gets its batch again, which hides a retry that has lost data. So each call is also refused just once.
+
 No protocol of a store is decoded here. So a refusal concerns all that the service sends to that server, and begins
 after the call that usually precedes the aimed one. A reply is lost or delayed when the server reports the call.
 
@@ -22,11 +25,12 @@ from odradek.sim.testing.command.profile.profile import WRITES, Profile, Site, m
 from odradek.sim.testing.judging.model import ServiceTest
 from odradek.sim.testing.observing import observed, wire
 from odradek.sim.testing.observing.observed import (
-    CALL_ERROR,
     CALL_NO_REPLY,
-    CALL_REFUSED,
     CALL_SLOW,
+    ERRORS,
     FAULT,
+    REFUSALS,
+    SINGLE_FAILURES,
     Event,
     Observed,
     program_of_life,
@@ -115,7 +119,7 @@ class CallFault:
         self._is_overdue = False
         """Whether a refusal goes on only because the service has a backlog."""
         self._is_over = False
-        self._awaited_moment = site.follows if fault.kind == CALL_REFUSED else ""
+        self._awaited_moment = site.follows if fault.kind in REFUSALS else ""
         """The moment after which the refusal begins; empty once it may."""
         self._connections: dict[Connection, str] = {}
         """The connections that have carried calls to the server, each with its process."""
@@ -206,9 +210,9 @@ class CallFault:
             is_aimed = (API_KEYS.get(site.kind), site.target) in call.requests or call.server == site.server
         if not is_aimed or not self._meets_attempt():
             return
-        if self._fault.kind == CALL_REFUSED:
+        if self._fault.kind in REFUSALS:
             call.connection.drop(to_server=True, seconds=self._refuse(call.life))
-        elif self._fault.kind == CALL_ERROR and is_to_service:
+        elif self._fault.kind in ERRORS and is_to_service:
             delay_s = self._refuse(call.life)
             call.connection.reply(UNAVAILABLE, delay_s)
             call.connection.drop(to_server=True, seconds=delay_s + REPLY_S)
@@ -220,7 +224,7 @@ class CallFault:
     def on_http_request(self, life: str, route: str) -> float | None:
         """Handle `Calls.http_refusal_s`."""
         is_aimed = (program_of_life(life), route) == (self._site.service, self._site.target)
-        return self._refuse(life) if is_aimed and self._fault.kind == CALL_ERROR and self._lasts() else None
+        return self._refuse(life) if is_aimed and self._fault.kind in ERRORS and self._lasts() else None
 
     def on_event(self, event: Event) -> None:
         """Handle `Observed.after_event`."""
@@ -236,7 +240,11 @@ class CallFault:
 
     def _refuse(self, life: str) -> float:
         """Count a refused attempt, and return the time after which it fails."""
-        how = "answered with the status 503" if self._fault.kind == CALL_ERROR else "refused"
+        how = "answered with the status 503" if self._fault.kind in ERRORS else "refused"
+        if self._fault.kind in SINGLE_FAILURES:
+            self._record(life, f"had one {self._call_name()} {how}")
+            self._is_over = True
+            return ATTEMPT_S_MIN
         self._record(life, f"had each {self._call_name()} {how}")
         self._refused_lives.add(life)
         now_ms = self._observed.clock()
@@ -279,5 +287,5 @@ class CallFault:
             return f"send to {site.target}"
         if site.is_kafka:
             return CALL_NAMES[API_KEYS[site.kind]]
-        is_named = self._fault.kind == CALL_ERROR or site.kind == observed.SERVICE_CALL
+        is_named = self._fault.kind in ERRORS or site.kind == observed.SERVICE_CALL
         return f"call of {site.target}" if is_named else f"call to {site.server}"

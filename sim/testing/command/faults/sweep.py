@@ -180,7 +180,7 @@ class Sweep:
         if len(self._faults) == 1 and not self._unsent:
             return True  # The comparison at the end of the run follows at once.
         # Some clients, such as kafkajs, repeat a refused commit only with their next record.
-        refuses_commit = (fault.kind, kind_of(fault.trigger)) == (observed.CALL_REFUSED, observed.COMMIT_SENT)
+        refuses_commit = fault.kind in observed.REFUSALS and kind_of(fault.trigger) == observed.COMMIT_SENT
         if not (refuses_commit and strike.has_struck and self._unsent) and not await self._settle(fault, rules):
             return False
         if not strike.has_struck:

@@ -4,12 +4,12 @@ A *cell* is one such pair, such as "a send to invoices is refused". It is planne
 moment. The start of a service is the largest cost of a run, so a *sweep* strikes several cells one after the other
 (`sweep.py`). Each cell also has a run of its own, which is performed only if a sweep fails or misses that cell.
 
-The cells come in three *series*, each with its own seeds. The first has the writes and the calls to Kafka. The second
+The cells come in four *series*, each with its own seeds. The first has the writes and the calls to Kafka. The second
 has the reads, and the moments beyond the first four of a kind; they join the sweeps of the first as far as their inputs
-allow. The third has the error paths (`error_paths.py`).
+allow. The third has the calls that fail only once. The fourth has the error paths (`error_paths.py`).
 
-Invariant: in the first two series, the seed of a cell's own run does not depend on `--faults`. In the first, it is the
-same in every release. Only the name of a cell stays the same when the service changes.
+Invariant: in the first three series, the seed of a cell's own run does not depend on `--faults`. In the first, it is
+the same in every release. Only the name of a cell stays the same when the service changes.
 """
 
 from collections import Counter
@@ -31,7 +31,17 @@ from odradek.sim.testing.command.profile.profile import (
 )
 from odradek.sim.testing.judging.model import ServiceTest
 from odradek.sim.testing.observing import observed
-from odradek.sim.testing.observing.observed import CALL_ERROR, CALL_NO_REPLY, CALL_REFUSED, CALL_SLOW
+from odradek.sim.testing.observing.observed import (
+    CALL_ERROR,
+    CALL_ERROR_ONCE,
+    CALL_NO_REPLY,
+    CALL_REFUSED,
+    CALL_REFUSED_ONCE,
+    CALL_SLOW,
+    ERRORS,
+    REFUSALS,
+    SINGLE_FAILURES,
+)
 from odradek.sim.testing.scenarios.http_stand_in import address_of
 from odradek.sim.testing.services.faults import KINDS, OUTAGE, SETS, Fault, kinds_named
 
@@ -47,6 +57,8 @@ AIMED_KINDS: Final = {
     CALL_REFUSED: "a refusal of",
     CALL_NO_REPLY: "no reply to",
     CALL_SLOW: "a slow reply to",
+    CALL_ERROR_ONCE: "a single status 503 for",
+    CALL_REFUSED_ONCE: "a single refusal of",
     BAD_INPUT: "an input that cannot be parsed",
     OUTAGE: "an outage of the cluster",
     BAD_INPUT_AND_KILL: "an input that cannot be parsed, with a kill",
@@ -56,8 +68,9 @@ AIMED_KINDS: Final = {
 ENDINGS: Final = ("kill", "stop")
 AIMED_SETS: Final = {
     "all": tuple(AIMED_KINDS),
-    "calls": (CALL_ERROR, CALL_REFUSED, CALL_NO_REPLY, CALL_SLOW),
-    CALL_REFUSED: (CALL_ERROR, CALL_REFUSED),
+    "calls": (*ERRORS, *REFUSALS, CALL_NO_REPLY, CALL_SLOW),
+    CALL_REFUSED: (*ERRORS, *REFUSALS),
+    CALL_REFUSED_ONCE: SINGLE_FAILURES,
     CALL_NO_REPLY: (CALL_NO_REPLY,),
     CALL_SLOW: (CALL_SLOW,),
     BAD_INPUT: (BAD_INPUT,),
@@ -66,6 +79,7 @@ AIMED_SETS: Final = {
 CELL_SEEDS: Final = 1_000_100
 """The kills of `profile.aimed_kills` keep the seeds below this number, and the other cells have those from it on."""
 SECOND_SERIES_SEEDS: Final = 1_100_000
+SINGLE_FAILURE_SEEDS: Final = 1_150_000
 ERROR_PATH_SEEDS: Final = 1_200_000
 SWEEP_SEEDS: Final = 2_000_000
 SWEEP_SEED_OFFSET: Final = 1_000_000
@@ -172,16 +186,16 @@ def kinds_at(site: Site) -> tuple[str, ...]:
     if site.only_ends:
         return ENDINGS
     if site.kind == observed.STATEMENT:  # Each ending costs a start, and the moments around a query have them.
-        return CALL_REFUSED, CALL_NO_REPLY, CALL_SLOW
+        return CALL_REFUSED, CALL_NO_REPLY, CALL_SLOW, CALL_REFUSED_ONCE
     if site.kind == observed.DELIVERY:  # A fetch changes nothing, so a lost or a late reply is no more than a refusal.
-        return (*ENDINGS, CALL_REFUSED) if site.is_kafka else ENDINGS
+        return (*ENDINGS, *REFUSALS) if site.is_kafka else ENDINGS
     if site.kind == observed.RESPONSE:  # The caller of the service can only hang up.
         return (*ENDINGS, CALL_NO_REPLY)
     if not site.is_connected or site.kind == observed.SERVICE_REPLY:  # The other faults strike at its caller.
         return ENDINGS
-    is_http = site.kind in (observed.HTTP_CALL, observed.SERVICE_CALL) and observed.is_route(site.target)
-    errors = (CALL_ERROR,) if is_http else ()
-    return (*ENDINGS, *errors, CALL_REFUSED, CALL_NO_REPLY, CALL_SLOW)
+    if site.kind in (observed.HTTP_CALL, observed.SERVICE_CALL) and observed.is_route(site.target):
+        return (*ENDINGS, CALL_ERROR, CALL_REFUSED, CALL_NO_REPLY, CALL_SLOW, *SINGLE_FAILURES)
+    return (*ENDINGS, CALL_REFUSED, CALL_NO_REPLY, CALL_SLOW, CALL_REFUSED_ONCE)
 
 
 def moments_of(sites: dict[str, Site], test: ServiceTest) -> list[str]:
@@ -200,22 +214,23 @@ def moments_of(sites: dict[str, Site], test: ServiceTest) -> list[str]:
 
 
 def aims_of(profile: Profile, test: ServiceTest, kinds: tuple[str, ...], overwrites: bool, is_real: bool) -> Aims:
-    """Plan the first two series for these `kinds` of faults. If the service `overwrites` its state, a later input can
-    hide a loss. Each refusal of a write then has one more run, in which it strikes at the last input."""
+    """Plan the first three series for these `kinds` of faults. If the service `overwrites` its state, a later input
+    can hide a loss. Each refusal of a write then has one more run, in which it strikes at the last input."""
     end_ms = int(test.seconds * 1000)
     moments = moments_of(profile.sites, test)
     kills = aimed_kills(profile, test.seconds, overwrites)
     killed_at = {kill.trigger for kill in kills.values()}
 
-    def cells_of(candidates: list[str], moments_max: int) -> list[Fault]:
+    def cells_of(candidates: list[str], moments_max: int, fails_once: bool = False) -> list[Fault]:
         cells = [
             cell
             for moment in _first_of_each_kind(candidates, profile, moments_max)
             for cell in cells_at(moment, profile, _usual_ms(moment, profile, test), is_real)
             if cell.kind != "kill" or moment not in killed_at
+            if (cell.kind in SINGLE_FAILURES) == fails_once
         ]
         writes = [cell for cell in cells if overwrites and kind_of(cell.trigger) in (*WRITES, observed.SERVICE_CALL)]
-        return cells + [cell._replace(at_ms=end_ms) for cell in writes if cell.kind == CALL_REFUSED]
+        return cells + [cell._replace(at_ms=end_ms) for cell in writes if cell.kind in REFUSALS]
 
     without_reads = [moment for moment in moments if not profile.sites[moment].only_reads]
     first = [_at_first_read(cell, profile) for cell in cells_of(without_reads, NUMBERED_MOMENTS_MAX)]
@@ -243,6 +258,8 @@ def aims_of(profile: Profile, test: ServiceTest, kinds: tuple[str, ...], overwri
     for seed, cells in aims.sweeps.items():
         aims.sweeps[seed] = _filled_up(cells, rest, test)
     aims.add_series(rest, SECOND_SERIES_SEEDS, test)
+    third = enumerate(cells_of(moments, MOMENTS_OF_A_KIND_MAX, fails_once=True), SINGLE_FAILURE_SEEDS)
+    aims.add_series({seed: cell for seed, cell in third if cell.kind in kinds}, SINGLE_FAILURE_SEEDS, test)
     return aims
 
 
@@ -271,7 +288,8 @@ def cells_at(trigger: str, profile: Profile, at_ms: int, is_real: bool) -> list[
     """Return the cells of one moment, each as it is planned in a run of its own."""
     site = profile.site_of(trigger)
     refusal_ms = REAL_REFUSAL_MS if is_real else _refusal_ms(site, profile)
-    durations_ms = {CALL_ERROR: refusal_ms, CALL_REFUSED: refusal_ms, CALL_SLOW: SLOW_MS}
+    # A single failure gets this duration too, because it is also the time for which a run waits for the retry.
+    durations_ms = dict.fromkeys((*ERRORS, *REFUSALS), refusal_ms) | {CALL_SLOW: SLOW_MS}
     return [Fault(at_ms, kind, EVERY_INSTANCE, 0, durations_ms.get(kind, DOWN_MS), trigger) for kind in kinds_at(site)]
 
 

@@ -9,7 +9,7 @@ from odradek.sim.testing.command.setup.approvals import ALLOWED, LOST, USUAL, De
 from odradek.sim.testing.command.verdict.coverage import INDENT, Coverage, counted, labelled_line
 from odradek.sim.testing.judging.details import broken, change_of, constant_details
 from odradek.sim.testing.judging.judge import Judge
-from odradek.sim.testing.judging.model import Judged, Kind, Outcome, Sighting, TrialResult, Verb
+from odradek.sim.testing.judging.model import ALL_INPUTS, Judged, Kind, Outcome, Sighting, TrialResult, Verb
 from odradek.sim.testing.running.search import Findings
 from odradek.sim.testing.scenarios.runs import Run
 
@@ -133,6 +133,7 @@ class OutcomeTable:
         """Say what each outcome that only faults produce adds to each total, or that this is unknown."""
         additions = {(subject, fact.field): fact for subject, fact in self._details if fact.verb == Verb.ADDS}
         unusual = {own.outcome for own in self._with_faults if own.kind in (Kind.NEW, Kind.DEAD_LETTER)}
+        unusual = {outcome for outcome in unusual if outcome.source != ALL_INPUTS}
         texts = []
         for outcome, total in product(sorted(unusual) * (not self._has_failed), self._judge.details.totals):
             fact = additions.get((outcome, total.name))

@@ -22,6 +22,7 @@ from odradek.sim.testing.observing.observed import (
     DUPLICATE,
     LOSS,
     NEW_OUTCOME,
+    SINGLE_FAILURES,
 )
 from odradek.sim.testing.services.faults import OUTAGE
 
@@ -31,6 +32,7 @@ COLUMNS: Final = {
     "refused": (CALL_ERROR, CALL_REFUSED),
     "no reply": (CALL_NO_REPLY,),
     "slow": (CALL_SLOW,),
+    "refused once": SINGLE_FAILURES,
 }
 """The kinds of faults that must all have struck for each column."""
 SURVIVED: Final = "ok"

@@ -97,7 +97,7 @@ def _tolerated(judge: Judge, runs: list[Run]) -> list[str]:
         texts = {
             "duplicates": f"{share}; --exactly-once forbids them",
             "warning": f"{share}, has duplicates that only a check shows which is newer than the approved file",
-            "wrong total": f"{share}, counts an input twice; --strict forbids that. {example}",
+            "wrong total": f"{share}, counts an input twice, which you have approved. {example}",
             "wrong order": f"{share}; --strict forbids that. {example}",
             "note": f"{share}, differs after a fault; as bookkeeping, it may. {example}",
         }

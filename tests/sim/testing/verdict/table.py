@@ -30,7 +30,7 @@ KINDS = {
     "committing": ("", "A group never commits: the group shop"),
     "ordering": ("--strict", "Records are out of order: statuses breaks the order of the inputs with the key"),
     "pool": (f"{POSTGRES} --strict", "The final state is wrong: the table latest depends on timing"),
-    "balance": (f"{POSTGRES} --strict", "Data was duplicated: the table balances ends with balance="),
+    "balance": (POSTGRES, "Data was duplicated: the table balances ends with balance="),
     "saga": ("", "Data was lost: .* never reached orders"),
     "joining": ("--topic payments --output paid", "Data was lost: .* never reached paid"),
     "caching": ("--redis redis://cache", "Data was lost: .* never reached invoices"),

@@ -15,7 +15,7 @@ from odradek.sim.testing.judging.fields import flattened
 from odradek.sim.testing.judging.judge import Judge
 from odradek.sim.testing.judging.model import Demands, Kind, References, Response, Target
 from odradek.sim.testing.judging.totals import Equation, solved
-from odradek.sim.testing.observing.observed import LOSS, NEW_OUTCOME
+from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, NEW_OUTCOME
 from odradek.sim.testing.running.search import Findings
 from odradek.sim.testing.scenarios.runs import Run
 from tests.sim.testing.verdict.test_judge import ALL, FRESH
@@ -122,9 +122,10 @@ def test_an_outcome_that_only_faults_produce_keeps_its_details(seventh, status, 
     assert failing_rules(judge, observe(SYSTEM, seventh, status)) == rules
 
 
-@pytest.mark.parametrize(("strict", "rules"), [(False, set()), (True, {NEW_OUTCOME})])
-def test_a_total_that_may_count_a_repetition_breaks_a_detail_only_under_strict(strict, rules, file):
-    judge = judge_of(SYSTEM, approvals=read_approvals(str(file)), strict=strict)
+@pytest.mark.parametrize(("entry", "rules"), [("", {NEW_OUTCOME}), ("allowed: wrong total in row totals", set())])
+def test_a_total_that_counts_a_repetition_breaks_a_detail_unless_it_is_approved(entry, rules, file, tmp_path):
+    (tmp_path / "shop.outcomes").write_text(f"{file.read_text()}[all inputs together]\n{entry}")
+    judge = judge_of(SYSTEM, approvals=read_approvals(str(tmp_path / "shop.outcomes")))
     run = observe(SYSTEM, all_of(COMPENSATES, counts))._replace(redelivered=frozenset([1]))
 
     assert failing_rules(judge, run) == rules
@@ -205,7 +206,9 @@ def numbered(name, number):
     return lambda order, serial: [(ORDER_ROWS, {"id": serial, name: number})]
 
 
-@pytest.mark.parametrize(("name", "number", "rules"), [("status", 1, {LOSS}), ("step", 1, {LOSS}), ("step", 3, set())])
+@pytest.mark.parametrize(
+    ("name", "number", "rules"), [("status", 1, {LOSS}), ("step", 1, {LOSS}), ("step", 3, {DUPLICATE})]
+)
 def test_a_number_is_a_state_by_its_name_or_if_rows_pass_through_it(name, number, rules):
     judge = judge_with_stored([f"{name}=1", f"{name}=2"], numbered(name, 2))
     run = observe(numbered(name, 2), numbered(name, number))._replace(redelivered=frozenset([7]))

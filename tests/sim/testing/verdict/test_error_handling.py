@@ -84,7 +84,7 @@ def test_a_kill_separates_a_commit_from_the_dead_letter_after_it(sim):
 def test_a_correct_service_survives_each_fault_on_its_error_path(sim):
     result = sim(*shop("commits_last", "--faults", "kill,stop,calls"))
 
-    check(result, 0, r"after the status 503[^\n]*\n +send \(orders.DLT\)( +(ok|duplicates)){5}\n")
+    check(result, 0, r"after the status 503[^\n]*\n +send \(orders.DLT\)( +(ok|duplicates)){6}\n")
 
 
 @pytest.mark.parametrize(
@@ -103,9 +103,9 @@ def test_a_correct_service_survives_each_fault_on_its_error_path(sim):
             "reconnects",
             f"a slow reply to {CHARGE}",
             "The service does not recover: .*'topic orders.DLT'",
-            r"\)[^\n]* ok\n",
+            r"\)[^\n]* ok +not tried\n",
         ),
-        ("breaks_circuit", f"no reply to {CHARGE}", "The service does not recover", r"\)[^\n]* ok +not tried\n"),
+        ("breaks_circuit", f"no reply to {CHARGE}", "The service does not recover", r"\)[^\n]* ok( +not tried){2}\n"),
     ],
 )
 @pytest.mark.parametrize("has_bug", [True, False])

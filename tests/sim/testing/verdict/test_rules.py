@@ -8,6 +8,7 @@ from collections import Counter
 import pytest
 
 from odradek.sim.testing.command.accusations import CheckingRunner
+from odradek.sim.testing.command.setup.approvals import read_approvals
 from odradek.sim.testing.command.trial.trial import thinned
 from odradek.sim.testing.command.verdict.coverage import Coverage
 from odradek.sim.testing.command.verdict.verdict import other_targets, verdict_of
@@ -208,10 +209,21 @@ def test_a_time_in_a_row_is_no_race(field):
 def test_a_total_that_counts_an_input_twice_is_no_harmless_duplicate(service, is_inflated):
     run = observation({TABLE: service}, [*ALL, 59])
 
-    assert failures(judge_of({TABLE: service}), run) == set()
-    assert ("wrong total:" in verdict(judge_of({TABLE: service}), run)[1]) == is_inflated
-    assert bool(failures(judge_of({TABLE: service}, strict=True), run)) == is_inflated
+    assert bool(failures(judge_of({TABLE: service}), run)) == is_inflated
     assert failures(judge_of({TABLE: service}, exactly_once=True), run) == {(DUPLICATE, TABLE)}
+
+
+def test_an_approved_wrong_total_passes_unless_duplicates_are_forbidden(tmp_path):
+    run = observation({TABLE: totals}, [*ALL, 59])
+    file = tmp_path / "shop.outcomes"
+    file.write_text("[all inputs together]\nallowed: wrong total in row out\n")
+    approvals = read_approvals(str(file))
+    judge = judge_of({TABLE: totals}, approvals=approvals, strict=True)
+
+    assert failures(judge, run) == failures(judge_of({TABLE: totals}, approves=True), run) == set()
+    assert "wrong total:" in verdict(judge_of({TABLE: totals}, approves=True), run)[1]
+    assert failures(judge_of({TABLE: totals}, approvals=approvals._replace(allowed=frozenset())), run)
+    assert failures(judge_of({TABLE: totals}, approvals=approvals, exactly_once=True), run)
 
 
 class ScriptedRunner:

@@ -29,6 +29,16 @@ SINKS = {
         (2, "Data was lost: .* never reached POST ledger"),
         "checked: +POST ledger:80/invoices, for each",
     ),
+    "retries_a_generator": (
+        f"--untraced {LEDGER} --faults call-refused-once",
+        (2, "Data was lost: .* never reached POST ledger.*--aim 'a single (status 503 for|refusal of) HTTP call"),
+        r"refused once\n.*invoices\)( +not tried){5} +ok\n",
+    ),
+    "counts": (
+        "--untraced --faults kill --env DATABASE={home}/db",
+        (2, "Data was duplicated: the table totals ends with total=.*run the command with --approve"),
+        "checked: +the table totals",
+    ),
     "nests_its_amount": (f"--untraced {PRICES}", (2, "Data was lost: .* with cents=0, not"), "checked: +invoices"),
     "waits_for_fifty": ("--untraced --faults kill", (2, "Data was lost: .* never reached"), "for each of 200 inputs"),
     "buffers": (
@@ -76,6 +86,27 @@ def test_a_bug_that_needs_a_kill_beside_another_fault_is_found(sink, capsys):
     aim = re.search("--aim .*", SINKS[sink][1][1])[0]
 
     check_sink(sink, True, capsys, f"{SMALL} {aim}")
+
+
+@pytest.mark.parametrize(("fault", "has_bug"), [("status 503 for", True), ("refusal of", True), ("refusal of", False)])
+def test_a_call_that_fails_once_finds_a_retry_that_loses_its_batch(fault, has_bug, capsys):
+    aim = f"--aim 'a single {fault} HTTP call (POST ledger:80/invoices)'"
+
+    code, text = sim("retries_a_generator", f"--untraced {LEDGER} {SMALL} {aim}" + " --env BUG=1" * has_bug, capsys)
+
+    assert (code, text.startswith("Data was lost")) == (2 * has_bug, has_bug), text
+
+
+def test_a_total_that_counts_an_input_twice_fails_until_it_is_approved(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    size = f"{SMALL} --aim 'a kill at database commit (insert into orders in db)'"
+    options = f"{SINKS['counts'][0]} {size} --env BUG=1"
+
+    check_sink("counts", True, capsys, size)
+    codes = [sim("counts", f"{options} {more}", capsys) for more in ("--approve", "")]
+
+    assert [code for code, _ in codes] == [0, 0], codes
+    assert "allowed: wrong total in row totals" in (tmp_path / "sinks.outcomes").read_text()
 
 
 def test_a_service_whose_only_output_is_called_a_log_gets_no_verdict(capsys):

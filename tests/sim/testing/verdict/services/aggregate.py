@@ -5,6 +5,8 @@ from collections import Counter
 import redis
 from shop import BUG, poll, subscribed
 
+ADD_ONCE = "if redis.call('setnx', KEYS[1], 1) == 1 then redis.call('incrby', KEYS[2], ARGV[1]) end"
+
 consumer = subscribed()
 pipeline = redis.Redis("cache").pipeline()
 totals = Counter()
@@ -16,6 +18,6 @@ while True:
                 totals[key] += order["amount"]
                 pipeline.set(key, totals[key])
             else:
-                pipeline.incrby(key, order["amount"])
+                pipeline.eval(ADD_ONCE, 2, f"dedup:{order['id']}", key, order["amount"])
         pipeline.execute()
         consumer.commit(asynchronous=False)

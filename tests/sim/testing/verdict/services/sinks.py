@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 import signal
+import sqlite3
 import time
 from urllib.request import urlopen
 
@@ -50,6 +51,35 @@ async def posts_lines(consumer, _):
             except OSError:
                 lines = lines[BUG:]
                 await asyncio.sleep(20)
+        await consumer.commit()
+
+
+async def retries_a_generator(consumer, _):
+    """It repeats a call until it succeeds. The bug: the first attempt has exhausted its rows."""
+    while True:
+        rows = (json.loads(record.value) for record in await collected(consumer, 1))
+        rows = rows if BUG else list(rows)
+        while True:
+            try:
+                urlopen("http://ledger/invoices", json.dumps(list(rows)).encode(), timeout=30).read()
+                break
+            except OSError:
+                await asyncio.sleep(20)
+        await consumer.commit()
+
+
+async def counts(consumer, _):
+    """It adds each order to the total of its item. The bug: it adds an order again that is delivered again."""
+    database = sqlite3.connect(os.environ["DATABASE"])
+    database.execute("create table if not exists orders (id text primary key)")
+    database.execute("create table if not exists totals (item text primary key, total int)")
+    add = "insert into totals values ('tea', :quantity) on conflict do update set total = total + :quantity"
+    async for record in consumer:
+        order = json.loads(record.value)
+        with database:
+            if database.execute("insert or ignore into orders values (:id)", order).rowcount or BUG:
+                database.execute(add, order)
+        await asyncio.sleep(0.05)  # A kill can strike between the two commits.
         await consumer.commit()
 
 
