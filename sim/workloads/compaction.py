@@ -1,6 +1,8 @@
 """The workload `compaction` adds compacted topics with small segments, and a worker on every machine. The programs are
 in `clients.compacted_topics`.
 
+The worker runs the real compaction code, and is sometimes killed. Without this workload, nothing is compacted.
+
 Invariant: the final read sees every live replica as compaction left it.
 """
 

@@ -1,4 +1,4 @@
-"""The workload `conversion`: the voters are fixed at first, and an operator converts them while the faults strike.
+"""The workload `conversion` starts with fixed voters, which an operator converts while the faults strike.
 
 The client that changes the voters begins with `kraft.version=1` (`clients/quorum_admin.py`). The nodes keep
 `controller.quorum.voters` in their settings, as they do until an operator removes it.

@@ -6,6 +6,10 @@ about one small operation a second, so that they add few steps.
 A simulated run is too small to fill the production bound on waiting requests, `queued.max.request.bytes`. So some plans
 lower that bound until any waiting request exceeds it, and add a *neighbour* whose Fetch always waits at the same node.
 
+The simulator sees only the core's part of this promise, because a simulated socket delivers whole frames that take no
+memory. Only tests of real nodes cover the buffers of unfinished frames, slow senders and readers, and the time of a
+step.
+
 Invariant: each of the two clients has one small request at a time, and no other client writes to their topic.
 """
 

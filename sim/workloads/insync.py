@@ -3,6 +3,8 @@
 Its topics are not among those of the plan, because the specification PartitionReplication has a constant `MinIsr`. The
 specifications Controller and Elr follow the changes.
 
+The cluster's default of the setting does not change during a run.
+
 Invariant: a leader rejects `acks=all`, and commits nothing, exactly while its ISR is smaller than both the setting and
 the number of replicas (`MinIsrAsSet`, KIP-966). No change loses an acknowledged record (`AckedSurvives`).
 """

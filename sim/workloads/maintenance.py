@@ -1,6 +1,9 @@
 """`maintenance` lets the routine work of `operating/maintenance.py` go on in the background of a cluster's run.
 
 It changes none of the plan's faults and clients, so the work meets whatever else the seed has drawn.
+
+A disk is replaced only when the other nodes have all its data. A request during a rolling restart may time out, but
+must not be refused without a reason (`RequestGranted`), and a task that the faults have held up must finish after them.
 """
 
 from functools import partial

@@ -1,6 +1,10 @@
 """The workload `mirror` makes the plan's cluster the source of a migration to a second cluster, which has faults of its
 own. The programs of the migration are in `clients.migration`.
 
+Two plans in five force the promotion during the faults. In the others, the mirror must catch up, a planned promotion
+must succeed, and both clusters must then have the same records and offsets. The second cluster is judged only by
+`specs/Mirror.tla`, the account, and the assertions of its nodes.
+
 Invariant: the options of one client determine the second cluster, so a plan without that client has no second cluster.
 """
 

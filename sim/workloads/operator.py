@@ -1,5 +1,8 @@
 """The workload `operator` adds incidents that need an operator: lost disks, lost replicas, a lost quorum and damage.
 
+In some seeds the operator is careless: it does not wait for the ISRs, starts empty brokers first, lets a lost voter
+return, or repairs a log although other replicas have the records.
+
 Invariant: the plan is beyond the fault budget, because an operator may give up records. It has no silent faults other
 than those of its incidents.
 """

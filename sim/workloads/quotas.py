@@ -4,6 +4,8 @@ has a leader, and all live replicas are in sync), and exceeds them as several us
 The client sees one node's clock, and which connections that node reads. It computes the expected delays independently
 of the node.
 
+Under faults, quotas (those of the workload `access`) are not judged.
+
 Invariant: the node has the quotas that were set (`QuotasAsSet`). Each response reports the delay that they imply, and
 the connection is not read for that long, and no longer (`ThrottledByQuota`).
 """

@@ -1,6 +1,8 @@
 """The workload `racks` gives the brokers racks, and adds a consumer that reads from a replica in its own rack
 (KIP-392).
 
+The rack of a broker does not change during a run.
+
 Invariant: a leader directs a consumer only to an in-sync follower in the consumer's rack, and does so unless it is in
 that rack itself (`NearestReplica`). Such a follower soon serves a committed record (`FollowerServesCommitted`), and
 `Model` judges its records like those of a leader. Metadata responses report the racks, and the replicas of a new

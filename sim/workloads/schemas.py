@@ -6,6 +6,8 @@ registry is slow or down. The producers check each response:
     LookupKeepsOrder      The batches of a connection are written in their order, also if some wait for the registry.
 
 After the faults, a new schema must pass, and an unknown id must be rejected.
+
+The producers are not idempotent, and use only the topic name strategy.
 """
 
 from collections.abc import Generator

@@ -1,6 +1,9 @@
 """The workload `shares` adds a share group (KIP-932) that consumes the topic to which all producers write. The programs
 of the members are in `clients.share_consumers`.
 
+`history/shares.py` checks what the members saw. The topic has no transactions and no gaps, and offsets are never reset:
+only tests of the core cover those.
+
 Invariant: every offset of that topic has a record, and no record is deleted, so the group must finish each offset for a
 reason.
 """

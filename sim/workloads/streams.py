@@ -2,6 +2,8 @@
 
 Its timeouts, mishaps and checkers are those of the workload `mixed`.
 
+The topology never changes, only active tasks are judged, and the creation of internal topics is not simulated.
+
 Invariant: the changelog topic exists from the start, with one partition for each stateful task.
 """
 

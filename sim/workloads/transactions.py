@@ -1,6 +1,9 @@
 """The workload `transactions` adds a consume-transform-produce pipeline whose output must be exactly its input. The
 programs are in `clients.pipeline`.
 
+Producers use version 1 or 2 of the protocol. They abort, die, and stall until they are zombies, and some of their
+requests arrive after a later transaction has begun. `checkers/atomicity.py` checks each response.
+
 Invariant: no fault within the budget may lose a record of the pipeline's topics, or an offset of its group.
 """
 

@@ -10,7 +10,7 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from tests.docs import output, reference
+from tests.docs import output, reference, workloads
 from tests.docs.markdown import ROOT, all_pages, wrapped
 
 WITH_SEEDS = (
@@ -34,6 +34,7 @@ def main() -> None:
     if not chosen:
         for name in reference.PAGES:
             write(reference.FOLDER / f"{name}.md", reference.page(name))
+        write(workloads.README, workloads.with_table(workloads.README.read_text("utf-8")))
     for path in chosen or all_pages():
         write(path.resolve(), wrapped(path.read_text("utf-8")))
 

@@ -7,7 +7,7 @@ import pytest
 
 from odradek.core.config import topic
 from odradek.core.config.broker import BROKER
-from tests.docs import reference
+from tests.docs import reference, workloads
 from tests.docs.markdown import COLUMNS, PARSER, ROOT, all_pages, anchors, links, long_lines, plain, table, wrapped
 
 
@@ -45,6 +45,12 @@ def test_a_reference_says_what_the_code_does(name):
     written = (reference.FOLDER / f"{name}.md").read_text("utf-8")
 
     assert written == reference.page(name), "run `python -m tests.docs`"
+
+
+def test_the_table_of_workloads_says_what_their_modules_do():
+    written = workloads.README.read_text("utf-8")
+
+    assert written == workloads.with_table(written), "run `python -m tests.docs`"
 
 
 def test_the_reference_names_every_setting_although_some_share_a_row():
