@@ -13,22 +13,17 @@ import argparse
 import asyncio
 import json
 import os
-import subprocess
 import sys
-import tempfile
 import time
 from functools import partial
-from importlib import import_module
-from pathlib import Path
 from statistics import mean, median
 
 from odradek.sim.testing import simulate
-from tests.docs.markdown import ROOT, blocks
 from tests.sim.testing.bugs import bill, with_orders
 from tests.sim.testing.languages.examples import EXAMPLES, SERVICES
+from tests.sim.testing.order_service import test_order_service
 
 RECORDS = 1000
-ORDER_SERVICE = ROOT / "docs" / "using" / "simulation-scenarios.md"
 AIMS_S = {"go": 3, "node": 3, "python": 3, "java": 8, "java with archive": 8}
 PYTHON_SERVICE = """
 from confluent_kafka import Consumer, Producer
@@ -79,17 +74,6 @@ async def billing(world):
     assert set(ledger) == set(range(RECORDS))
 
 
-def run_with_order_service() -> int:
-    """Save the files of the manual's page in a folder, and run this bench again in a process that can import them."""
-    with tempfile.TemporaryDirectory() as folder:
-        for block in blocks(ORDER_SERVICE.read_text("utf-8")):
-            if block.file:
-                Path(folder, block.file).write_text(block.text, "utf-8")
-        path = os.pathsep.join(filter(None, [folder, os.environ.get("PYTHONPATH")]))
-        command = [sys.executable, "-m", "tests.bench.scenarios", "--saved", *sys.argv[1:]]
-        return subprocess.call(command, cwd=ROOT, env=os.environ | {"PYTHONPATH": path})
-
-
 def measure(scenario, seeds: range, repeat: bool) -> dict:
     began = time.perf_counter()
     runs = simulate(scenario, seeds)
@@ -113,16 +97,13 @@ def main() -> int:
     parser.add_argument("--seeds", type=int, default=50)
     parser.add_argument("--repeat", action="store_true", help="check that each seed repeats in another process")
     parser.add_argument("--only", choices=("billing", "orders", "languages"))
-    parser.add_argument("--saved", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
     if options.only == "languages":
         return 0 if measure_languages() else 1
-    if not options.saved:
-        return run_with_order_service()
 
     all_repeat = True
     for name in [options.only] if options.only else ["billing", "orders"]:
-        scenario = billing if name == "billing" else partial(import_module("test_orders").scenario, "")
+        scenario = billing if name == "billing" else partial(test_order_service.scenario, "")
         figures = measure(scenario, range(options.seeds), options.repeat)
         print(json.dumps({"scenario": name, "postgres": name == "orders", **figures}), flush=True)
         all_repeat &= figures.get("repeated", options.seeds) == options.seeds

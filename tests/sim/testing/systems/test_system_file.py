@@ -182,7 +182,7 @@ def test_a_journey_is_named_after_its_last_write_and_has_its_header_after_the_lo
 
 def test_the_journey_of_the_manual_is_read(monkeypatch):
     monkeypatch.setenv("PASSWORD", "made-up")
-    page = blocks((ROOT / "docs" / "reference" / "simulation.md").read_text("utf-8"))
+    page = blocks((ROOT / "docs" / "reference" / "sim-service.md").read_text("utf-8"))
 
     test = from_file(SERVICE + next(block.text for block in page if block.text.startswith("inputs:")))
 

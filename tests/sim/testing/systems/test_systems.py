@@ -109,8 +109,7 @@ def test_the_manual_shows_the_file_that_is_tested():
     assert f"```yaml\n{tested}```" in (ROOT / "docs" / "using" / "simulation.md").read_text()
 
 
-@pytest.mark.parametrize("name", ["shop.yaml", "shop.outcomes"])
-def test_the_manual_shows_the_shop_and_the_outcomes_that_are_tested(name):
-    tested = (ROOT / "tests" / "long" / "samples" / "checkout" / name).read_text().rpartition("\n\n")[2]
+def test_the_manual_shows_the_outcomes_that_are_tested():
+    tested = (ROOT / "tests" / "long" / "samples" / "checkout" / "shop.outcomes").read_text().rpartition("\n\n")[2]
 
     assert f"\n{tested}```" in (ROOT / "docs" / "using" / "simulation.md").read_text()

@@ -112,7 +112,7 @@ def test_the_results_are_those_of_linux_except_for_the_accepted_differences(trac
 
 
 def test_the_manual_lists_the_accepted_differences():
-    page = (ROOT / "docs/reference/simulation.md").read_text()
+    page = (ROOT / "docs/reference/sim-service.md").read_text()
     section = page.partition("### Differences from Linux")[2].partition("\n#")[0]
     assert re.findall(r"^\* (.+)\.$", section, re.MULTILINE) == list(ACCEPTED_DIFFERENCES)
 
