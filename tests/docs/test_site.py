@@ -114,7 +114,7 @@ def article(site, path):
 
 def test_each_page_has_the_text_and_the_code_that_the_repository_shows(site):
     paths = [page.relative_to(ROOT).as_posix() for page in all_pages()]
-    published = [path for path in paths if (site / page_url(path.lstrip("."))).exists()]
+    published = [path for path in paths if (site / page_url(path.lstrip(".")) / "index.html").exists()]
 
     assert {*titles(), "README.md", "core/trash/README.md", ".github/CONTRIBUTING.md"} <= set(published)
     for path in published:
@@ -154,7 +154,7 @@ def test_a_browser_follows_an_address_to_its_heading(site, page, address, headin
     [
         ("RecordTooLargeException", "troubleshooting/.*#recordtoolargeexception"),
         ("PKIX path building failed", "troubleshooting/.*#pkix-path-building-failed"),
-        ("disaster recovery", "/backup/"),
+        ("disaster recovery", "backup/.*#disaster-recovery"),
         ("encryption at rest", "tls/.*#encryption-at-rest"),
         ("Topic acme-zebras not present in metadata after 60000 ms.", "troubleshooting/.*#topic-not-present"),
         ("Attempt to join group zebras failed: [Error 26] InvalidSessionTimeoutError", "#invalid_session_timeout"),
