@@ -20,6 +20,7 @@ from odradek.io.testing import Broker
 from odradek.io.web.registry.client import RegistryClient
 from odradek.io.web.registry.decoding import Decoder
 from tests.io.web.registry.schema_kit import field, process, record
+from tests.io.web.registry.team_kit import running_teams
 from tests.support.jvm import compiled, java
 
 REGISTER = {"auto-register": "true"}
@@ -230,3 +231,17 @@ def test_a_wrong_password_registers_nothing(serdes, confluent, topic):
         serdes.write("AVRO", topic, ORDER_VALUE, order(topic), REGISTER | {"auth.password": "wrong"})
 
     assert f"{topic}-value" not in confluent.get_subjects()
+
+
+def test_the_serdes_log_in_as_users_of_the_cluster(serdes):
+    """The serializer registers each nested type as a shared subject, under the namespace that `shop` owns."""
+
+    def login(user):
+        return {"url": f"{registry.url}/apis/registry/v3", "auth.username": user, "auth.password": f"{user}-secret"}
+
+    with running_teams() as teams, teams.registry() as registry:
+        written = serdes.write("AVRO", "shop.orders", ORDER_VALUE, order("com.shop"), REGISTER | login("shop"))
+
+        assert serdes.read("AVRO", "shop.orders", written, login("reader")) == ORDER_VALUE
+        with pytest.raises(SerdeFailed, match="denied access"):
+            serdes.read("AVRO", "shop.orders", written, login("pay"))

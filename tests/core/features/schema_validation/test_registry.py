@@ -82,6 +82,15 @@ def test_each_strategy_accepts_only_its_own_subject(strategy, subject):
     assert rejection == ("" if fits else f"schema id 7 is not registered under the subject {expected}")
 
 
+def test_with_acls_a_rejection_does_not_reveal_the_record_name_of_another_team():
+    documents = {"/schemas/ids/7/subjects": ["other-value"], "/schemas/ids/7": {"schema": NAMES[0][1]}}
+    query = SchemaQuery(SubjectRule("t", "value", TOPIC_RECORD_NAME, ""), 7)
+
+    rejection = look_up(query, lambda path: (200, json.dumps(documents[path]).encode()), has_acls=True)
+
+    assert rejection == "schema id 7 is not registered under the subject t-<its record name>"
+
+
 @pytest.mark.parametrize(
     "response",
     [
