@@ -15,6 +15,7 @@ def test_teams_are_separated_on_apache_kafka():
         address = f"127.0.0.1:{held.getsockname()[1]}"
         kafka.config["listeners"] += f",SASL_PLAINTEXT://{address}"
         kafka.config |= {
+            "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT",
             "sasl.enabled.mechanisms": "PLAIN",
             "listener.name.sasl_plaintext.plain.sasl.jaas.config": JAAS,
             "super.users": "User:admin;User:ANONYMOUS",

@@ -90,6 +90,7 @@ class RegistryClient:
         """Make a client for the same registry that sends this Authorization header."""
         client = copy(self)
         client.endpoint = self.endpoint.with_authorization(authorization)
+        client._authorization = None
         return client
 
     def subjects(self) -> list[str]:

@@ -1,5 +1,5 @@
 """This walkthrough checks schema ids in headers, and a registry that cannot keep up
-(`docs/using/schema-validation.md`)."""
+(`docs/using/schemas.md`)."""
 
 from typing import Final
 

@@ -1,4 +1,4 @@
-"""This walkthrough checks the validation of schema ids in Produce requests (`docs/using/schema-validation.md`)."""
+"""This walkthrough checks the validation of schema ids in Produce requests (`docs/using/schemas.md`)."""
 
 import json
 from collections.abc import Sequence

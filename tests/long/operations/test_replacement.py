@@ -13,7 +13,6 @@ from typing import NamedTuple
 import httpx
 import pytest
 
-from odradek.io.base.http.security import USER_INFO, HttpSecurity
 from odradek.io.web.registry.client import RegistryClient
 from tests.io.web.registry.schema_kit import numbered
 from tests.long.operations.cluster import ADMIN, Cluster
@@ -50,7 +49,7 @@ def start(cluster: Cluster, log: Path, *command: str) -> Service:
 
 
 def check_registries(leader: Service, standby: Service) -> None:
-    registry = RegistryClient(standby.url, security=HttpSecurity({USER_INFO: f"{ADMIN.user}:{ADMIN.password}"}))
+    registry = RegistryClient(standby.url)
     assert registry.register("orders-value", numbered(1)) == 1
     leader.process.terminate()
     leader.process.wait(BOUND_S)

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from odradek.io.base.errors import Failed
+from odradek.io.cli.manage.apply_report import DRIFT_EXIT_CODE
 from odradek.io.cli.services import console
 from odradek.io.cli.shared.registry_options import registry_client
 from odradek.io.client import Client
@@ -80,7 +81,7 @@ def test_apply_does_not_take_a_filtered_list_for_the_whole_registry(odradek, tea
     assert all(subject in str(whole.out) for subject in SUBJECTS)
     assert (exported.code, "lacks subjects that this user may not read" in exported.err) == (1, True)
     own, wider = compared("pay."), compared("p")
-    assert own.code == 0, own.err
+    assert (own.code, "may not read" in own.err) == (DRIFT_EXIT_CODE, False), "the only drift is the ACLs of the prefix"
     assert (wider.code, "cannot compare subjects that this user may not read" in wider.err) == (1, True)
 
 
