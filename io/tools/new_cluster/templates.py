@@ -26,6 +26,8 @@ acls:
   - {allow: "User:console", operations: [Describe, DescribeConfigs], topic: "*"}
   - {allow: "User:console", operations: [Describe, DescribeConfigs], group: "*"}
   - {allow: "User:console", operations: [Describe], transactional_id: "*"}
+  # To show lag in seconds, the console must read timestamps. With this ACL, its password can read every record.
+  # - {allow: "User:console", operations: [Read], topic: "*"}
 """
 
 
