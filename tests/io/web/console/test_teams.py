@@ -11,6 +11,7 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 from typing import NamedTuple
 from urllib.parse import quote, urlencode
+from uuid import UUID
 
 import pytest
 from confluent_kafka import Consumer, Producer
@@ -436,6 +437,37 @@ def test_a_login_of_the_console_for_the_registry_is_not_lent_to_a_team(scene):
         assert ask(f"{url}/delete-subject", form, login("pay")).status == 403
         assert "shop.orders-value" in page(url, "admin", "schemas")
         assert "shop_field" in page(url, "admin", f"messages?topic={FORGED.topic}")
+
+
+def test_a_guid_reveals_no_foreign_schema_through_the_login_of_the_console(scene):
+    registry = scene.registry_as("admin")
+    guids = [registry.ask(dict, "GET", f"/subjects/{at.topic}-value/versions/1")["guid"] for at in (BILLS, ORDERS)]
+    topic(scene.admin, "pay.guids", [record(b"\1" + UUID(guid).bytes + b"\2x") for guid in guids])
+
+    with scene.console(registry=registry) as url:
+        text = page(url, "pay", "messages?topic=pay.guids")
+
+    assert ("pay_field" in text, "shop" in text, "a topic that you may not describe" in text) == (True, False, True)
+
+
+def test_while_the_cluster_is_down_a_known_visitor_keeps_its_part_and_a_new_one_must_wait(monkeypatch):
+    with secured_broker() as broker:
+        connect = partial(Client, broker.bootstrap_servers, security=sasl("admin"), patience_s=0.2)
+        with Client(broker.bootstrap_servers, security=sasl("admin"), patience_s=WAIT_S) as admin:
+            admin.set_password("pay", "pay-secret")
+            admin.create_acls(team_grants("pay", "pay."))
+            topic(admin, BILLS.topic)
+            topic(admin, ORDERS.topic)
+        with console(connect, Site(bound("127.0.0.1:0"), cluster_logins=True), Options(interval_s=0.2)) as server:
+            wait_until(lambda: BILLS.topic in page(server.url, "pay", "topics"), "the topic in the list")
+            broker.kill()
+            monkeypatch.setattr(visitors, "TRUST_S", 0)
+            monkeypatch.setattr(views, "TRUST_S", 0)
+            wait_until(lambda: "The cluster cannot be read" in page(server.url, "pay", "topics"), "the outage")
+
+            text = page(server.url, "pay", "topics")
+            assert (BILLS.topic in text, "shop" in text) == (True, False)
+            assert ask(f"{server.url}/topics", headers=login("admin")).status == 503
 
 
 def test_the_target_of_a_replay_is_hidden_from_a_team_that_shares_the_dead_letters(scene, url):
