@@ -9,6 +9,7 @@ need no rules of their own. No error names a subject that the sender may not rea
 
 import json
 from collections.abc import Callable, Collection, Iterable
+from contextlib import suppress
 
 from odradek.core.controller.state.names import why_invalid
 from odradek.core.security.acl import Operation
@@ -110,6 +111,15 @@ class Permissions:
         if versions and not found:
             raise Denied(Operation.DESCRIBE, versions[0].subject, instead="this schema")
         return found
+
+    def first_visible(self, versions: list[Stored]) -> Stored:
+        """Return one of the `visible` versions, preferring earlier ones. If one is known to be readable, the cluster is
+        not asked about the other topics with that schema, which would fail during an outage."""
+        for stored in versions:
+            with suppress(NeedsPermissions):
+                if self.may_read(stored.subject):
+                    return stored
+        return self.visible(versions)[0]
 
     def imported_version(self, subject: str, number: int | None) -> Stored | None:
         """Return a version of a subject that the sender may not read, if a schema that it may read imports it."""

@@ -159,15 +159,18 @@ def test_a_change_and_a_refusal_rest_on_fresh_permissions_and_a_read_on_cached_o
 
 def test_while_no_broker_responds_known_clients_read_and_others_are_told_to_retry(teams, url, monkeypatch):
     shop, pay = as_user(url, "shop"), as_user(url, "pay")
+    admin = as_user(url, "admin")
     assert [status_of(shop.source, 1), status_of(pay.source, 1)] == [200, 403]
+    assert admin.register("other-value", numbered(2)) == 2  # `pay` has never asked about this topic.
     shorten(monkeypatch, FRESH_S=0, TRUST_S=0)
+    monkeypatch.setattr(visitors, "PAUSE_S", 10 * BOUND_S)
     monkeypatch.setattr(dispatch, "CATCH_UP_S", 0.01)
 
     teams.broker.kill()
 
-    assert [status_of(shop.source, 1), status_of(pay.source, 1)] == [200, 403]
+    assert [status_of(shop.source, 1), status_of(pay.source, 1), status_of(pay.source, 2)] == [200, 403, 200]
     assert [status_of(shop.register, ORDERS, numbered(number)) for number in (1, 3)] == [200, 503]
-    strangers = as_user(url, "admin"), as_user(url, "shop", "guess")
+    strangers = as_user(url, "reader"), as_user(url, "shop", "guess")
     assert [status_of(stranger.source, 1) for stranger in strangers] == [503, 503]
     monkeypatch.setattr(dispatch, "OUTAGE_S", 0)
     assert status_of(shop.source, 1) == 503
