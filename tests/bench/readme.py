@@ -46,9 +46,9 @@ that of Apache Kafka {kafka} with its defaults, so **below 1, Kafka wins**. All 
 MEASUREMENT_HEADING = "The measurement"
 MEASUREMENT = """\
 `python -m tests.bench.readme` measured the tables at commit {commit}, \
-beside Apache Kafka {kafka}. A cell shows the median of {runs} separate runs, with their range in brackets. **All nodes \
-and clients shared {cores} cores** of the type {processor}, with {file_system} and CPython {python}. The \
-record kernel was {kernel}. \
+beside Apache Kafka {kafka}. A cell shows the median of {runs} separate runs, with their range in brackets. \
+**All nodes and clients shared {cores} cores** of the type {processor}, with {file_system} and CPython {python}. \
+The record kernel was {kernel}. \
 The request path was interpreted, as after `pip install .`, \
 except in the columns *compiled*, which show what `odradek compile` or a release wheel gives. After the warm-up, \
 Kafka's JIT compilers still took up to {jit_percent:.0f} % of its CPU time, which the tables leave out.
