@@ -65,6 +65,8 @@ class State:
         still served that way."""
         self.size_bytes = 0
         """About what all versions take in memory."""
+        self.bytes_by_subject: dict[str, int] = {}
+        """About what the versions of each subject would take in memory if they shared no text."""
         self._texts: dict[str, tuple[str, int]] = {}
         """For each text of a schema, its one copy in memory, and the number of versions that have it."""
         self._by_id: Index[tuple[str, int]] = {}
@@ -210,7 +212,7 @@ class State:
         source = stored.content.source
         text, versions = self._texts.get(source.text, (source.text, 0))
         self._texts[text] = (text, versions + 1)
-        self.size_bytes += size_of(stored) - (len(text) if versions else 0)
+        self._charge(stored.subject, size_of(stored), shared_bytes=len(text) if versions else 0)
         return stored._replace(content=stored.content._replace(source=source._replace(text=text)))
 
     def _release_text(self, stored: Stored) -> None:
@@ -218,7 +220,11 @@ class State:
         text, versions = self._texts.pop(stored.content.source.text)
         if versions > 1:
             self._texts[text] = (text, versions - 1)
-        self.size_bytes -= size_of(stored) - (len(text) if versions > 1 else 0)
+        self._charge(stored.subject, -size_of(stored), shared_bytes=-len(text) if versions > 1 else 0)
+
+    def _charge(self, subject: str, size_bytes: int, shared_bytes: int) -> None:
+        self.size_bytes += size_bytes - shared_bytes
+        _put(self.bytes_by_subject, subject, self.bytes_by_subject.get(subject, 0) + size_bytes or None)
 
     def _indexed(self, stored: Stored) -> list[tuple[Index[Any], object]]:
         context = context_of(stored.subject)

@@ -9,6 +9,7 @@ from odradek.core.security.acl import Operation
 from odradek.io.web.registry.errors import RegistryError
 from odradek.io.web.registry.jsontext import INT_MAX
 from odradek.io.web.registry.responses import failure, success
+from odradek.io.web.registry.rules import registering
 from odradek.io.web.registry.rules.artifacts import API_PATH, content_hash
 from odradek.io.web.registry.rules.permissions import CLUSTER, Permissions, governing_topic
 from odradek.io.web.registry.rules.routes import APICURIO_ROUTES, ROUTES, route
@@ -246,3 +247,22 @@ def test_the_records_that_accompany_a_change_need_no_further_permission(api):
     api(f"PUT /config/{BILLS}", compatibility="FULL")
     assert [api.status("pay", f"DELETE /subjects/{BILLS}{query}") for query in ("", "?permanent=true")] == [200, 200]
     assert BILLS not in api.state.configs
+
+
+def test_a_team_that_fills_its_share_of_the_memory_stops_only_its_own_registrations(api, monkeypatch):
+    versions_max = 20
+    monkeypatch.setattr(registering, "STATE_BYTES_MAX", versions_max * api.state.bytes_by_subject[BILLS])
+
+    def register(user, topic):
+        return api.respond(user, f"POST /subjects/{topic}-value/versions", BILL)
+
+    responses = [register("pay", f"pay.{number}") for number in range(versions_max)]
+
+    assert [status for status, _ in responses[: versions_max // 3]] == [200] * (versions_max // 3)
+    assert "delete some versions permanently" in responses[-1][1]
+    assert register("shop", "shop.bills")[0] == 200
+
+    for query in ("", "?permanent=true"):
+        assert api.status("pay", f"DELETE /subjects/pay.0-value{query}") == 200
+        assert api.status("pay", f"DELETE /subjects/pay.1-value{query}") == 200
+    assert register("pay", "pay.again")[0] == 200
