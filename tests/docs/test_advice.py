@@ -31,7 +31,7 @@ QUOTED = re.compile(rf"([`'“])(odradek (?:{NAMES})\b[^`'”]*)(?:\1|”)")
 INCOMPLETE = re.compile("are required|expected one argument")
 MENTIONS = {"odradek consume -o json", "odradek quota set --default-client", "odradek schema check --against"}
 """Messages name these options of commands, and do not recommend to run just this."""
-PLACEHOLDER = re.compile(r"\{\}|(?<![\w.-])(?!(?:NONE|BACKWARD)\b)(?:[A-Z]{1,}(?::[A-Z]+)?)(?![\w.-])")
+PLACEHOLDER = re.compile(r"\{\}|(?<![\w.-])(?!(?:NONE|BACKWARD|FULL)\b)(?:[A-Z]{1,}(?::[A-Z]+)?)(?![\w.-])")
 
 
 class Parsed(BaseException):
@@ -146,6 +146,7 @@ FILLED_IN = {
     "odradek acl add": "odradek acl add --allow-principal User:shop --operation Read --topic t",
     "odradek broker alter --defaults -c {}={}": "odradek broker alter --defaults -c min.insync.replicas=1",
     "odradek broker describe {} --all-configs": "odradek broker describe 0 --all-configs",
+    "odradek group describe NAME --status": "odradek group describe readers --status",
     "odradek group explain": "odradek group explain readers",
     "odradek group reset-offsets": "odradek group reset-offsets readers --topic t --to-earliest --execute",
     "odradek group explain {}": "odradek group explain readers",
