@@ -7,6 +7,7 @@ with the orders that it reads back from the topic, so that `--kafka-shrink` can 
 import json
 from collections import Counter
 from functools import partial
+from pathlib import Path
 
 import pytest
 
@@ -32,7 +33,7 @@ async def scenario(bug, world):
     await world.create_topic("paid")
     world.produce("orders", [json.dumps({"id": f"order-{n}", "cents": 500}) for n in range(100)])
     for script in ("orders.py", "orders.py", "relay.py"):
-        world.spawn(script, env={"BUG": bug, "DATABASE_URL": database.url})
+        world.spawn(script, env={"BUG": bug, "DATABASE_URL": database.url}, cwd=str(Path(__file__).parent))
 
     await world.settled("orders")
     await world.eventually(lambda: database.query("select true from outbox having count(*) = 0"))
