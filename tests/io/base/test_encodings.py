@@ -42,9 +42,10 @@ def test_a_file_that_is_not_utf_8_is_refused_with_its_name_and_the_line(data, li
         text_of(data, "a.txt")
 
 
-def test_utf_16_without_a_mark_is_refused():
-    with pytest.raises(NotUtf8, match="zero bytes"):
-        text_of("log.dirs=/data".encode("utf-16-le"), "a.txt")
+@pytest.mark.parametrize(("data", "line"), [("log.dirs=/data".encode("utf-16-le"), 1), (b"a=1\nb=2\0\n", 2)])
+def test_utf_16_without_a_mark_and_a_stray_zero_byte_are_refused(data, line):
+    with pytest.raises(NotUtf8, match=f"line {line} has zero bytes"):
+        text_of(data, "a.txt")
 
 
 def test_what_was_typed_is_there_at_once():

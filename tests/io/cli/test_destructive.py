@@ -11,7 +11,6 @@ from odradek.io.broker import serve
 from odradek.io.broker.storage.datadir import NODE_FILE_NAME
 from odradek.io.cli.services import console
 from odradek.io.testing import Broker
-from odradek.io.tools.destructive import steps
 
 OPEN_WITHOUT_ACLS = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -252,6 +251,7 @@ def test_a_wrong_name_leaves_a_topic_in_the_trash(run, name, line, words):
 def test_added_partitions_cause_a_warning_about_groups_only_where_they_may_skip_records(run, broker, monkeypatch):
     assert "may skip" not in run("topic alter NAME -p 2").err
 
-    monkeypatch.setattr(steps, "features_at", lambda link: ((), -1))  # Like Kafka, it has no level of Odradek.
+    # Like Kafka, the cluster now has no feature level of Odradek.
+    monkeypatch.setattr("odradek.io.client.admin.cluster.features_at", lambda link: ((), -1))
 
     assert "auto.offset.reset=latest may skip" in run("topic alter NAME -p 3").err

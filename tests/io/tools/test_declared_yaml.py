@@ -101,7 +101,7 @@ topics:
         ("  - name: a", "already declared in"),
         ("\t- name: b", "tab"),
         ("\u00a0 - name: b", "U\\+00A0"),
-        ("  - name: b\0", "U\\+0000"),
+        ("  - name: b\1", "U\\+0001"),
         ("```", "Markdown"),
         ("// a comment\nusers: []", "a comment begins with #"),
         ("  - name: b\u200b", "U\\+200B"),
