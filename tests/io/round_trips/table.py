@@ -117,7 +117,8 @@ STEPS: list[Row | Callable[[Scene], None]] = [
     Row("kafka-transactions find-hanging --broker-id 1"),
     # The console. Most pages show its last reading, which has its own row above.
     Scene.start_console,
-    *rows("broker connections", "/connections"),
+    *rows("broker connections", needs_odradek=True),
+    *rows("/connections"),
     *rows("/", "/cluster", "/check", "/broker?id=1", "/topics", "/create-topic", "/groups", "/transactions"),
     *rows(*(f"/{page}?topic=t0" for page in TOPIC_PAGES.split()), "/change-setting?topic=t0&setting=retention.ms"),
     *rows(*(f"/{page}?group=g0" for page in ("group", "reset-offsets", "delete-group"))),

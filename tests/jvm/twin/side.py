@@ -12,7 +12,7 @@ import time
 from odradek.core.config.address import parse_address
 from odradek.core.wire.frames import decode_response, encode_request
 from odradek.core.wire.registry import NAMES
-from tests.jvm.twin.messages import as_message, as_values, error_codes
+from tests.jvm.twin.messages import as_message, as_values, error_codes, shift_epochs
 from tests.support.waiting import wait_until
 
 TIMEOUT_S = 60
@@ -39,6 +39,8 @@ class Side:
         """How long the last response of `request` took."""
         self.ids = {}
         """This node's id, by the kind and the value of Kafka's."""
+        self._first_epochs = {}
+        """The first leader epoch of each recreated topic, by its name and by its id."""
         self._connections = {}
         self._marks = itertools.count(int(time.time()))
         served = self.request("ApiVersions", 0)["api_keys"]
@@ -60,7 +62,7 @@ class Side:
         if connection not in self._connections:
             self._connections[connection] = socket.create_connection((self.address.host, self.address.port), TIMEOUT_S)
             self._connections[connection].setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        request = as_message(NAMES[api].request, version, values, self.ids)
+        request = as_message(NAMES[api].request, version, shift_epochs(values, self._first_epochs, +1), self.ids)
         self._connections[connection].sendall(b"".join(encode_request(NAMES[api].key, version, 1, connection, request)))
 
     def has_answered(self, connection, within_s):
@@ -73,7 +75,17 @@ class Side:
         except ConnectionError:
             self._connections.pop(connection).close()
             return {"connection": "closed"}
-        return as_values(decode_response(NAMES[api].key, version, memoryview(frame))[1], version)
+        answer = as_values(decode_response(NAMES[api].key, version, memoryview(frame))[1], version)
+        return shift_epochs(answer, self._first_epochs, -1)
+
+    def count_epochs_from_now(self, name):
+        """From now on, show the present leader epoch of a new topic as 0, in requests and in answers.
+
+        Odradek starts a recreated topic above the epochs of its namesake, and Kafka at 0. All else must be the same.
+        """
+        self._first_epochs.pop(name, None)
+        (topic,) = self.request("Metadata", 12, topics=[{"name": name}], allow_auto_topic_creation=False)["topics"]
+        self._first_epochs |= dict.fromkeys((name, topic["topic_id"]), topic["partitions"][0]["leader_epoch"])
 
     def _read(self, connection, size):
         data = b""

@@ -165,6 +165,8 @@ class Twin:
         self.request("DeleteTopics", version=5, topic_names=[self.prefix + name], timeout_ms=30_000)
         self.catch_up()
         self.create(name)
+        for side in self.sides:
+            side.count_epochs_from_now(self.prefix + name)
 
     def learn_ids(self, answer):
         for topic in answer["topics"]:
