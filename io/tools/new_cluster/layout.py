@@ -117,5 +117,6 @@ def is_loopback(host: str) -> bool:
 
 def bind_address(address: Address) -> Address:
     """Where a server with this advertised address listens. A machine's public name often resolves to an address that
-    the machine does not have (NAT), or to 127.0.1.1 (Debian). So the server listens on all addresses."""
-    return address if is_loopback(address.host) else Address("", address.port)
+    the machine does not have (NAT), or to 127.0.1.1 (Debian). So the server listens on all addresses. An empty
+    host stands only for those of IPv4."""
+    return address if is_loopback(address.host) else Address("::" if ":" in address.host else "", address.port)

@@ -53,6 +53,13 @@ def test_the_first_three_nodes_are_controllers_and_each_advertises_its_host(odra
     assert len({identity.directory_id for identity in identities}) == len(HOSTS)
 
 
+def test_a_server_with_an_ipv6_address_listens_for_ipv6(odradek):
+    odradek.ok("cluster", "init", "[2001:db8::1]", "[2001:db8::2]", "[2001:db8::3]")
+
+    assert read_properties("cluster/node-1/server.properties")["listeners"].startswith("CLIENTS://[::]:9092,")
+    assert "--listen '[::]:8081'" in Path("cluster/registry/start.sh").read_text()
+
+
 def test_each_secret_is_only_where_it_is_needed(odradek):
     result = odradek.ok("cluster", "init", *HOSTS)
 
