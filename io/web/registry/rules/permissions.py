@@ -153,13 +153,14 @@ class Permissions:
             raise Denied(operation, subject, instead="" if self.may_read(subject) else HIDDEN)
 
     def check_share_of_memory(self, free_bytes: int) -> None:
-        """Raise `RegistryError` if the subjects that the sender may write take more memory than is still free. So one
+        """Raise `RegistryError` if the subjects that the sender may change take more memory than is still free. So one
         team can fill only half of the registry, and the others can still register."""
         if self._state.size_bytes <= free_bytes or self.may(Operation.ALTER_CONFIGS, CLUSTER):
             return
         sizes = self._state.bytes_by_subject
         self._learn(governing_topic(subject)[0] for subject in sizes)
-        if sum(size for subject, size in sizes.items() if self.may(Operation.WRITE, subject)) > free_bytes:
+        own = (name for name in sizes if self.may(Operation.WRITE, name) or self.may(Operation.ALTER_CONFIGS, name))
+        if sum(sizes[subject] for subject in own) > free_bytes:
             text = "This user's subjects take more of the registry's memory than is still free"
             raise RegistryError(Code.NOT_PERMITTED, f"{text}: delete some versions permanently")
 

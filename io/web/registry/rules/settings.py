@@ -13,6 +13,7 @@ from odradek.io.web.registry.rules.content import check_rules
 from odradek.io.web.registry.rules.deleting import erasure
 from odradek.io.web.registry.rules.names import ALL_CONTEXTS, check_name, has_prefix, split
 from odradek.io.web.registry.rules.records import LEVEL, config_of, subject_entry
+from odradek.io.web.registry.rules.registering import check_share_of_memory
 from odradek.io.web.registry.rules.unsupported import check_config_request
 
 MODES = ("READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT")
@@ -37,6 +38,7 @@ def set_config(call: Call) -> Change:
     check_name(call.scope)
     call.check_writable(call.scope)
     check_config_request(call.body)
+    check_share_of_memory(call)
 
     response = {"compatibility" if name == LEVEL else name: value for name, value in merged.items()}
     return Change([subject_entry("CONFIG", call.scope, merged)], response)
@@ -68,6 +70,7 @@ def set_mode(call: Call) -> Change:
     if wanted not in MODES:
         why = f"Valid values are READWRITE, READONLY and IMPORT, not '{brief(wanted)}'"
         raise RegistryError(Code.BAD_MODE, f"Invalid mode. {why}")
+    check_share_of_memory(call)
     clearing = wanted == "IMPORT" and state.mode(scope) != "IMPORT" and not call.flag("force")
     there = state.within(scope) if clearing else []
     if not all(stored.deleted for stored in there):

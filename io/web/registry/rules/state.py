@@ -64,9 +64,9 @@ class State:
         the position where protoc has it. Records depend on those positions, so the schemas without `maps_last` are
         still served that way."""
         self.size_bytes = 0
-        """About what all versions take in memory."""
+        """About what all versions, configs and modes take in memory."""
         self.bytes_by_subject: dict[str, int] = {}
-        """About what the versions of each subject would take in memory if they shared no text."""
+        """About what the versions and the settings of each subject would take in memory if they shared no text."""
         self._texts: dict[str, tuple[str, int]] = {}
         """For each text of a schema, its one copy in memory, and the number of versions that have it."""
         self._by_id: Index[tuple[str, int]] = {}
@@ -147,14 +147,23 @@ class State:
                 raise ValueError("its magic number is unknown")
             self._schema(subject, _required(key, "version", int), value, timestamp_ms)
         elif keytype == "CONFIG":
-            _put(self.configs, subject, None if value is None else config_of(value))
+            self._put_setting(self.configs, subject, None if value is None else config_of(value))
         elif keytype == "MODE":
-            _put(self.modes, subject, None if value is None else member(value, "mode", str))
+            self._put_setting(self.modes, subject, None if value is None else member(value, "mode", str))
         else:
             self._other(keytype, subject, key, value)
             return
         if spelled != (usual := key_of(keytype, subject=subject, version=key.get("version"))):
             self._spellings.setdefault(usual, {})[spelled] = None
+
+    def _put_setting(self, table: dict[str, T], subject: str, value: T | None) -> None:
+        """Store or remove a config or a mode, and count its memory."""
+        old, new = (
+            0 if setting is None else VERSION_BYTES + len(subject) + len(str(setting))
+            for setting in (table.get(subject), value)
+        )
+        self._charge(subject, new - old, shared_bytes=0)
+        _put(table, subject, value)
 
     def _other(self, keytype: str, subject: str, key: Document, value: Any) -> None:
         present = None if value is None else True

@@ -266,3 +266,20 @@ def test_a_team_that_fills_its_share_of_the_memory_stops_only_its_own_registrati
         assert api.status("pay", f"DELETE /subjects/pay.0-value{query}") == 200
         assert api.status("pay", f"DELETE /subjects/pay.1-value{query}") == 200
     assert register("pay", "pay.again")[0] == 200
+
+
+@pytest.mark.parametrize(
+    ("resource", "fields"),
+    [("config", {"defaultMetadata": {"properties": {"note": "long " * 1000}}}), ("mode", {"mode": "READWRITE"})],
+)
+def test_the_settings_of_subjects_count_towards_the_share_of_a_team(api, monkeypatch, resource, fields):
+    monkeypatch.setattr(registering, "STATE_BYTES_MAX", 20 * api.state.bytes_by_subject[BILLS])
+    targets = [f"/{resource}/pay.{number}-value" for number in range(40)]
+
+    statuses = [api.status("pay", f"PUT {target}", **fields) for target in targets]
+
+    assert (statuses[0], statuses[-1]) == (200, 422)
+    assert api.status("shop", "POST /subjects/shop.bills-value/versions", BILL) == 200
+    for target in targets:
+        api.status("pay", f"DELETE {target}")
+    assert api.state.bytes_by_subject.keys() == {ORDERS, BILLS, "shop.bills-value"}
