@@ -3,6 +3,7 @@
 import asyncio
 import time
 from contextlib import closing
+from functools import partial
 
 import pytest
 
@@ -16,10 +17,16 @@ from odradek.io.cli.shared.terminal import Parser
 from odradek.io.client import Client
 from odradek.io.testing import Broker
 from odradek.io.web import visitors
+from odradek.io.web.console import views
+from odradek.io.web.console.app import console
+from odradek.io.web.console.options import Options
 from odradek.io.web.guard import Rejected
+from odradek.io.web.site import Site, bound
 from odradek.io.web.visitors import CLUSTER, Visitors
-from tests.io.web.registry.team_kit import SETTINGS, login
+from tests.io.web.console.console_scene import ask, record, topic
+from tests.io.web.registry.team_kit import SETTINGS, allowed, login
 from tests.support.pki import Authority
+from tests.support.waiting import wait_until
 
 ODD = ' a"b\\c;,=é '
 """A password that would break a JAAS text."""
@@ -50,6 +57,7 @@ def own(ca):
 @pytest.fixture(autouse=True)
 def patient(monkeypatch):
     monkeypatch.setattr(visitors, "ASK_S", 60)
+    monkeypatch.setattr(views, "ASK_S", 60)
 
 
 def outcomes(own, *authorizations):
@@ -76,6 +84,23 @@ def test_a_password_is_tried_with_each_mechanism_and_a_token_until_it_expires(ow
 
     expected = [("admin", True), ("odd,=", False), ("plain", False), ("robot", False), 401]
     assert outcomes(own, *passwords, *tokens) == expected
+
+
+def test_a_console_reaches_the_brokers_over_tls_with_the_token_of_its_visitor(own):
+    topic(own, "robot.parts", [record(b"a-sprocket")])
+    topic(own, "other.parts")
+    own.create_acls(allowed("robot", "READ TOPIC robot."))
+    bearer = {"Authorization": f"Bearer {unsigned_token('robot', int(time.time() * 1000))}"}
+    connect = partial(Client, str(own.addresses[0]), security=own.security, patience_s=60)
+
+    with console(connect, Site(bound("127.0.0.1:0"), cluster_logins=True), Options(interval_s=0.5)) as server:
+        wait_until(lambda: "robot.parts" in ask(f"{server.url}/topics", headers=bearer).text, "the topic in the list")
+
+        assert "other.parts" not in ask(f"{server.url}/topics", headers=bearer).text
+        assert "a-sprocket" in ask(f"{server.url}/messages?topic=robot.parts", headers=bearer).text
+        assert ask(f"{server.url}/messages?topic=other.parts", headers=bearer).status == 403
+        expired = {"Authorization": f"Bearer {unsigned_token('robot', 0)}"}
+        assert ask(f"{server.url}/topics", headers=expired).status == 401
 
 
 def test_no_incomplete_login_falls_back_to_that_of_the_server(own):
