@@ -3,6 +3,8 @@
 import json
 import socket
 from contextlib import ExitStack
+from functools import partial
+from types import SimpleNamespace
 
 import httpx
 import pytest
@@ -13,6 +15,7 @@ from confluent_kafka.serialization import MessageField, SerializationContext
 
 from odradek.core.security.acl import AclFilter
 from odradek.io.client.admin.users import users
+from odradek.io.registry.service import SchemaRegistry
 from odradek.io.testing import held_port
 from odradek.io.tools.values.model import RegistryDown, Undecodable
 from odradek.io.web import visitors
@@ -20,6 +23,7 @@ from odradek.io.web.registry import dispatch
 from odradek.io.web.registry.decoding import Decoder
 from odradek.io.web.registry.election import Election
 from odradek.io.web.registry.source import Reference, Source
+from odradek.io.web.site import Site, bound
 from tests.io.web.registry.schema_kit import field, numbered, record
 from tests.io.web.registry.team_kit import allowed, as_user, login, running_teams, status_of
 from tests.support.waiting import BOUND_S, wait_until
@@ -182,6 +186,23 @@ def test_a_follower_forwards_a_change_with_its_login_and_the_leader_logs_it(team
         assert status_of(as_user(follower.url, "pay").register, ORDERS, numbered(2)) == 403
 
     assert [line[2] for line in audit_lines(capsys)] == ["success", "denied"]
+
+
+@pytest.mark.parametrize("plain_http", [False, True])
+def test_a_follower_sends_a_password_over_a_network_in_plain_text_only_with_an_option(teams, monkeypatch, plain_http):
+    forwarded = []
+
+    def forward(url, *request):
+        forwarded.append(url)
+        return SimpleNamespace(status=200, body=b'{"id": 1}')
+
+    monkeypatch.setattr(dispatch, "forward", forward)
+    site = Site(bound("127.0.0.1:0"), cluster_logins=True, plain_http=plain_http)
+    follower = SchemaRegistry(partial(teams.client, "registry"), site, follower=True)
+    with teams.registry(advertise="http://leader.invalid"), follower:
+        status = status_of(as_user(follower.url, "shop").register, ORDERS, numbered(1))
+
+    assert (status, forwarded) == ((200, ["http://leader.invalid"]) if plain_http else (500, []))
 
 
 def test_a_member_that_only_reads_the_group_gets_no_password_and_stops_no_registration(teams, monkeypatch):
