@@ -7,7 +7,6 @@ warning. The broker of a test that passes gets `of.passed.test`.
 """
 
 import os
-import shlex
 import shutil
 import subprocess
 import sys
@@ -138,12 +137,6 @@ def with_node(home: Path) -> Project:
     need("git")
     project = Project(HERE / "node", home)
     shutil.copytree(npm.installed("libraries", HERE / "node"), project.folder / "node_modules", symlinks=True)
-    programs = home / "bin"
-    programs.mkdir()
-    for name, command in (("node", npm.command()[:1]), ("npm", npm.command())):
-        (programs / name).write_text(f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n')
-        (programs / name).chmod(0o755)
-    project.variables["PATH"] = f"{programs}{os.pathsep}{project.variables['PATH']}"
     project.install("mkdir -p third_party", NPM_FLAGS)
     project.move_to_fresh_checkout()
     # With the other packages in place, npm needs no registry, and only links the library.

@@ -9,7 +9,6 @@ import pytest
 
 from tests.libraries.projects import GIT, steps
 from tests.shipping.programs import ROOT
-from tests.support import npm
 from tests.support.processes import descendants, survivors
 
 PROGRAM = """
@@ -34,7 +33,7 @@ def test_a_library_runs_the_pinned_commit_and_a_broker_behind_uvx_ends_with_its_
 
     shell(f"CLONE={source} REPOSITORY={source.as_uri()}\n{steps('commit=')}")
 
-    assert json.loads(shell(shlex.join([npm.command()[0], "-e", PROGRAM, str(ROOT / "io/libraries/node")]))) == []
+    assert json.loads(shell(shlex.join(["node", "-e", PROGRAM, str(ROOT / "io/libraries/node")]))) == []
 
     command = shlex.split(f"{shell('cat .odradek-command')} {SERVE}")
     offline = variables | {"UV_OFFLINE": "1"}
