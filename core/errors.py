@@ -9,7 +9,7 @@ The code distinguishes three kinds of error:
 """
 
 from enum import IntEnum
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 
 class ErrorCode(IntEnum):
@@ -252,10 +252,7 @@ class Unusable(Exception):
     """A data directory cannot be used; the message says why and what to do."""
 
 
-AnyError = TypeVar("AnyError", bound=BaseException)
-
-
-def without_frames(error: AnyError) -> AnyError:
+def without_frames[AnyError: BaseException](error: AnyError) -> AnyError:
     """Prepare a caught exception for being kept beyond its `except` block, and return it.
 
     Its traceback refers to the frames of all callers, and so to whatever keeps the exception. Until the garbage

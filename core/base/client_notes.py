@@ -14,7 +14,7 @@ Invariant: there are at most `NOTES_PER_KIND` notes of each kind, and the size o
 from collections.abc import Callable, Collection, Iterable, Mapping
 from enum import StrEnum
 from types import MappingProxyType
-from typing import Final, NamedTuple, Protocol, TypeVar
+from typing import Final, NamedTuple, Protocol
 
 from odradek.core.types import MS, NO_OFFSET, NO_TOPIC_ID, Instant, Offset, TopicId
 
@@ -302,17 +302,13 @@ class _OfClient(Protocol):
     def client(self) -> ClientIdentity: ...
 
 
-Key = TypeVar("Key")
-Entry = TypeVar("Entry", bound=_OfClient)
-
-
-def drop_old(entries: dict[Key, Entry], now: Instant) -> None:
+def drop_old[Key, Entry: _OfClient](entries: dict[Key, Entry], now: Instant) -> None:
     """Remove the entries that are older than `KEPT_NS` from the front of a table that has the oldest first."""
     while entries and now - next(iter(entries.values())).last_at > KEPT_NS:
         del entries[next(iter(entries))]
 
 
-def fairest(entries: dict[Key, Entry], capacity: int, now: Instant) -> dict[Key, Entry]:
+def fairest[Key, Entry: _OfClient](entries: dict[Key, Entry], capacity: int, now: Instant) -> dict[Key, Entry]:
     """Return the entries that a full table keeps, in their order, which is that of their age, the oldest first.
 
     The users take turns in keeping an entry.  So do the hosts of one user, and the client ids of one host.  Each client

@@ -60,11 +60,11 @@ class CommitProgress(NamedTuple):
         longest = sorted(self.intervals, reverse=True) or [0]
         return longest[1] if len(longest) > 2 else longest[0]
 
-    def assigned(self, at: int) -> "CommitProgress":
+    def assigned(self, at: int) -> CommitProgress:
         """Return the progress after a member has got the partition."""
         return self._replace(owned_since=at) if self.owned_since == NEVER else self
 
-    def abandoned(self, joined_at: int, at: int) -> "CommitProgress":
+    def abandoned(self, joined_at: int, at: int) -> CommitProgress:
         """Return the progress after the partition's owner, which had joined at `joined_at`, has departed."""
         after = self._replace(owned_since=NEVER, left_at=at)
         # In an orderly shutdown the partition passes through several members, but all of them had joined before.
@@ -72,7 +72,7 @@ class CommitProgress(NamedTuple):
             return after
         return after._replace(visit_count=self.visit_count + 1, visits=(*self.visits[-1:], Visit(joined_at, at)))
 
-    def moved(self, offset: Offset, at: int, by_member: bool, rebalanced_at: int = NEVER) -> "CommitProgress":
+    def moved(self, offset: Offset, at: int, by_member: bool, rebalanced_at: int = NEVER) -> CommitProgress:
         """Return the progress after a commit of another offset. `rebalanced_at` is the group's last rebalance."""
         moved_at, intervals = self.moved_at, self.intervals
         if by_member:

@@ -35,7 +35,7 @@ class Traffic:
         self.fetches = 0
         """Number of partitions in the fetches that got a response, whether or not records were returned."""
 
-    def add(self, other: "Traffic") -> None:
+    def add(self, other: Traffic) -> None:
         """Add the counters of `other`, a deleted topic, to these. The node keeps the counts of deleted topics so that
         its metrics, which sum over all topics, never fall."""
         self.records_in += other.records_in

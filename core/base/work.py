@@ -12,16 +12,14 @@ their memory at a time.
 
 from collections import deque
 from collections.abc import Callable, Generator, Hashable, Iterable
-from typing import Any, Final, Generic, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.errors import Refused
 from odradek.core.limits import Limits
 from odradek.core.types import Instant, Now
 
-T = TypeVar("T")
-
-Sliced = Generator[int, None, T]
+type Sliced[T] = Generator[int, None, T]
 """A computation over bytes that reads and changes no state of the node.  After each slice it yields the work of that
 slice; it may raise `Refused`."""
 
@@ -34,7 +32,7 @@ SWEEP_WORK_MIN: Final = 500
 scheduler's budget for this turn is used up."""
 
 
-def finished(computation: Sliced[T]) -> T:
+def finished[T](computation: Sliced[T]) -> T:
     """Run a computation to its end without interruption, and return its result."""
     try:
         while True:
@@ -108,7 +106,7 @@ class Scheduler:
         if now.mono != self._turn:
             self._turn, self.left = now.mono, self._limits.work_per_turn
 
-    def compute(self, computation: Sliced[T]) -> T:
+    def compute[T](self, computation: Sliced[T]) -> T:
         """Run a computation and return its result.
 
         Raises `Interrupted` when the budget of the turn is used up.  The computation can then be continued.
@@ -215,7 +213,7 @@ class Scheduler:
             self._starved[key] = None
 
 
-class Computation(Generic[T]):
+class Computation[T]:
     """This task runs one computation, which must not raise `Refused`, and passes its result to `then`."""
 
     __slots__ = ("_begin", "_scheduler", "_then", "partial")
@@ -242,7 +240,7 @@ class Computation(Generic[T]):
         return True
 
 
-class Sweep(Generic[T]):
+class Sweep[T]:
     """A sweep is a task that calls `visit` for each item, spread over several turns of the scheduler, and finally calls
     `then`.
 

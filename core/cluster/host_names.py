@@ -13,14 +13,11 @@ the driver once, with or without addresses.
 """
 
 from collections.abc import Callable, Sequence
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from odradek.core.effects import Dial
 from odradek.core.limits import Limits
 from odradek.core.types import MS, ConnId, Instant
-
-AddressT = TypeVar("AddressT")
-"""An address of a host, in the form that the driver uses."""
 
 WAIT_DIVISOR: Final = 24
 """If a name has earlier addresses, attempts wait for its look-up for `Limits.dial_ms_max` divided by this number:
@@ -32,7 +29,7 @@ a connection is evidence that its node has died: from an older one, the node may
 LOOK_UP_FAILS: Final = "the DNS look-up of another node's host name fails or is slow"
 
 
-class HostName(Generic[AddressT]):
+class HostName[AddressT]:
     """What is known of one host name."""
 
     __slots__ = ("addresses", "fresh_until", "is_reported", "look_up_began")
@@ -54,7 +51,7 @@ class WaitingDial(NamedTuple):
     deadline: Instant
 
 
-class HostNames(Generic[AddressT]):
+class HostNames[AddressT]:
     """The host names that one process has dialled, at most `Limits.links_max` of them besides those being looked up.
 
     The driver supplies three functions. `look_up(host)` begins a look-up, whose result the driver later passes to

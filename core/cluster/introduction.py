@@ -59,7 +59,7 @@ def read_introduction(data: Buffer) -> Introduction | None:
     try:
         introduction = decode_struct(Introduction, 0, bytes(data))
         era_in(introduction.era)
-    except (WireError, ValueError):
+    except WireError, ValueError:
         return None
     return introduction
 

@@ -106,10 +106,10 @@ class Greeter(Protocol):
     generation: int
     """This number grows when the introduction changes."""
 
-    def introduction(self, link: "LinkKey") -> bytes:
+    def introduction(self, link: LinkKey) -> bytes:
         """Return the encoded introduction for a connection of this link."""
 
-    def accepts(self, link: "LinkKey", response: ApiVersionsResponse, now: Now, out: Out) -> bool:
+    def accepts(self, link: LinkKey, response: ApiVersionsResponse, now: Now, out: Out) -> bool:
         """Return whether requests may be sent to the node that has sent this response."""
 
 
@@ -242,11 +242,11 @@ class Link:
 class LinkLogin(NamedTuple):
     """This `Requester` receives the responses to the SASL requests of one login."""
 
-    links: "Links"
+    links: Links
     link: Link
-    attempt: "LoginAttempt"
+    attempt: LoginAttempt
 
-    def on_response(self, body: "SaslHandshakeResponse | SaslAuthenticateResponse", now: Now, out: Out) -> None:
+    def on_response(self, body: SaslHandshakeResponse | SaslAuthenticateResponse, now: Now, out: Out) -> None:
         self.links.on_login_response(self, body, now, out)
 
     def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
@@ -277,7 +277,7 @@ class Links:
         self.moved_bytes = 0
         """The bytes that all connections of the node have moved, including those of clients."""
 
-    def secure(self, config: BrokerConfig, credentials: Mapping[str, "OwnCredentials"]) -> None:
+    def secure(self, config: BrokerConfig, credentials: Mapping[str, OwnCredentials]) -> None:
         """Configure the security protocol of each listener, and the credentials for logging in to SASL listeners."""
         self._secured, self._credentials = config.secured, credentials
         self._controller_listener = next(iter(config.controller_listener_names), "")
@@ -457,7 +457,7 @@ class Links:
         self._transmit(login.link, deque((request,)), now, out)
 
     def on_login_response(
-        self, login: LinkLogin, body: "SaslHandshakeResponse | SaslAuthenticateResponse", now: Now, out: Out
+        self, login: LinkLogin, body: SaslHandshakeResponse | SaslAuthenticateResponse, now: Now, out: Out
     ) -> None:
         """Handle a response of a SASL login: continue the login or, if it is complete, send the queued requests."""
         _, link, attempt = login

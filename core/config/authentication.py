@@ -215,7 +215,7 @@ class ListenerSettings:
         own = f"{PREFIX}{listener}.".lower()
         self._prefixes = (f"{own}{mechanism.lower()}.", own, "")
 
-    def of(self, mechanism: str) -> "ListenerSettings":
+    def of(self, mechanism: str) -> ListenerSettings:
         """The settings of a mechanism on this listener."""
         return ListenerSettings(self._texts, self.listener, mechanism)
 

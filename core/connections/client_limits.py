@@ -8,7 +8,7 @@ Invariant: a connection is uncounted exactly as it was counted, even if the sett
 """
 
 from collections.abc import Mapping
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from odradek.core.config.access import CONNECTION_RATE, MAX_CONNECTIONS, limits_by_listener
 from odradek.core.config.connections import OVERRIDES, limits_by_address
@@ -25,8 +25,6 @@ UNPROTECTED: Final = ""
 PER_ADDRESS: Final = "max.connections.per.ip"
 OPEN_FILES: Final = "ulimit -n"
 """What an operator must raise if the limit on open files allows no further client."""
-
-Key = TypeVar("Key")
 
 
 class ReachedLimit(NamedTuple):
@@ -170,7 +168,7 @@ def _dynamic_settings(broker: ImageServices) -> dict[str, str]:
     return {**settings(BROKER_RESOURCE, ""), **settings(BROKER_RESOURCE, str(broker.config.node_id))}
 
 
-def _change(counts: dict[Key, int], key: Key, change: int) -> None:
+def _change[Key](counts: dict[Key, int], key: Key, change: int) -> None:
     counts[key] = counts.get(key, 0) + change
     if not counts[key]:
         del counts[key]

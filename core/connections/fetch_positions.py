@@ -48,7 +48,7 @@ The bytes from `start` to `end` give way to the bytes `prefix` and the chunks `i
 class PositionWaiter(Protocol):
     """A fetch that waits for a change of the idle positions."""
 
-    def position_changed(self, position: "Position", replica: Leader | Follower, out: Out) -> None:
+    def position_changed(self, position: Position, replica: Leader | Follower, out: Out) -> None:
         """Handle a position that was idle until its replica reported a change."""
 
 
@@ -57,7 +57,7 @@ class Position(CachedPartition):
 
     __slots__ = ("encoded", "key", "replica", "result", "topic")
 
-    def __init__(self, topic: "TopicPositions", key: Key, partition: FetchPartition, encoded: bytes) -> None:
+    def __init__(self, topic: TopicPositions, key: Key, partition: FetchPartition, encoded: bytes) -> None:
         super().__init__(partition)
         self.topic = topic
         self.key = key
@@ -111,7 +111,7 @@ class TopicPositions:
         "_splitter", "changed", "count", "entry", "owner", "splices", "traffic",
     )  # fmt: skip
 
-    def __init__(self, owner: "FetchPositions", field: bytes) -> None:
+    def __init__(self, owner: FetchPositions, field: bytes) -> None:
         self.owner = owner
         self._field = field
         self._name, self._id = owner.layout.decode_topic(field)

@@ -36,7 +36,7 @@ class AcceptorServices(ImageServices, Protocol):
     parked: dict[Call, Parked]
     access: AccessRules
     throttler: Throttler
-    authenticator: "Authenticator | None"
+    authenticator: Authenticator | None
     """The node's authenticator, or None if the node uses none of TLS, SASL and delegation tokens."""
 
     def listener_at(self, local: tuple[str, int], name: str) -> tuple[str, bool]:

@@ -45,7 +45,7 @@ SIZE_BYTES: Final = 4
 _size_field: Final = Struct(">i").unpack_from
 
 
-class Call(Generic[Body]):
+class Call(Generic[Body]):  # noqa: UP046 - `Body` is covariant
     """One request that is being served.
 
     A handler names the class of its request, as in `Call[OffsetCommitRequest]`.  A plain `Call` may have any request,

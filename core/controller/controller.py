@@ -11,7 +11,6 @@ Invariant: a decision changes only what is drawn at random, so a decision that i
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from copy import copy
 from random import Random
-from typing import TypeVar
 
 from odradek.core.config.values import BrokerConfig, TopicConfig, topic_config, with_dynamic
 from odradek.core.controller.brokers import brokers, damage, features, in_sync
@@ -20,7 +19,7 @@ from odradek.core.controller.partitions import leaders
 from odradek.core.controller.state import records as r
 from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image, feature_ranges
 from odradek.core.controller.state.log_ends import LogEnds
-from odradek.core.controller.state.view import Decision, DecisionAction, Reply, View
+from odradek.core.controller.state.view import Decision, DecisionAction, View
 from odradek.core.controller.topics import reassign, settings, topics
 from odradek.core.controller.topics.replication import default_factor
 from odradek.core.controller.topics.settings import AlterConfigsResult, ReplacedResource, ResourceChange
@@ -56,8 +55,6 @@ from odradek.core.wire.topics import (
     DeletableTopicResult,
     DeleteTopicState,
 )
-
-Request = TypeVar("Request")
 
 
 class Controller:
@@ -178,7 +175,9 @@ class Controller:
         """Return the results of DescribeConfigs v1-4 for these resources."""
         return settings.describe(self._view(), resources, synonyms, documentation)
 
-    def decide(self, rule: Callable[[View, Request], Decision[Reply]], request: Request) -> Decision[Reply]:
+    def decide[Request, Reply](
+        self, rule: Callable[[View, Request], Decision[Reply]], request: Request
+    ) -> Decision[Reply]:
         """Decide a request with `rule`, a function such as those in `acls` and `quotas`."""
         return rule(self._view(), request)
 

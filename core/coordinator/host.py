@@ -19,7 +19,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Hashable
 from random import Random
-from typing import Any, Generic, NamedTuple, Protocol, TypeVar, runtime_checkable
+from typing import Any, NamedTuple, Protocol, runtime_checkable
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.refusals import report_refusal
@@ -91,10 +91,7 @@ class HostedShard(Protocol):
         frees in slices."""
 
 
-S = TypeVar("S", bound=HostedShard)
-
-
-class ShardKind(NamedTuple, Generic[S]):
+class ShardKind[S: HostedShard](NamedTuple):
     """Describes one kind of coordinator, such as that of groups or that of transactions."""
 
     topic: str
@@ -157,7 +154,7 @@ class UnconfirmedResponse:
         self.requester.on_shard_response(self.shard.failed(self.body, code), out)
 
 
-class ShardHost(Generic[S]):
+class ShardHost[S: HostedShard]:
     """Hosts one shard on the leader of its partition, and holds the responses that wait for a commit."""
 
     __slots__ = (

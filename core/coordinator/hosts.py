@@ -8,17 +8,16 @@ Invariant: a shard belongs to one leader epoch of its partition.
 from __future__ import annotations
 
 from random import Random
-from typing import Generic
 
 from odradek.core.base.machine import Out
-from odradek.core.coordinator.host import S, ShardHost, ShardKind
+from odradek.core.coordinator.host import HostedShard, ShardHost, ShardKind
 from odradek.core.coordinator.ports import CoordinatorServices
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.replica.leader import Leader
 from odradek.core.types import Now
 
 
-class ShardHosts(Generic[S]):
+class ShardHosts[S: HostedShard]:
     """One coordinator of this node: the hosts of all its shards."""
 
     __slots__ = ("_broker", "_rng", "hosts", "kind")

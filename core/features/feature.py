@@ -5,10 +5,10 @@ node runs. The hooks that the kernel calls are in `kernel/features.py`.  `Featur
 kernel need.  A key is the one way in which any code reaches the state of a feature: `TIERING.of(broker)`.
 """
 
-from typing import TYPE_CHECKING, Generic, Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from odradek.core.kernel.broker import Broker
-from odradek.core.kernel.features import FeatureHooks, Features, State
+from odradek.core.kernel.features import FeatureHooks, Features
 from odradek.core.requests.declaration import Api, Lazy
 from odradek.core.wire.keys import ApiKey
 
@@ -25,7 +25,7 @@ class FeatureServices(Protocol):
     features: Features
 
 
-class FeatureKey(Generic[State]):
+class FeatureKey[State]:
     """The name under which a node keeps the state of a feature.  A package has its key in `key.py`, apart from its
     `Feature`, so that code can find the state without importing the feature's handlers."""
 
@@ -43,7 +43,7 @@ class FeatureKey(Generic[State]):
         return state
 
 
-class Feature(FeatureHooks[State], FeatureKey[State]):
+class Feature[State](FeatureHooks[State], FeatureKey[State]):
     """A feature of the broker.  Each package has one subclass, in its `feature.py`, and all nodes in a process share
     one instance. What the feature keeps for one node is in a separate object, of the type `State`."""
 
@@ -64,7 +64,7 @@ class Feature(FeatureHooks[State], FeatureKey[State]):
         enabled, and so adds no work to a request if it is not."""
         return api
 
-    def metric_tables(self) -> "tuple[Table, ...]":
+    def metric_tables(self) -> tuple[Table, ...]:
         """Import and return the tables that define the feature's metrics.
 
         Metrics are also read on nodes that never use the feature.  So neither this import nor reading a metric may

@@ -68,13 +68,16 @@ class Durations:
         if duration > self._longest[1]:  # noqa: PLR1730 - twice as fast as max()
             self._longest[1] = duration
 
-    def __add__(self, other: "Durations") -> "Durations":
+    def __add__(self, other: Durations) -> Durations:
         """Merge two histograms whose periods end together."""
         both = Durations()
         both.count, both.total = self.count + other.count, self.total + other.total
-        both.buckets = list(map(add, self.buckets, other.buckets))
-        both._before = list(map(add, self._before, other._before))
-        both._totals, both._longest = list(map(add, self._totals, other._totals)), self._longest + other._longest
+        both.buckets = list(map(add, self.buckets, other.buckets, strict=True))
+        both._before = list(map(add, self._before, other._before, strict=True))
+        both._totals, both._longest = (
+            list(map(add, self._totals, other._totals, strict=True)),
+            self._longest + other._longest,
+        )
         return both
 
     def end_period(self) -> None:

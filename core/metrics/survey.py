@@ -54,7 +54,7 @@ def survey(source: Any, tables: Iterable[Table], formatter: LabelFormatter) -> G
     return families
 
 
-def _walk(source: Any, table: Table, families: Families, formatter: LabelFormatter) -> Generator[None, None, None]:
+def _walk(source: Any, table: Table, families: Families, formatter: LabelFormatter) -> Generator[None]:
     format_labels = formatter(table.labels)
     sums = [0] * len(table.sums)
     peaks = [0] * len(table.peaks)

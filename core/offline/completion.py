@@ -138,7 +138,7 @@ class Completion:
         for damage in damaged:
             yield from self._complete_range(damage, candidates)
 
-    def _complete_range(self, damage: DamagedRange, candidates: "_Candidates") -> Iterator[LogPart]:
+    def _complete_range(self, damage: DamagedRange, candidates: _Candidates) -> Iterator[LogPart]:
         """Yield the copies for one damaged range, and the offsets that stay lost between and after them.
 
         A range has the offsets from `first` to before `end`, and the `size` bytes from the position `at` on. A part of

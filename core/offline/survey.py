@@ -110,7 +110,7 @@ def stored_election(disk: OfflineDisk) -> ElectionState:
     """Return the content of the vote file, or the initial state if the file is missing or damaged."""
     try:
         return decode_election(disk.read(ELECTION_FILE, 0, 1024))
-    except (Refused, OSError):
+    except Refused, OSError:
         return ElectionState()
 
 

@@ -6,7 +6,7 @@ Invariant: every message is about the one partition of the metadata log.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from odradek.core.errors import ErrorCode
 from odradek.core.raft.ports import SnapshotId
@@ -31,7 +31,6 @@ QuorumResponse = (
 )
 """The responses to the requests that a replica of the metadata log sends."""
 
-NodeEntry = TypeVar("NodeEntry")
 
 TOPIC: Final = "__cluster_metadata"
 TOPIC_ID: Final = bytes(15) + b"\x01"
@@ -249,7 +248,7 @@ def change_response(adds: bool, code: ErrorCode, why: str | None) -> q.AddRaftVo
     return kind(error_code=code, error_message=why)
 
 
-def _nodes(kind: Callable[..., NodeEntry], known_leader: KnownLeader) -> tuple[NodeEntry, ...]:
+def _nodes[NodeEntry](kind: Callable[..., NodeEntry], known_leader: KnownLeader) -> tuple[NodeEntry, ...]:
     """Return the node endpoints for a response, as structs of the class `kind`.
 
     The result holds the leader's first listener, which is the quorum's listener. It is empty if the leader or its

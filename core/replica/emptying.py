@@ -55,7 +55,7 @@ class Emptying(NamedTuple):
     need: EmptyingNeed
     informed: Informed
 
-    def after(self, event: EmptyingEvent) -> "Emptying":
+    def after(self, event: EmptyingEvent) -> Emptying:
         """Return the state that follows this one."""
         needs, informed = TRANSITIONS[event]
         return Emptying(needs.get(self.need, self.need), informed.get(self.informed, self.informed))

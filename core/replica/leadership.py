@@ -104,7 +104,7 @@ class ConfirmationSender:
 
     __slots__ = ("_in_flight", "_leadership", "_link", "_node", "_waiting", "names_changed_at", "responded_at")
 
-    def __init__(self, node: NodeId, link: NodeLink, leadership: "Leadership") -> None:
+    def __init__(self, node: NodeId, link: NodeLink, leadership: Leadership) -> None:
         self._node = node
         self._link = link
         self._leadership = leadership

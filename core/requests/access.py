@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.controller.access import acls, quotas
-from odradek.core.controller.state.view import Decision, Reply, View
+from odradek.core.controller.state.view import Decision, View
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.requests.decisions import SPREAD_MS, respond
@@ -46,7 +46,7 @@ def _with_authorizer(handler: Handler, broker: Broker, call: Call, now: Now, out
         broker.reply(call, refusal(call.body, call.version, ErrorCode.SECURITY_DISABLED, DISABLED), out)
 
 
-def _decide(
+def _decide[Body, Reply](
     rule: Callable[[View, Body], Decision[Reply]], broker: Broker, call: Call[Body], now: Now, out: Out
 ) -> None:
     respond(broker, call, lambda controller: controller.decide(rule, call.body), now, out, SPREAD_MS)

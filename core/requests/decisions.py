@@ -41,7 +41,7 @@ def controller_of(broker: Broker) -> Controller:
     return controller
 
 
-class DecisionCall(Generic[Body]):
+class DecisionCall(Generic[Body]):  # noqa: UP046 - `Body` is covariant
     """This is a request that waits until its decision is committed, and then until every live broker has the
     decision."""
 

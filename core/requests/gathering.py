@@ -14,7 +14,7 @@ Combine = Callable[[Call[Body], list[Any]], object]
 """A module-level function that builds the response to a call from the shards' responses, which are in request order."""
 
 
-class GatheredCall(Generic[Body]):
+class GatheredCall(Generic[Body]):  # noqa: UP046 - `Body` is covariant
     """This is a request that collects several responses of shards, and combines them into one response to the
     client."""
 

@@ -5,17 +5,15 @@ Invariant: a leader is named only with an address that this client can reach.
 """
 
 from collections.abc import Callable, Iterable
-from typing import Any, TypeVar
+from typing import Any
 
 from odradek.core.connections.session import Session
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
 from odradek.core.replica.topic import Topic
 
-NodeEntry = TypeVar("NodeEntry")
 
-
-def name_leaders(
+def name_leaders[NodeEntry](
     broker: Broker,
     session: Session,
     refused: Iterable[tuple[Topic | None, int, Any]],

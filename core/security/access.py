@@ -34,7 +34,7 @@ class AccessRules:
 
     __hash__ = None  # type: ignore[assignment]
 
-    def copy(self) -> "AccessRules":
+    def copy(self) -> AccessRules:
         """An independent copy."""
         rules = AccessRules()
         rules.acls, rules._by_id, rules._prefixes = self.acls.copy(), self._by_id.copy(), self._prefixes.copy()

@@ -247,7 +247,7 @@ class Network(NamedTuple):
     first: int
     last: int
 
-    def contains(self, other: "Network") -> bool:
+    def contains(self, other: Network) -> bool:
         """Whether all addresses of the other are in this one."""
         return self.version == other.version and self.first <= other.first and other.last <= self.last
 

@@ -32,7 +32,7 @@ class Entry(NamedTuple):
     files: Mapping[FileName, int] = MappingProxyType({})
     """The size of each file, in the order in which they can be removed. An open log has none."""
 
-    def with_files(self, files: Mapping[FileName, int]) -> "Entry":
+    def with_files(self, files: Mapping[FileName, int]) -> Entry:
         """Return the entry with other files."""
         return self._replace(size=sum(files.values()), files=files)
 

@@ -5,14 +5,10 @@ The caller must decide whether the client can do without those fields.
 Invariant: the result can be encoded in that version.
 """
 
-from typing import TypeVar
-
 from odradek.core.wire.schema import shape
 
-T = TypeVar("T")
 
-
-def narrowed(response: T, version: int) -> T:
+def narrowed[T](response: T, version: int) -> T:
     """Reset every field of `response` that `version` does not have to its default value, in place, and return the
     response."""
     if version < shape(type(response)).versions[1]:

@@ -172,7 +172,7 @@ class FetchForm:
                 if frame[at]:
                     return None
                 at += 1
-        except (struct_error, IndexError):
+        except struct_error, IndexError:
             return None
         return (session_epoch, positions) if frame[at:] == self._suffix else None
 
@@ -213,7 +213,7 @@ def unpack_response(api_key: int, version: int, frame: memoryview) -> tuple[int,
     body is a `PlainResponse` if the response is plain, and otherwise a `FetchResponse`."""
     try:
         unpacked = _unpack_plain(frame)
-    except (struct_error, IndexError):
+    except struct_error, IndexError:
         unpacked = None
     return unpacked or decode_response(api_key, version, frame)
 

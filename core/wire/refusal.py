@@ -25,7 +25,7 @@ class ListPair(NamedTuple):
     """The fields that are copied from a request's entry to the response's entry to identify it, separated by spaces.
     Each is `name`, or `request_name>response_name` if the names differ. A request entry that is a plain value, such as
     a group id, is copied into the first field named."""
-    inner: "ListPair | None" = None
+    inner: ListPair | None = None
     """The pairing of a list inside each entry, such as the partitions of a topic."""
 
 

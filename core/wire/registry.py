@@ -8,12 +8,10 @@ Invariant: the range of versions of an API stands only here.  Its request and re
 
 from collections.abc import Callable
 from importlib import import_module
-from typing import Any, Final, NamedTuple, TypeVar, dataclass_transform
+from typing import Any, Final, NamedTuple, dataclass_transform
 
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.schema import Shape, message, shape
-
-T = TypeVar("T")
 
 BROKER: Final = ("broker",)
 CONTROLLER: Final = ("controller",)
@@ -194,7 +192,7 @@ NAMES: Final[dict[str, ApiSchema]] = {api.name: api for api in _TABLE}
 
 
 @dataclass_transform(kw_only_default=True)
-def body_of(key: ApiKey) -> Callable[[type[T]], type[T]]:
+def body_of[T](key: ApiKey) -> Callable[[type[T]], type[T]]:
     """Declare a class as the request or the response of an API, in the versions that the table gives it."""
     api = APIS[key]
     return message(key=int(key), versions=(api.lowest, api.highest), flexible=api.flexible)

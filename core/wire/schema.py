@@ -26,21 +26,15 @@ A tagged `nested` field that is absent reads None, whatever Kafka's default is: 
 
 from collections.abc import Callable
 from functools import cache
-from typing import TYPE_CHECKING, Any, Final, ParamSpec, TypeVar, dataclass_transform
+from typing import Any, Final, TypeVar, dataclass_transform
 
 from odradek.core.effects import Chunks
 from odradek.core.types import Buffer
 
-T = TypeVar("T")
-Fields = ParamSpec("Fields")
+Body = TypeVar("Body", covariant=True, default=object)  # noqa: PLC0105 - read in signatures
+"""The class of a message. Where an annotation leaves it out, it is `object`, so mypy lets no code read a field.
 
-if TYPE_CHECKING:
-    import typing_extensions  # The type checker has it built in. `typing` knows defaults only from Python 3.13 on.
-
-    Body = typing_extensions.TypeVar("Body", covariant=True, default=object)  # noqa: PLC0105 - read in signatures
-    """The class of a message. Where an annotation leaves it out, it is `object`, so mypy lets no code read a field."""
-else:
-    Body = TypeVar("Body", covariant=True)  # noqa: PLC0105
+Generic classes name this variable instead of declaring a parameter, which could not be covariant if they store it."""
 
 Records = Buffer | Chunks | None
 """Record batches: a slice of the frame when decoded; bytes, or chunks that the driver writes, when encoded."""
@@ -219,7 +213,7 @@ class Shape:
         return self.flexible is not None and version >= self.flexible
 
 
-def _declare(
+def _declare[T](
     cls: type[T], key: int | None = None, versions: tuple[int, int] = (0, -1), flexible: int | None = None
 ) -> type[T]:
     """Build and return the class with `__slots__` that replaces the declared class `cls`."""
@@ -241,13 +235,13 @@ def _declare(
 
 
 @dataclass_transform(kw_only_default=True)
-def struct(cls: type[T]) -> type[T]:
+def struct[T](cls: type[T]) -> type[T]:
     """Declare a class as a part of a message. It has the versions of the message that holds it."""
     return _declare(cls)
 
 
 @dataclass_transform(kw_only_default=True)
-def message(*, key: int, versions: tuple[int, int], flexible: int | None = None) -> Callable[[type[T]], type[T]]:
+def message[T](*, key: int, versions: tuple[int, int], flexible: int | None = None) -> Callable[[type[T]], type[T]]:
     """Declare a class as the body of a request or a response of the API `key`; the ending of the class name says which
     of the two. Declarations use it through `registry.body_of`, which knows the versions of each API."""
 
@@ -258,7 +252,7 @@ def message(*, key: int, versions: tuple[int, int], flexible: int | None = None)
 
 
 @dataclass_transform(kw_only_default=True)
-def record(*, versions: tuple[int, int], flexible: int | None = None) -> Callable[[type[T]], type[T]]:
+def record[T](*, versions: tuple[int, int], flexible: int | None = None) -> Callable[[type[T]], type[T]]:
     """Declare a class as a structure outside of frames: a key or value of an internal topic, or bytes embedded in a
     message (see `structs`)."""
 
@@ -289,7 +283,7 @@ def _init(self: Any, **values: object) -> None:
     cls.__init__(self, **values)
 
 
-def maker(cls: Callable[Fields, T]) -> Callable[Fields, T]:
+def maker[**Fields, T](cls: Callable[Fields, T]) -> Callable[Fields, T]:
     """Return a function that takes the same arguments as the class, and builds the same instance in a third of the
     time.
 
@@ -348,7 +342,7 @@ def _same(left: object, right: object) -> bool:
     """Compare two values, treating a list as equal to a tuple with the same elements, because both are encoded
     alike."""
     if isinstance(left, list | tuple) and isinstance(right, list | tuple):
-        return len(left) == len(right) and all(map(_same, left, right))
+        return len(left) == len(right) and all(map(_same, left, right, strict=True))
     return bool(left == right)
 
 

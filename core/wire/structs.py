@@ -7,15 +7,12 @@ above the highest declared one.
 """
 
 from struct import Struct
-from typing import TypeVar
 
 from odradek.core.limits import Limits
 from odradek.core.types import Buffer
 from odradek.core.wire.compile import decoder, encoder
 from odradek.core.wire.primitives import EncodeError, WireError, budget_of
 from odradek.core.wire.schema import shape
-
-T = TypeVar("T")
 
 _DEFAULT_LIMITS = Limits()
 _pack_version = Struct(">h").pack
@@ -31,7 +28,7 @@ def encode_struct(value: object, version: int) -> bytes:
     return b"".join(chunks)  # type: ignore[arg-type]
 
 
-def decode_struct(cls: type[T], version: int, buf: Buffer, limits: Limits | None = None) -> T:
+def decode_struct[T](cls: type[T], version: int, buf: Buffer, limits: Limits | None = None) -> T:
     """Decode an instance of the declared class `cls`. Raises `WireError` for invalid bytes, and for a version that is
     not declared."""
     return _decode(cls, version, memoryview(buf), 0, limits)
@@ -42,7 +39,7 @@ def encode_versioned(value: object, version: int) -> bytes:
     return _pack_version(version) + encode_struct(value, version)
 
 
-def decode_versioned(cls: type[T], buf: Buffer, limits: Limits | None = None) -> tuple[T, int]:
+def decode_versioned[T](cls: type[T], buf: Buffer, limits: Limits | None = None) -> tuple[T, int]:
     """(instance, version) from bytes that begin with their version.
 
     A version above the highest declared one is read as the highest, as in Kafka's consumers: later versions only add
@@ -53,7 +50,7 @@ def decode_versioned(cls: type[T], buf: Buffer, limits: Limits | None = None) ->
     return _decode(cls, min(version, highest), memoryview(buf), 2, limits, whole=version <= highest), version
 
 
-def decode_embedded(cls: type[T], buf: Buffer) -> T:
+def decode_embedded[T](cls: type[T], buf: Buffer) -> T:
     """Decode a consumer's subscription or assignment. This is like `decode_versioned`, but ignores bytes after the last
     field in every version, as Kafka's `ConsumerProtocol` does. Raises `WireError`."""
     version = min(peek_version(buf), shape(cls).versions[1])
@@ -73,7 +70,7 @@ def declares(cls: type, version: int) -> bool:
     return lowest <= version <= highest
 
 
-def _decode(cls: type[T], version: int, buf: memoryview, pos: int, limits: Limits | None, whole: bool = True) -> T:
+def _decode[T](cls: type[T], version: int, buf: memoryview, pos: int, limits: Limits | None, whole: bool = True) -> T:
     if not declares(cls, version):
         raise WireError(f"{cls.__name__} has no version {version}")
     end = len(buf)

@@ -52,7 +52,7 @@ def requirements_of(extra: str) -> list[str]:
     return [] if odradek is None else _requirements_of(odradek, extra)
 
 
-def _whole_requirement(odradek: "Distribution", extra: str) -> str:
+def _whole_requirement(odradek: Distribution, extra: str) -> str:
     """Return a requirement, quoted for a shell, that installs Odradek as it is now, and `extra` too."""
     extras = ",".join(sorted({extra, *_installed_extras(odradek)}))
     origin = json.loads(odradek.read_text("direct_url.json") or "{}")  # PEP 610. An install from an index has none.
@@ -65,7 +65,7 @@ def _whole_requirement(odradek: "Distribution", extra: str) -> str:
     return shlex.quote(f"odradek[{extras}]{source}")
 
 
-def _requirements_of(odradek: "Distribution", extra: str) -> list[str]:
+def _requirements_of(odradek: Distribution, extra: str) -> list[str]:
     """Return the requirements of an extra, with those of the other extras that it includes."""
     requirements = []
     for match in _optional_requirements(odradek):
@@ -79,18 +79,18 @@ def _requirements_of(odradek: "Distribution", extra: str) -> list[str]:
     return list(dict.fromkeys(requirements))
 
 
-def _optional_requirements(odradek: "Distribution") -> list[re.Match[str]]:
+def _optional_requirements(odradek: Distribution) -> list[re.Match[str]]:
     return [match for line in odradek.requires or () if (match := REQUIREMENT_OF_EXTRA.match(line))]
 
 
-def _installed_extras(odradek: "Distribution") -> set[str]:
+def _installed_extras(odradek: Distribution) -> set[str]:
     """Return the extras whose packages are all installed. One that only names other extras does not count."""
     requirements = [match for match in _optional_requirements(odradek) if match["package"] != "odradek"]
     incomplete = {match["extra"] for match in requirements if _distribution(match["package"]) is None}
     return {match["extra"] for match in requirements} - incomplete
 
 
-def _distribution(package: str) -> "Distribution | None":
+def _distribution(package: str) -> Distribution | None:
     from importlib.metadata import distributions  # noqa: PLC0415 - The import is slow, and only an error needs it.
 
     return next(iter(distributions(name=package)), None)

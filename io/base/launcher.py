@@ -49,7 +49,7 @@ class Lifeline(Protocol):
 
 
 _supports_frozen_children = threading.Event()
-_lifelines: "weakref.WeakSet[Lifeline]" = weakref.WeakSet()
+_lifelines: weakref.WeakSet[Lifeline] = weakref.WeakSet()
 _launching = threading.RLock()
 """It keeps other threads from forking between the creation of a pipe and its entry into `_lifelines`."""
 

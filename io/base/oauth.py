@@ -167,7 +167,7 @@ class TokenSource:
             response = json.loads(text)
             token = self._checked(dict(response).get("access_token") or response["id_token"])  # As in Kafka.
             lifetime_s = min(86_400.0, float(response.get("expires_in", _lifetime_s(token))))
-        except (ValueError, TypeError, KeyError, OverflowError, RecursionError):
+        except ValueError, TypeError, KeyError, OverflowError, RecursionError:
             raise settings.error(TOKEN_URL, "its answer is not JSON with an access_token or an id_token") from None
         self._token = token
         self._renew_at = monotonic() + lifetime_s / 2
@@ -231,7 +231,7 @@ def _lifetime_s(token: str) -> float:
     """Return the time until the claim `exp` of a token."""
     try:
         return float(json.loads(urlsafe_b64decode(token.split(".")[1] + "=="))["exp"]) - time()
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         return LIFETIME_S
 
 

@@ -37,7 +37,7 @@ class Outage:
         self._began_at = -inf
         self._last_failure_at = -inf
 
-    def attempts(self) -> "Attempts":
+    def attempts(self) -> Attempts:
         """Begin a call."""
         return Attempts(self)
 

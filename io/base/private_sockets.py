@@ -59,7 +59,7 @@ def connect(name: str, timeout_s: float) -> socket.socket | None:
             with open(path, "rb") as file:
                 secret = file.read(SECRET_BYTES)
                 sock = socket.create_connection(("127.0.0.1", int(file.read())), timeout_s)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
         sock.sendall(secret)
     else:

@@ -24,23 +24,23 @@ PARENT_LOOK_S = 0.5
 """Time between two checks of the parent process, if the system does not report its end."""
 
 
-def request_stop(child: "Child") -> None:
+def request_stop(child: Child) -> None:
     """Request the orderly stop of a node that this process owns (`serve --owned`), also of a suspended one."""
     child.send_signal(signal.SIGTERM)
     resume(child)
 
 
-def suspend(child: "Child") -> None:
+def suspend(child: Child) -> None:
     """Give a child no processor time until `resume`."""
     child.send_signal(signal.SIGSTOP)
 
 
-def resume(child: "Child") -> None:
+def resume(child: Child) -> None:
     """Continue a child, if it is suspended."""
     child.send_signal(signal.SIGCONT)
 
 
-def kill(child: "Child") -> None:
+def kill(child: Child) -> None:
     """End a child at once, unless it has ended."""
     child.kill()
 

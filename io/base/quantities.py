@@ -93,7 +93,7 @@ def _date_ms(text: str, zone: tzinfo | None) -> int:
     try:
         date = datetime.fromisoformat(text)
         first, second = (date.replace(tzinfo=date.tzinfo or zone, fold=fold).timestamp() for fold in (0, 1))
-    except (ValueError, OverflowError, OSError):  # OSError: Windows has no local time before 1970.
+    except ValueError, OverflowError, OSError:  # OSError: Windows has no local time before 1970.
         raise BadValue(f"{text[:80]!r} is not a time: use {TIME_FORMS}") from None
     if re.fullmatch(r"[0-9-]{10}[+-][0-9]{2}(:?[0-9]{2})?", text):
         spellings = f"{text[:10]}T00:00{text[10:]} or {text[:10]}T{text[11:]}"

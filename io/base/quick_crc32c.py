@@ -31,7 +31,7 @@ def preload() -> None:
     sys.modules[PACKAGE] = package
     try:
         vars(package)["crc32c"] = import_module(EXTENSION).crc32c
-    except (ImportError, AttributeError):
+    except ImportError, AttributeError:
         del sys.modules[PACKAGE]
     else:
         vars(package)["__getattr__"] = load_the_rest

@@ -9,9 +9,6 @@ import sys
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from time import monotonic
-from typing import Generic, TypeVar
-
-T = TypeVar("T")
 
 RETRY_S = 30.0
 """After this time, files that were refused are tried again: a certificate may have become valid."""
@@ -29,7 +26,7 @@ def file_stamps(paths: Iterable[str | None]) -> list[tuple[int, int, int]]:
     return stamps
 
 
-class Reloading(Generic[T]):
+class Reloading[T]:
     """The result of `load`, which reads the files `paths`, and raises OSError or `refusal` if they cannot be used.
 
     The constructor passes such an error on.  Later ones are warnings on standard error.

@@ -56,7 +56,7 @@ def _sync_file_range() -> Callable[[int, int, int, int], int] | None:
         import ctypes  # noqa: PLC0415 - only a node that writes much needs it
 
         call = ctypes.CDLL(None, use_errno=True).sync_file_range
-    except (ImportError, OSError, AttributeError):
+    except ImportError, OSError, AttributeError:
         return None
     call.argtypes = ctypes.c_int, ctypes.c_int64, ctypes.c_int64, ctypes.c_uint
     return lambda fd, at, size, flags: ctypes.get_errno() if call(fd, at, size, flags) else 0

@@ -181,7 +181,7 @@ def raise_file_limit() -> int:
     if soft < limit:
         try:
             resource.setrlimit(resource.RLIMIT_NOFILE, (limit, hard))
-        except (OSError, ValueError):  # kern.maxfilesperproc is lower.
+        except OSError, ValueError:  # kern.maxfilesperproc is lower.
             return soft
     return limit
 

@@ -130,7 +130,7 @@ def _finder(directory: str) -> BuildFinder:
     try:
         made_from, *lines = (home / MANIFEST).read_text("ascii").splitlines()
         files = {name: home / file for name, file in map(str.split, lines)}
-    except (OSError, ValueError):
+    except OSError, ValueError:
         raise UnusableBuild(f"{directory} has no readable {MANIFEST}") from None
     if made_from != fingerprint(ROOT):
         raise UnusableBuild(f"{directory} was compiled for another version of Odradek or of Python")

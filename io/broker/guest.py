@@ -59,5 +59,5 @@ class Guest:
             self.callbacks.put(callback)
             self._wake_hub()
 
-    def _ended(self, outcome: "Outcome[None]") -> None:
+    def _ended(self, outcome: Outcome[None]) -> None:
         self._outcome = outcome

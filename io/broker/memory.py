@@ -66,7 +66,7 @@ def anonymous_bytes(process: int | str = "self") -> int:
     try:
         with open(f"/proc/{process}/statm", "rb") as file:
             _, resident, shared, *_ = file.read().split()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return 0
     return (int(resident) - int(shared)) * mmap.PAGESIZE
 

@@ -58,8 +58,8 @@ class RecordColumns(Sequence[Record]):
     @overload
     def __getitem__(self, at: int) -> Record: ...
     @overload
-    def __getitem__(self, at: slice) -> "RecordColumns": ...
-    def __getitem__(self, at: int | slice) -> "Record | RecordColumns":
+    def __getitem__(self, at: slice) -> RecordColumns: ...
+    def __getitem__(self, at: int | slice) -> Record | RecordColumns:
         if isinstance(at, int):
             return Record(self.offsets[at], self.timestamps[at], self.keys[at], self.values[at], self.headers[at])
         if at.indices(len(self)) == (0, len(self), 1):
@@ -76,7 +76,7 @@ class RecordColumns(Sequence[Record]):
         self.values.append(record.value)
         self.headers.append(record.headers)
 
-    def extend(self, more: "RecordColumns") -> None:
+    def extend(self, more: RecordColumns) -> None:
         self.offsets += more.offsets
         self.timestamps += more.timestamps
         self.keys += more.keys

@@ -15,7 +15,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from contextvars import ContextVar
 from types import MappingProxyType
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple
 
 from odradek.core.errors import ErrorCode
 from odradek.core.types import NO_TOPIC_ID
@@ -27,11 +27,10 @@ from odradek.io.client.tasks import together
 if TYPE_CHECKING:
     from odradek.io.client import Client, Cluster, Topic, TopicPartition
 
-T = TypeVar("T")
 
 UNKNOWN_TOPIC = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
 
-_ACTIVE: ContextVar[Mapping["Client", "Coverage"]] = ContextVar("coverages", default=MappingProxyType({}))
+_ACTIVE: ContextVar[Mapping[Client, Coverage]] = ContextVar("coverages", default=MappingProxyType({}))
 """The innermost `with` block of each client. A task inherits the blocks around it, and can have its own."""
 
 
@@ -65,11 +64,11 @@ class Coverage:
     """
 
     def __init__(
-        self, client: "Client", names: Iterable[str] | None = None, report: ReportVanished = lambda vanished: None
+        self, client: Client, names: Iterable[str] | None = None, report: ReportVanished = lambda vanished: None
     ) -> None:
         wanted = None if names is None else tuple(dict.fromkeys(names))
 
-        def list_topics() -> tuple[Link, "Cluster"]:
+        def list_topics() -> tuple[Link, Cluster]:
             link = client.any()
             return link, client.cluster(wanted, through=link)
 
@@ -80,7 +79,7 @@ class Coverage:
         """The metadata from the listing, for each topic that is covered and has not vanished."""
         self.vanished: dict[str, Vanished] = {}
 
-    def __enter__(self) -> "Coverage":
+    def __enter__(self) -> Coverage:
         self._token = _ACTIVE.set({**_ACTIVE.get(), self._client: self})
         return self
 
@@ -91,7 +90,7 @@ class Coverage:
         """Cover only these topics from now on. If any other topic is deleted, the calls about it fail as usual."""
         self._covered = {name: self._covered[name] for name in names if name in self._covered}
 
-    def extend(self, is_wanted: Callable[["Topic"], bool]) -> dict[str, "Topic"]:
+    def extend(self, is_wanted: Callable[[Topic], bool]) -> dict[str, Topic]:
         """List the topics again, and also cover the wanted ones that were created since. Returns the present metadata
         of the covered topics. Raises `ClientError`."""
         client = self._client
@@ -105,12 +104,12 @@ class Coverage:
     def covers(self, name: str) -> bool:
         return name in self._covered or name in self.vanished
 
-    def is_replaced(self, topic: "Topic") -> bool:
+    def is_replaced(self, topic: Topic) -> bool:
         """Whether this is the metadata of another topic than the covered one of the same name."""
         listed = self.listing.topics[topic.name].id if self.covers(topic.name) else NO_TOPIC_ID
         return NO_TOPIC_ID not in (listed, topic.id) and listed != topic.id
 
-    def remaining(self) -> dict[str, "Topic"]:
+    def remaining(self) -> dict[str, Topic]:
         """Examine all covered topics once more, and return the listed topics that have not vanished, sorted by name.
         Call this after the last request: one that names a topic without its id may have reached a newer topic. A
         topic that cannot be examined now is returned too, because only evidence leaves one out."""
@@ -141,10 +140,10 @@ class Coverage:
                 self._report(self.vanished[name])
         return results
 
-    def _error_of(self, topic: "Topic") -> ServerError | None:
+    def _error_of(self, topic: Topic) -> ServerError | None:
         return error_of(ErrorCode.UNKNOWN_TOPIC_ID if self.is_replaced(topic) else topic.error, f"topic {topic.name}")
 
-    def _views(self, names: list[str]) -> Collection["Cluster"]:
+    def _views(self, names: list[str]) -> Collection[Cluster]:
         """Request the metadata of these topics from the witness, or else from all live brokers. The witness proves
         nothing about a topic that it did not have."""
         client = self._client
@@ -156,12 +155,12 @@ class Coverage:
         return together(nodes, lambda node: client.cluster(names, through=client.node(node))).checked().values()
 
 
-def coverage_of(client: "Client") -> Coverage | None:
+def coverage_of(client: Client) -> Coverage | None:
     """Return the coverage in whose `with` block the caller runs, if there is one."""
     return _ACTIVE.get().get(client)
 
 
-def vanished_among(client: "Client", names: Iterable[str]) -> set[str]:
+def vanished_among(client: Client, names: Iterable[str]) -> set[str]:
     """Examine these topics, and return those that have vanished. Outside of a coverage, none has."""
     coverage = coverage_of(client)
     if coverage is None:
@@ -171,9 +170,7 @@ def vanished_among(client: "Client", names: Iterable[str]) -> set[str]:
     return coverage.vanished.keys() & names
 
 
-def without_vanished(
-    client: "Client", values: Mapping["TopicPartition", T | ClientError]
-) -> Results["TopicPartition", T]:
+def without_vanished[T](client: Client, values: Mapping[TopicPartition, T | ClientError]) -> Results[TopicPartition, T]:
     """Examine the topics of these partitions, and return the entries of those that have not vanished."""
     vanished = vanished_among(client, (partition.topic for partition in values))
     return Results({partition: value for partition, value in values.items() if partition.topic not in vanished})

@@ -51,11 +51,11 @@ class KnownBrokers:
         return True
 
 
-def sharing_known_brokers(connect: Callable[[], "Client"]) -> Callable[[], "Client"]:
+def sharing_known_brokers(connect: Callable[[], Client]) -> Callable[[], Client]:
     """Wrap a function that makes clients of one cluster, so that all of them share one `KnownBrokers`."""
     known_brokers = KnownBrokers()
 
-    def connect_and_share() -> "Client":
+    def connect_and_share() -> Client:
         client = connect()
         client.known_brokers = known_brokers
         return client

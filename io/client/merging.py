@@ -95,7 +95,7 @@ _queues: WeakKeyDictionary[Link, dict[tuple[type, bool], _Queue]] = WeakKeyDicti
 """By the class of the requests, and by whether they only validate."""
 
 
-def merging(link: Link) -> "Ask":
+def merging(link: Link) -> Ask:
     """Return a function like `link.ask`, which may merge a request of one item with those of other tasks. Its API must
     be in `_SHAPES`, and apart from the items and `validate_only`, all callers must send the same fields."""
 

@@ -12,12 +12,10 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from enum import Enum, auto
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 SUBJECTS_MAX = 1000
 """Parts with further subjects are counted under one subject."""
-
-T = TypeVar("T")
 
 
 class Impact(Enum):
@@ -52,7 +50,7 @@ _IMPACT: ContextVar[Impact] = ContextVar("impact of missing parts", default=Impa
 
 
 @contextmanager
-def _setting(variable: ContextVar[T], value: T) -> Iterator[None]:
+def _setting[T](variable: ContextVar[T], value: T) -> Iterator[None]:
     token = variable.set(value)
     try:
         yield

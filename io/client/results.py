@@ -1,15 +1,10 @@
 """This module has the form in which the client reports the results of a call about several items."""
 
-from typing import TypeVar
-
 from odradek.io.client.errors import ClientError
 from odradek.io.client.missing import note
 
-K = TypeVar("K")
-V = TypeVar("V")
 
-
-class Results(dict[K, V | ClientError]):
+class Results[K, V](dict[K, V | ClientError]):
     """`Results` maps each item of a call to its value or its error. All calls report partial failure in this form.
 
     A successful change has the value None.  A call raises only if it could do nothing at all.

@@ -17,7 +17,7 @@ from odradek.io.client.tasks import is_in_task, sleep
 
 PAUSES = ExponentialBackoff(first_ms=50, max_ms=1000)
 
-_TASK_DEADLINES: ContextVar[Mapping["Deadline", float]] = ContextVar("deadlines", default=MappingProxyType({}))
+_TASK_DEADLINES: ContextVar[Mapping[Deadline, float]] = ContextVar("deadlines", default=MappingProxyType({}))
 """The earlier times that `Deadline.within` has set inside a task. They do not hold for the tasks beside it."""
 
 

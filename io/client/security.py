@@ -186,7 +186,7 @@ class ClientSecurity:
             return ""
         return basic_login(f"{self._credentials.user}:{self._credentials.password}")
 
-    def with_login(self, mechanism: str, user: str, secret: str) -> "ClientSecurity":
+    def with_login(self, mechanism: str, user: str, secret: str) -> ClientSecurity:
         """Return the security of another user: it has the TLS settings of this object, and none of its SASL settings.
         `secret` is the password, or the token for OAUTHBEARER."""
         assert secret, "without a token, the client would make an unsigned one"
@@ -220,7 +220,7 @@ def parse_extensions(text: str) -> dict[str, str]:
     return extensions
 
 
-def _iam_signer(identity: IamIdentity) -> "IamSigner":
+def _iam_signer(identity: IamIdentity) -> IamSigner:
     try:
         from odradek.io.client.msk_signer import IamSigner  # noqa: PLC0415 - needs the extra
     except ModuleNotFoundError:

@@ -56,7 +56,7 @@ class ShareConsumer:
         self._leader_count = 0
         self._backoff: Backoff | None = None
 
-    def __enter__(self) -> "ShareConsumer":
+    def __enter__(self) -> ShareConsumer:
         return self
 
     def __exit__(

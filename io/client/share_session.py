@@ -6,7 +6,6 @@ records.  No acknowledgement is sent twice.
 
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
-from typing import TypeVar
 
 from odradek.core.wire import share as wire
 from odradek.core.wire.schema import INT32_MAX
@@ -21,8 +20,6 @@ RECORD_LIMIT = 1
 
 Key = tuple[bytes, int]
 """A partition as its topic's id and its index."""
-
-T = TypeVar("T")
 
 
 class ShareSession:
@@ -127,7 +124,7 @@ def runs(outcomes: Mapping[int, int]) -> tuple[wire.ShareAcknowledgeRequestAckno
     return tuple(batch(first_offset=first, last_offset=last, acknowledge_types=(kind,)) for first, last, kind in ranges)
 
 
-def _by_topic(entries: Iterable[tuple[Key, T]]) -> list[tuple[bytes, tuple[T, ...]]]:
+def _by_topic[T](entries: Iterable[tuple[Key, T]]) -> list[tuple[bytes, tuple[T, ...]]]:
     topics: dict[bytes, list[T]] = {}
     for (topic_id, _), entry in entries:
         topics.setdefault(topic_id, []).append(entry)

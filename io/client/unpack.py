@@ -53,7 +53,7 @@ class Piece(NamedTuple):
 
 
 def unpacked(
-    place: "TopicPartition",
+    place: TopicPartition,
     batch: Buffer,
     start: int = 0,
     *,
@@ -68,7 +68,7 @@ def unpacked(
 
 
 def in_pieces(
-    place: "TopicPartition",
+    place: TopicPartition,
     batch: Buffer,
     start: int = 0,
     *,
@@ -133,7 +133,7 @@ class _Stream:
             self._deadline.bound(0, f"{self._what} was unpacked")
             try:
                 piece = next(self._pieces, None)
-            except (ImportError, MemoryError):
+            except ImportError, MemoryError:
                 raise
             except Exception as error:  # Each codec has exceptions of its own.
                 piece, self._ending = None, str(error)

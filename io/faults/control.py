@@ -34,32 +34,32 @@ class Faults:
         self._connect = connect
         self._nodes = nodes
 
-    def error(self, code: str | int, *, api: str, **where: Any) -> "Injected":
+    def error(self, code: str | int, *, api: str, **where: Any) -> Injected:
         """Add a fault that rejects requests of `api` with an error code. The rejected requests have no effect."""
         return self.add(Fault("error", api=api, error=str(code), **where))
 
-    def full(self, **where: Any) -> "Injected":
+    def full(self, **where: Any) -> Injected:
         """Add a fault that rejects writes, as a node with a full disk does."""
         return self.add(Fault("full", **where))
 
-    def clog(self, ms: int, *, way: str = "out", **where: Any) -> "Injected":
+    def clog(self, ms: int, *, way: str = "out", **where: Any) -> Injected:
         """Add a fault that delays responses by `ms` milliseconds. With `way="in"`, it delays requests before they are
         served instead."""
         return self.add(Fault("clog", ms=ms, way=way, **where))
 
     delay = clog
 
-    def drop(self, *, way: str = "out", **where: Any) -> "Injected":
+    def drop(self, *, way: str = "out", **where: Any) -> Injected:
         """Add a fault that makes the node serve requests but never respond. With `way="in"`, the requests are not
         served either."""
         return self.add(Fault("drop", way=way, **where))
 
-    def reset(self, *, way: str = "out", **where: Any) -> "Injected":
+    def reset(self, *, way: str = "out", **where: Any) -> Injected:
         """Add a fault that makes the node serve a request and then close the connection instead of responding. With
         `way="in"`, the request is not served either."""
         return self.add(Fault("reset", way=way, **where))
 
-    def add(self, fault: Fault) -> "Injected":
+    def add(self, fault: Fault) -> Injected:
         name = token_hex(4)
         self._set(name, encoded(fault.checked()))
         return Injected(self, name)
@@ -127,7 +127,7 @@ class Injected:
             self._final = self.hits
             self._faults.remove(self.id)
 
-    def __enter__(self) -> "Injected":
+    def __enter__(self) -> Injected:
         return self
 
     def __exit__(self, *error: object) -> None:

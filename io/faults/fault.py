@@ -50,7 +50,7 @@ class Fault(NamedTuple):
     ms: int | None = None
     way: str | None = None
 
-    def checked(self) -> "Fault":
+    def checked(self) -> Fault:
         """The validated fault, with defaults filled in and names in their canonical spelling. Raises ValueError."""
         self._check_types()
         kind = "clog" if self.kind == "delay" else self.kind
@@ -75,7 +75,7 @@ class Fault(NamedTuple):
             elif value is not None and (not isinstance(value, str) or len(value) > 255):
                 raise ValueError(f"{name} must be a text of at most 255 characters")
 
-    def _rejection(self) -> "Fault":
+    def _rejection(self) -> Fault:
         if self.ms is not None or self.way is not None:
             raise ValueError(f"the fault {self.kind} has no duration and no way: it lasts until it is removed")
         if self.kind == "full":
@@ -88,7 +88,7 @@ class Fault(NamedTuple):
         what = "an error code, such as NOT_ENOUGH_REPLICAS or 19"
         return self._replace(error=_named(names.get(self.error, self.error), list(names.values()), what))
 
-    def _blockage(self) -> "Fault":
+    def _blockage(self) -> Fault:
         if self.error is not None or self.way not in (None, *WAYS):
             raise ValueError(f"the fault {self.kind} has no error code, and its way is in or out")
         if self.kind == "clog" and self.ms is None:
@@ -115,5 +115,5 @@ def decoded(text: str) -> tuple[Fault, int]:
     try:
         hits, fields = json.loads(text)
         return Fault(**fields).checked(), int(hits)
-    except (TypeError, OverflowError, RecursionError):
+    except TypeError, OverflowError, RecursionError:
         raise ValueError("this is not the description of a fault") from None

@@ -71,7 +71,7 @@ def stop(argv: list[str]) -> int:
 def _signal(name: str) -> signal.Signals:
     try:
         return signal.Signals(int(name)) if name.isdigit() else signal.Signals[f"SIG{name.upper().removeprefix('SIG')}"]
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         raise Usage(f"SIGNAL is {name[:40]!r}: use the name of a signal, such as TERM") from None
 
 

@@ -70,7 +70,7 @@ def _ignore(delivery: object) -> None:
     """Ignore a delivery: Kafka's tool prints nothing for a record."""
 
 
-def _send(source: Source, reader: "LineReader", producer: Producer, topic: str, one_by_one: bool) -> None:
+def _send(source: Source, reader: LineReader, producer: Producer, topic: str, one_by_one: bool) -> None:
     typed = sys.stdin.isatty()
     try:
         print(">" * typed, end="", flush=True)

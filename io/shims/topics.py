@@ -130,7 +130,7 @@ def _describe(client: Client, args: argparse.Namespace, topics: dict[str, Topic]
         for partition, line in () if args.topics_with_overrides else zip(topic.partitions, lines, strict=True):
             move = moving.get(TopicPartition(name, partition.number))
             matches = _filter_matches(partition, min_isr, move.adding if move else ())
-            if not any(filters) or any(map(min, filters, matches)):
+            if not any(filters) or any(map(min, filters, matches, strict=False)):
                 print(line)
 
 

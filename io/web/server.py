@@ -61,7 +61,7 @@ class WebServer:
         self._server = uvicorn.Server(config)
         self._ended = threading.Event()
 
-    def __enter__(self) -> "WebServer":
+    def __enter__(self) -> WebServer:
         threading.Thread(target=self._run, name="web server", daemon=True).start()
         while not self._server.started:
             if self._ended.wait(0.005):

@@ -10,13 +10,10 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import lru_cache
 from importlib import import_module
-from typing import TypeVar
 
 from odradek.sim.canaries.edits import edited
 from odradek.sim.canaries.mutants import PROBE, Mutant, probed
 from odradek.sim.world import Violation
-
-T = TypeVar("T")
 
 
 class Probe:
@@ -36,21 +33,21 @@ class Probe:
         if self._budget < 0:
             raise Violation("LoopsProgress", f"{sys._getframe(1).f_code.co_qualname} does not end")
 
-    def always(self, number: int, value: T) -> T:
+    def always[T](self, number: int, value: T) -> T:
         self.cases[number] += 1
         return value
 
-    def if_true(self, number: int, value: T) -> T:
+    def if_true[T](self, number: int, value: T) -> T:
         return self.always(number, value) if value else value
 
-    def if_false(self, number: int, value: T) -> T:
+    def if_false[T](self, number: int, value: T) -> T:
         return value if value else self.always(number, value)
 
-    def left(self, number: int, value: T) -> T:
+    def left[T](self, number: int, value: T) -> T:
         self._sides[number] = value
         return value
 
-    def if_equal(self, number: int, value: T) -> T:
+    def if_equal[T](self, number: int, value: T) -> T:
         return self.always(number, value) if self._sides[number] == value else value
 
 

@@ -5,7 +5,7 @@ the node to report a change. A check that reads another attribute must add that 
 """
 
 from collections.abc import Callable
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from odradek.core.log.partition.log import Log
 from odradek.core.log.segments.segment import Segment
@@ -14,14 +14,13 @@ from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 
 Replica = Leader | Follower
-Role = TypeVar("Role", Leader, Follower)
 
 
 NO_SEGMENT: Final = Segment("", 0, 0)
 """A placeholder for a log that has fewer than two segments."""
 
 
-class ReplicaSnapshot(Generic[Role]):
+class ReplicaSnapshot[Role: (Leader, Follower)]:
     """A snapshot of the checked attributes of one replica after the last step."""
 
     __slots__ = ("before", "closely", "last", "replica", "segments", "values")

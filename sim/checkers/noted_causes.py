@@ -175,7 +175,7 @@ def _positions(request: ReceivedRequest) -> list[tuple[int, int]]:
     """Return the partition indexes and offsets of a Fetch."""
     try:
         body = decode_request(memoryview(request.frame), Limits()).body
-    except (WireError, UnsupportedApi):
+    except WireError, UnsupportedApi:
         return []
     return [(partition.partition, partition.fetch_offset) for topic in body.topics for partition in topic.partitions]
 

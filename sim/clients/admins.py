@@ -37,7 +37,7 @@ from odradek.sim.world import Violation
 from odradek.sim.world.host import EPOCH_WALL_MS
 from odradek.sim.world.randomness import between, chosen
 
-Operation = Generator[ClientOperation, Any, None]
+Operation = Generator[ClientOperation, Any]
 
 OTHER_PARTITIONS_MAX: Final = 4
 

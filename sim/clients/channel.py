@@ -41,7 +41,7 @@ class ChannelOwner(Protocol):
     def on_response(self, number: int, body: Any) -> None:
         """Handle the response to the request with this number."""
 
-    def broke(self, channel: "Channel") -> None:
+    def broke(self, channel: Channel) -> None:
         """Handle the end of the connection. The requests in `channel.pending` will never get a response."""
 
 

@@ -104,7 +104,7 @@ class SendRaw(NamedTuple):
 
 
 ClientOperation = Sleep | Connect | SendRequests | SendRaw
-Program = Generator[ClientOperation, Any, None]
+Program = Generator[ClientOperation, Any]
 Login = Callable[["Client", str], Generator[ClientOperation, Any, bool]]
 """A function that logs in to a connected node if a login is due, and returns whether the connection can be used."""
 ResponseCheck = Callable[["Client", str, Any], Callable[[Any], bool] | None]

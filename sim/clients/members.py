@@ -139,7 +139,7 @@ class Member:
             return None
         return (yield from self._sync(response))
 
-    def _never_sync(self) -> Generator[ClientOperation, Any, None]:
+    def _never_sync(self) -> Generator[ClientOperation, Any]:
         """Keep sending heartbeats, but never SyncGroup: the group must not wait for ever (KAFKA-9752, KAFKA-12890)."""
         self.client.world.count("members that joined and never synced")
         until = self.client.world.now + MUTE_MS * MS
@@ -249,7 +249,7 @@ class Member:
         bad = [code for code in codes if code]
         return not bad or self._accepted(bad[0], "commit") or bad[0] in RETRIABLE
 
-    def commit_late(self) -> Generator[ClientOperation, Any, None]:
+    def commit_late(self) -> Generator[ClientOperation, Any]:
         """Commit with the previous generation while in the next one: this must be rejected."""
         if self.previous is not None and self.previous[0].generation < self.generation:
             codes = yield from self._commit(*self.previous)
@@ -290,7 +290,7 @@ class Member:
             self.owners.commit_unknown(self.group, offsets)
         return codes
 
-    def leave(self) -> Generator[ClientOperation, Any, None]:
+    def leave(self) -> Generator[ClientOperation, Any]:
         identity = MemberIdentity(member_id=self.member, group_instance_id=self.instance)
         yield from self.request(LeaveGroupRequest(group_id=self.group, members=(identity,)))
         self._forget_membership()

@@ -5,7 +5,7 @@ Invariant: records are returned only from a batch that was complete, had a corre
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import lru_cache
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from odradek.core.errors import Refused
 from odradek.core.records.batch import Header, parse, scan
@@ -39,7 +39,6 @@ BY_NAME = 12
 
 PRODUCE_TIMEOUT_MS: Final = 5000
 
-Value = TypeVar("Value")
 
 NO_ID: Final = bytes(16)
 NO_IDS: Final[Mapping[str, bytes]] = {}
@@ -88,7 +87,7 @@ def produce_all(batches: Mapping[NamedPartition, bytes], acks: int, ids: Mapping
     return _produce(acks=acks, timeout_ms=PRODUCE_TIMEOUT_MS, topic_data=tuple(topics))
 
 
-def by_topic(values: Mapping[NamedPartition, Value]) -> dict[str, dict[int, Value]]:
+def by_topic[Value](values: Mapping[NamedPartition, Value]) -> dict[str, dict[int, Value]]:
     """Arrange values as a request does: by their topic, and then by the index of their partition."""
     topics: dict[str, dict[int, Value]] = {}
     for (topic, index), value in values.items():
@@ -96,7 +95,9 @@ def by_topic(values: Mapping[NamedPartition, Value]) -> dict[str, dict[int, Valu
     return topics
 
 
-def topic_entries(values: Mapping[NamedPartition, Value], *, grouped: bool) -> list[tuple[str, dict[int, Value]]]:
+def topic_entries[Value](
+    values: Mapping[NamedPartition, Value], *, grouped: bool
+) -> list[tuple[str, dict[int, Value]]]:
     """Return the name and the partitions of each entry in a request's list of topics. Real clients have one entry for
     each topic, so its partitions are `grouped`. The protocol also allows an entry for each partition."""
     if grouped:

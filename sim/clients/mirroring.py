@@ -83,7 +83,7 @@ class MirrorProcess:
             self._armed = at
             self.world.at(at, self.name, self._step)
 
-    def _lane(self, request: ScriptRequest) -> "MirrorLane":
+    def _lane(self, request: ScriptRequest) -> MirrorLane:
         key = (request.side, request.node, request.lane)
         if key not in self._lanes or self._lanes[key].closed:
             to = self.rng.choice(self.brokers[request.side]) if request.address is None else request.address.host

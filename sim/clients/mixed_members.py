@@ -53,7 +53,7 @@ POLLS: Final = "polls of members of a mixed group that got records"
 MUST_REJOIN: Final = frozenset({*NOT_COMMITTED, ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.UNRELEASED_INSTANCE_ID})
 """Errors after which a member gives up its partitions, and joins again."""
 
-Step = Generator[ClientOperation, Any, None]
+Step = Generator[ClientOperation, Any]
 
 
 class Reading:
@@ -65,13 +65,13 @@ class Reading:
         self._consumer: StandardConsumer | None = None
         self._epoch = 0
 
-    def positions(self, process: "Process") -> dict[NamedPartition, int]:
+    def positions(self, process: Process) -> dict[NamedPartition, int]:
         """Return the position in each partition that the process holds, or none if it must resume first."""
         consumer = self._consumer
         is_current = consumer is not None and (self._epoch, list(consumer.positions)) == (process.epoch, process.held)
         return dict(consumer.positions) if consumer is not None and is_current else {}
 
-    def poll(self, process: "Process") -> Step:
+    def poll(self, process: Process) -> Step:
         client = process.client
         if not self.positions(process):
             self._epoch = process.epoch

@@ -129,7 +129,7 @@ class OffsetCommitter:
         response = yield from self.request(request, version)
         return self._on_commit([partition], state, response)[partition]
 
-    def commit_at_once(self, retention_ms: int) -> Generator[ClientOperation, Any, None]:
+    def commit_at_once(self, retention_ms: int) -> Generator[ClientOperation, Any]:
         """Send commits for several partitions without waiting in between, as a consumer does that commits
         asynchronously. Fetches may follow them, and must see the last commit."""
         client, rng = self.client, self.client.rng
@@ -185,7 +185,7 @@ class OffsetCommitter:
         since = now if retention_ms or self.empty_since is None else self.empty_since
         return max(now, since + ((retention_ms or self.retention_ms) - self.slack_ms) * MS)
 
-    def visit(self) -> Generator[ClientOperation, Any, None]:
+    def visit(self) -> Generator[ClientOperation, Any]:
         """Join the group and leave it, so that it is a group that once had members."""
         client, member = self.client, ""
         self.empty_since = client.world.now
@@ -217,7 +217,7 @@ class OffsetCommitter:
                 member = ""
             yield client.pause()
 
-    def delete(self) -> Generator[ClientOperation, Any, None]:
+    def delete(self) -> Generator[ClientOperation, Any]:
         """Delete the committed offset of a random partition (KIP-496)."""
         partition = chosen(self.client.rng, self.partitions)
         part = OffsetDeleteRequestPartition(partition_index=partition[1])
@@ -284,7 +284,7 @@ class OffsetCommitter:
                 "CommittedOffsetKept", f"{offset} of {partition} in {self.group}, {last.offset} was committed"
             )
 
-    def outlast_retention(self) -> Generator[ClientOperation, Any, None]:
+    def outlast_retention(self) -> Generator[ClientOperation, Any]:
         """Commit an offset, and check that it is still there when it is overdue."""
         client = self.client
         client.activity = f"waiting until what {self.group} has committed is overdue"
@@ -294,7 +294,7 @@ class OffsetCommitter:
         yield from self.fetch()
         client.world.count("overdue offsets checked")
 
-    def await_expiry(self) -> Generator[ClientOperation, Any, None]:
+    def await_expiry(self) -> Generator[ClientOperation, Any]:
         """Wait until all offsets have expired, and check that they do.  A late commit may restore some."""
         client = self.client
         while True:

@@ -99,7 +99,7 @@ class QuorumAdmin:
             return None
         return {voter.replica_id: bytes(voter.replica_directory_id) for voter in part.current_voters}
 
-    def convert(self) -> Generator[ClientOperation, Any, None]:
+    def convert(self) -> Generator[ClientOperation, Any]:
         """Request the conversion of the fixed voters until it is confirmed. It is refused while a voter is down."""
         self.client.activity = "converting the fixed voters"
         while (response := (yield from self.request(CONVERSION, CHANGE_MS))) is None or response.error_code:
@@ -108,7 +108,7 @@ class QuorumAdmin:
             yield self.client.pause()
         self.client.world.count("voters converted")
 
-    def change(self, voters: Voters) -> Generator[ClientOperation, Any, None]:
+    def change(self, voters: Voters) -> Generator[ClientOperation, Any]:
         """Make one change of the quorum's voters: remove a voter that has lost its disk, add a node that is not a
         voter, or else remove a voter that the quorum can spare."""
         living, rng = self.living, self.client.rng
@@ -122,7 +122,7 @@ class QuorumAdmin:
             node = chosen(rng, sorted(voters))
             yield from self.remove(node, voters[node])
 
-    def complete(self, voters: Voters) -> Generator[ClientOperation, Any, None]:
+    def complete(self, voters: Voters) -> Generator[ClientOperation, Any]:
         """Make one change towards a quorum in which every node votes with its present disk."""
         node = next(node for node, disk in self.living.items() if voters.get(node) != disk)
         yield from self.remove(node, voters[node]) if node in voters else self.add(node)
@@ -138,7 +138,7 @@ class QuorumAdmin:
             return False  # The only voter does not start while its settings still name fixed ones.
         return len(voters) > 1 and (not lost_voters or len(voters) - 1 - self.removals_in_doubt > len(lost_voters))
 
-    def add(self, node: int) -> Generator[ClientOperation, Any, None]:
+    def add(self, node: int) -> Generator[ClientOperation, Any]:
         name = self.client.net.names.address_of(self.client.nodes[node - 1])
         disk = self.living[node]
         self.requested_voters[node, disk] = None
@@ -154,7 +154,7 @@ class QuorumAdmin:
         )
         yield from self.request_change(request, f"node {node} is to vote", "voters added")
 
-    def remove(self, node: int, disk: bytes) -> Generator[ClientOperation, Any, None]:
+    def remove(self, node: int, disk: bytes) -> Generator[ClientOperation, Any]:
         request = RemoveRaftVoterRequest(cluster_id=None, voter_id=node, voter_directory_id=disk)
         confirmed = yield from self.request_change(request, f"node {node} is to vote no more", "voters removed")
         self.removals_in_doubt += not confirmed

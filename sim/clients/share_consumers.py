@@ -34,7 +34,7 @@ DRAINED: Final = "share groups that were read to their end"
 LATE: Final = "acknowledgements after the end of their locks"
 REDELIVERED: Final = "records delivered again"
 
-Step = Generator[ClientOperation, Any, None]
+Step = Generator[ClientOperation, Any]
 Acks = dict[NamedPartition, dict[int, str]]
 
 

@@ -263,7 +263,7 @@ class StandardConsumer(Consumer):
             self.last_epochs[partition] = epoch
         return checked
 
-    def _reset(self, partition: NamedPartition) -> Generator[ClientOperation, Any, None]:
+    def _reset(self, partition: NamedPartition) -> Generator[ClientOperation, Any]:
         """Move a position that is out of range to the log start offset."""
         expected = self.model.partitions[partition]
         if not expected.shrinks and not expected.was_exposed and not self.model.may_lose(partition):

@@ -125,7 +125,7 @@ class TransactionalProducer(Producer):
         """A name for the next transaction."""
         return f"{self.client.name}.{len(self.atomicity.txns)}"
 
-    def initialize(self) -> Generator[ClientOperation, Any, None]:
+    def initialize(self) -> Generator[ClientOperation, Any]:
         """Send InitProducerId if the producer needs a new epoch. The request names the current producer id and epoch
         (KIP-360); if that fails or the version is too old, it names none, as a new instance does."""
         while not self.ready:
@@ -320,7 +320,7 @@ class TransactionalProducer(Producer):
         if witness is not None:
             witness.acknowledged_in_transaction(partition, parse(batch.data), base_offset)
 
-    def _commit(self, txn: Txn) -> Generator[ClientOperation, Any, None]:
+    def _commit(self, txn: Txn) -> Generator[ClientOperation, Any]:
         yield from self._stall()
         if self.atomicity.sessions[self.identity.transactional_id] > self.initialized_at:
             self.atomicity.forbid_commit(txn, "EpochFence", "a newer producer had its transactional id")
@@ -429,7 +429,7 @@ class TransactionalProducer(Producer):
             if request is delivered and txn.status is TxnStatus.ABORTED:
                 txn.late |= records - txn.acked.keys()
 
-    def _stall(self) -> Generator[ClientOperation, Any, None]:
+    def _stall(self) -> Generator[ClientOperation, Any]:
         if self._happens("stalls"):
             yield Sleep(between(self.client.rng, 0, int(self.behaviour.get("stall_ms", 2 * self.timeout_ms))))
 

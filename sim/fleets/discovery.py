@@ -54,7 +54,7 @@ def discover(canary: Canary, seconds_max: float) -> Discovery:
             try:
                 with processor_limit(seconds_max - seconds + LIMIT_MARGIN_S):
                     outcome = perform(_plan(seed, canary.nodes), hashed=False)
-            except (AssertionError, Violation):  # The time may end during the set-up of a run, or after its last step.
+            except AssertionError, Violation:  # The time may end during the set-up of a run, or after its last step.
                 if seconds + time.process_time() - began <= seconds_max:
                     raise
             seconds += time.process_time() - began

@@ -9,11 +9,8 @@ from collections.abc import Callable
 from concurrent.futures import Executor, Future
 from hashlib import blake2b
 from pathlib import Path
-from typing import TypeVar
 
 from odradek import core, sim, specs
-
-T = TypeVar("T")
 
 
 class SavedResults:
@@ -24,7 +21,7 @@ class SavedResults:
         self._folder = folder
         self._source_digest = b"" if folder is None else _source_digest()
 
-    def submit(self, key: object, compute: Callable[[], T]) -> Future[T]:
+    def submit[T](self, key: object, compute: Callable[[], T]) -> Future[T]:
         """Return the future result of a computation. The `repr` of `key` must identify it."""
         if self._folder is None:
             return self._pool.submit(compute)
@@ -36,7 +33,7 @@ class SavedResults:
         return stored
 
 
-def _compute_and_store(compute: Callable[[], T], file: Path) -> T:
+def _compute_and_store[T](compute: Callable[[], T], file: Path) -> T:
     result = compute()
     partial = file.with_suffix(".partial")
     partial.write_bytes(pickle.dumps(result))

@@ -244,20 +244,20 @@ class History:
         """The number of operations."""
         return len(self.types)
 
-    def writes(self, op: int) -> "array[int]":
+    def writes(self, op: int) -> array[int]:
         """Return the ids of the values that the operation sent, in order."""
         return self.write_value[self.first_write[op] : self.first_write[op + 1]]
 
-    def write_offsets(self, op: int) -> "array[int]":
+    def write_offsets(self, op: int) -> array[int]:
         """Return the acknowledged offset of each of these values, or UNKNOWN."""
         return self.write_offset[self.first_write[op] : self.first_write[op + 1]]
 
-    def reads(self, op: int) -> "array[int]":
+    def reads(self, op: int) -> array[int]:
         """Return the numbers of all values that the operation read, grouped by key."""
         first, last = self.first_run[op], self.first_run[op + 1]
         return self.read_value[self.run_start[first] : self.run_start[last]]
 
-    def read_offsets(self, op: int) -> "array[int]":
+    def read_offsets(self, op: int) -> array[int]:
         first, last = self.first_run[op], self.first_run[op + 1]
         return self.read_offset[self.run_start[first] : self.run_start[last]]
 

@@ -43,7 +43,7 @@ def check_cycles(view: IsolationView, findings: Findings, *, ww_deps: bool) -> N
             _report(view, graph, component, findings, ww_deps)
 
 
-def _report(view: IsolationView, graph: "_Graph", component: list[int], findings: Findings, ww_deps: bool) -> None:
+def _report(view: IsolationView, graph: _Graph, component: list[int], findings: Findings, ww_deps: bool) -> None:
     inside = set(component)
     for error, kinds in LEVELS:
         edges = graph.merged(kinds, inside)
@@ -168,7 +168,7 @@ class _Graph:
                 ended = [other for other in ended if history.completed[other] > history.invoked[op]]
                 ended.append(op)
 
-    def merged(self, kinds: "tuple[str, ...] | dict[str, Edges]", inside: set[int]) -> Edges:
+    def merged(self, kinds: tuple[str, ...] | dict[str, Edges], inside: set[int]) -> Edges:
         """Return one graph with all edges of these `kinds` that connect two operations in `inside`."""
         chosen = [self.kinds[kind] for kind in kinds if kind in self.kinds]
         edges: Edges = {}

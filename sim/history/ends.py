@@ -29,7 +29,7 @@ class LowerBound(NamedTuple):
     end: int
     line: int
 
-    def raised(self, end: int, line: int) -> "LowerBound":
+    def raised(self, end: int, line: int) -> LowerBound:
         """Return the bound after a later line has shown the end offset `end`."""
         return LowerBound(end, line) if end > self.end else self
 

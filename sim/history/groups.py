@@ -24,7 +24,7 @@ def check_committed(history: History, findings: Findings) -> None:
         _judge_fetch(history, register, fetched, findings)
 
 
-def _judge_fetch(history: History, register: "_Register", fetched: Fetched, findings: Findings) -> None:
+def _judge_fetch(history: History, register: _Register, fetched: Fetched, findings: Findings) -> None:
     key = history.key_names[fetched.key]
     candidates = [written for written in register.wrote.get(fetched.offset, []) if written.invoked < fetched.completed]
     not_failed = [candidate for candidate in candidates if candidate.type != FAIL]

@@ -1,7 +1,7 @@
 """This module lets the code of `odradek restore --from-bucket` read the objects of a simulated bucket."""
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import Final, TypeVar
+from typing import Final
 
 from odradek.core.features.tiering.layout.formats import DamagedObject
 from odradek.core.offline.restore.remains import MissingObject, UnusableObject
@@ -11,8 +11,6 @@ from odradek.sim.world import Violation
 RULE: Final = "RestoreComplete"
 """The rule that a restore breaks if it stops, or if it omits a record without a reason."""
 
-T = TypeVar("T")
-
 
 class BucketCopy(dict[str, bytes]):
     """A copy of the bucket's objects by name, as a `ReadableBucket`."""
@@ -20,7 +18,7 @@ class BucketCopy(dict[str, bytes]):
     def listing(self, folder: str) -> Iterator[tuple[str, int]]:
         return ((name, len(self[name])) for name in sorted(self) if name.startswith(folder + "/"))
 
-    def read(self, name: str, size: int, decode: Callable[[bytes], T], at: int = 0) -> T:
+    def read[T](self, name: str, size: int, decode: Callable[[bytes], T], at: int = 0) -> T:
         if name not in self:
             raise MissingObject("is missing")
         data = self[name][at : at + size]
@@ -29,7 +27,7 @@ class BucketCopy(dict[str, bytes]):
         except (DamagedObject, Damage) as error:
             raise UnusableObject(f"is damaged: {error}", data) from None
 
-    def in_order(self, tasks: Iterable[Callable[[], T]]) -> Iterator[T]:
+    def in_order[T](self, tasks: Iterable[Callable[[], T]]) -> Iterator[T]:
         return (task() for task in tasks)
 
     def failure(self, message: str) -> Exception:

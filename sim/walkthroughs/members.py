@@ -146,7 +146,7 @@ class ShareMember(ShareConnections):
         self.next_heartbeat.member_epoch = response.member_epoch
         return named_partitions(topic_names(self.cluster), response.assignment)
 
-    def join(self) -> "ShareMember":
+    def join(self) -> ShareMember:
         """Send heartbeats until the member has its partition."""
         self.sandbox.eventually(f"{self.name} has {self.partition}", lambda: self.partition in self.heartbeat())
         return self

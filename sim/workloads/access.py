@@ -117,7 +117,7 @@ class GuestRights:
         known = node.broker.access.acls if node is not None and node.life.is_current() else {}
         return next((step for step in range(self.requested, -1, -1) if _entry(step) in known), -1)
 
-    def _check_visible_topics(self, client: Client, node: str) -> Generator[ClientOperation, Any, None]:
+    def _check_visible_topics(self, client: Client, node: str) -> Generator[ClientOperation, Any]:
         if not (yield from client.reached(node)):
             return
         applied = self._applied(node)

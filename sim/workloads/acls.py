@@ -238,7 +238,7 @@ class Shapes:
             for attempt in ATTEMPTS if (yield from client.reached(node)) else ():
                 yield from self._try(client, node, attempt)
 
-    def _try(self, client: Client, node: str, attempt: Attempt) -> Generator[ClientOperation, Any, None]:
+    def _try(self, client: Client, node: str, attempt: Attempt) -> Generator[ClientOperation, Any]:
         name = chosen(client.rng, NAMES)
         if not (yield from client.reached(node)):
             return

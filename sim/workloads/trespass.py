@@ -193,7 +193,7 @@ class Trespassers:
                 if client.plan.options["lacks"] == DESCRIBE_IDS:
                     yield from self._list_hidden(client, node)
 
-    def _list_hidden(self, client: Client, node: str) -> Generator[ClientOperation, Any, None]:
+    def _list_hidden(self, client: Client, node: str) -> Generator[ClientOperation, Any]:
         """Check that a node reports each transaction that it coordinates both before the request and after it."""
         host = self.run.hosts[node]
         before = _open_transactions(host, client.plan)
@@ -215,7 +215,7 @@ class Trespassers:
                 raise Violation("LiveTransactionsAreReported", f"{node} hides {txn} from {client.name}")
             client.world.count(REPORTED)
 
-    def _try(self, client: Client, node: str, trespass: Trespass) -> Generator[ClientOperation, Any, None]:
+    def _try(self, client: Client, node: str, trespass: Trespass) -> Generator[ClientOperation, Any]:
         api, version, form = trespass
         response = yield from client.request(self._request(trespass), version=version, at=node)
         if response is None:

@@ -29,7 +29,7 @@ NOTE_PREFIX: Final = "in a walkthrough: "
 """This prefix sets the notes of walkthroughs apart from those of the plan's own nodes, in the outcome of a run."""
 
 
-def load_walkthroughs() -> dict[str, "Walkthrough"]:
+def load_walkthroughs() -> dict[str, Walkthrough]:
     """Import the walkthroughs, and return them by name."""
     from odradek.sim.walkthroughs.table import WALKTHROUGHS  # noqa: PLC0415 - start-up time
 

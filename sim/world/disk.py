@@ -239,7 +239,7 @@ class Disk:
             self.files.clear()
         self.unreadable.clear()
 
-    def copy(self, rng: Random) -> "Disk":
+    def copy(self, rng: Random) -> Disk:
         """Return a disk for a power cut: it has copies of the durable files and of their unsynced changes, but no page
         cache. `rng` decides what survives."""
         disk = Disk(rng, self.sector)

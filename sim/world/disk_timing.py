@@ -39,7 +39,7 @@ class Job:
 
     __slots__ = ("due", "effect", "lane", "life", "number", "timed_disk", "upto")
 
-    def __init__(self, timed_disk: "TimedDisk", lane: "Lane", effect: DiskEffect, due: Instant) -> None:
+    def __init__(self, timed_disk: TimedDisk, lane: Lane, effect: DiskEffect, due: Instant) -> None:
         self.timed_disk = timed_disk
         self.life = timed_disk.life
         self.number = timed_disk.numbers

@@ -69,7 +69,7 @@ class Kind(NamedTuple):
     count_max: int
     """The maximum number of such faults drawn for one run; 0 if only a workload adds them."""
     draw: Callable[[Random], Options]
-    apply: Callable[["Faults", Host, Options], None]
+    apply: Callable[[Faults, Host, Options], None]
     beyond: bool = False
     """Whether the fault is beyond the budget: a single node cannot survive it without loss."""
 

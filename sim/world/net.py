@@ -59,10 +59,10 @@ class ResolverFault(NamedTuple):
 class End(Protocol):
     """An endpoint of a connection."""
 
-    def arrived(self, conn: "Conn", data: bytes) -> None:
+    def arrived(self, conn: Conn, data: bytes) -> None:
         """Handle bytes that have arrived on the connection."""
 
-    def broke(self, conn: "Conn") -> None:
+    def broke(self, conn: Conn) -> None:
         """Handle the end of the connection, which is now closed in both directions."""
 
 
@@ -72,7 +72,7 @@ class Listener(Protocol):
     def accepts(self, port: int) -> bool:
         """Return whether a process is listening on this port now."""
 
-    def opened(self, conn: "Conn") -> End:
+    def opened(self, conn: Conn) -> End:
         """A connection was opened; returns its endpoint."""
 
 
@@ -100,7 +100,7 @@ class Pipe:
         "unsent",
     )
 
-    def __init__(self, conn: "Conn", to_server: bool) -> None:
+    def __init__(self, conn: Conn, to_server: bool) -> None:
         self.conn = conn
         self.to_server = to_server
         self.path = (conn.client, conn.server) if to_server else (conn.server, conn.client)
@@ -205,7 +205,7 @@ class Conn:
 
     __slots__ = ("client", "net", "number", "opened_at", "pipes", "port", "rng", "server")
 
-    def __init__(self, net: "Net", number: int, client: str, server: str, port: int) -> None:
+    def __init__(self, net: Net, number: int, client: str, server: str, port: int) -> None:
         self.net = net
         self.number = number
         self.client = client

@@ -9,9 +9,6 @@ from hashlib import blake2b
 from math import floor
 from math import pow as power
 from random import Random
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
 def stream(seed: str, *names: str) -> Random:
@@ -25,7 +22,7 @@ def between(rng: Random, low: int, high: int) -> int:
     return low + floor(rng.random() * (high - low + 1))
 
 
-def chosen(rng: Random, choices: Sequence[T]) -> T:
+def chosen[T](rng: Random, choices: Sequence[T]) -> T:
     """Return a random element of `choices`. It always takes one draw from `rng`."""
     return choices[floor(rng.random() * len(choices))]
 

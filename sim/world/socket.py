@@ -26,19 +26,19 @@ class Sent(NamedTuple):
 class Owner(Protocol):
     """The owner is the machine that a socket notifies of frames and of the end of its connection."""
 
-    def post(self, socket: "Socket", /) -> None:
+    def post(self, socket: Socket, /) -> None:
         """Report that one more frame is in the socket's backlog."""
 
-    def deliver(self, socket: "Socket", /) -> None:
+    def deliver(self, socket: Socket, /) -> None:
         """Report a frame as `post` does, but the machine may read the frame before this call returns."""
 
-    def transfers(self, socket: "Socket") -> None:
+    def transfers(self, socket: Socket) -> None:
         """Report that the socket is about to send or receive bytes."""
 
-    def size_refused(self, socket: "Socket") -> None:
+    def size_refused(self, socket: Socket) -> None:
         """Report that the peer has announced a frame that is too long."""
 
-    def socket_gone(self, socket: "Socket") -> None:
+    def socket_gone(self, socket: Socket) -> None:
         """Report that either end has closed the connection."""
 
 

@@ -150,7 +150,7 @@ class Checker:
                 return
         self.result.complete = True
 
-    def add(self, known: "Checker", part: Spec) -> Result:
+    def add(self, known: Checker, part: Spec) -> Result:
         """Extend the finished search `known` to a mutated specification that allows more steps, and return the result.
 
         `part` is that specification with Next reduced to the steps that may be new. These steps are taken from every

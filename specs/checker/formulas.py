@@ -23,11 +23,11 @@ class Formula(NamedTuple):
     node: Expr
 
     @classmethod
-    def of(cls, modules: Modules, operator: Operator) -> "Formula":
+    def of(cls, modules: Modules, operator: Operator) -> Formula:
         """Return the body of a definition, in the scope in which it was defined (its `home`)."""
         return cls(modules, operator.home, operator.definition.body)
 
-    def part(self, node: Expr) -> "Formula":
+    def part(self, node: Expr) -> Formula:
         """Return another expression in the same scope."""
         return self._replace(node=node)
 
@@ -63,7 +63,7 @@ class Formula(NamedTuple):
                 return True
         return any(self.part(part.expr).is_temporal(visited) for part in tla.parts(self.node))
 
-    def conjuncts(self) -> Iterator["Formula"]:
+    def conjuncts(self) -> Iterator[Formula]:
         """Yield the conjuncts. The name of a temporal formula without parameters is replaced by its conjuncts."""
         definition = self.definition
         if isinstance(self.node, tla.Junction) and self.node.is_and:
@@ -75,13 +75,13 @@ class Formula(NamedTuple):
             yield self
 
     @property
-    def always(self) -> "Formula | None":
+    def always(self) -> Formula | None:
         """F, if this formula is []F."""
         node = self.node
         return self.part(node.args[0]) if isinstance(node, tla.Temporal) and node.op == "always" else None
 
     @property
-    def step(self) -> "tuple[Formula, Formula] | None":
+    def step(self) -> tuple[Formula, Formula] | None:
         """The action A and the subscript v, if this formula is [][A]_v."""
         inner = self.always
         if inner is None or not isinstance(inner.node, tla.Temporal) or inner.node.op != "box step":

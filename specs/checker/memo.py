@@ -7,7 +7,7 @@ Invariant: only a result of true is remembered, so every violation comes from an
 
 from collections.abc import Callable, Sequence
 from operator import itemgetter
-from typing import Final, TypeAlias
+from typing import Final
 
 from odradek.specs.checker.spec import Spec, State
 from odradek.specs.tla.facts import ACTION
@@ -18,7 +18,7 @@ from odradek.specs.tla.values import Value
 REMEMBERED_MAX: Final = 100_000
 """The most results that are remembered for one predicate."""
 
-Identities: TypeAlias = tuple[int, ...]
+type Identities = tuple[int, ...]
 """The `id` of each value of a state, or of both states of a step. The values must be those of a `ValuePool`."""
 
 
@@ -32,7 +32,7 @@ class ValuePool:
         """Return the equal state that consists of the pool's objects, as `parent` does already."""
         pooled = self.values.setdefault
         if parent is None:
-            return tuple(map(pooled, state, state))
+            return tuple(map(pooled, state, state, strict=True))
         return tuple([new if new is old else pooled(new, new) for new, old in zip(state, parent, strict=True)])
 
 

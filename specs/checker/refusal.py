@@ -41,7 +41,7 @@ class Refusal:
     """The source text and the value of each reported part of the conjunct."""
     error: str | None = None
     """The error message, if the conjunct could not be evaluated."""
-    alternatives: tuple["Refusal", ...] = ()
+    alternatives: tuple[Refusal, ...] = ()
     """For a disjunction, the reason why each disjunct is false."""
 
     @property
@@ -65,7 +65,7 @@ class Frame(NamedTuple):
     locals: dict[str, Any]
     operator: str
 
-    def bind(self, cx: Context, values: dict[str, Any]) -> "Frame":
+    def bind(self, cx: Context, values: dict[str, Any]) -> Frame:
         return Frame(cx, {**self.locals, **values}, self.operator)
 
 

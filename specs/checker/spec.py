@@ -13,7 +13,7 @@ Invariant: a state is an immutable tuple with one TLA+ value for each variable, 
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any
 
 from odradek.specs.checker.config import Config, read_config
 from odradek.specs.checker.formulas import Formula
@@ -28,8 +28,8 @@ from odradek.specs.tla.step import Steps
 from odradek.specs.tla.syntax import Expr, Module, SpecError
 from odradek.specs.tla.values import READY, UNSET, EvalError, Value, boolean, from_python
 
-State: TypeAlias = tuple[Value, ...]
-Label: TypeAlias = tuple[str, Sequence[Value]]
+type State = tuple[Value, ...]
+type Label = tuple[str, Sequence[Value]]
 """A label names the TLA+ action that a step takes, and its arguments: ("Fetch", ("f", "l", 2))."""
 
 
@@ -52,9 +52,7 @@ class Spec:
         self.init, self.next = self.behaviour()
 
     @classmethod
-    def load(
-        cls, path: Path, config: Path | Config | None = None, constants: Mapping[str, Any] | None = None
-    ) -> "Spec":
+    def load(cls, path: Path, config: Path | Config | None = None, constants: Mapping[str, Any] | None = None) -> Spec:
         """The module in a file, configured by the .cfg beside it unless another is given.
 
         `constants` replaces values of the configuration; plain Python values will do.  Raises SpecError.
@@ -276,7 +274,7 @@ class Spec:
 
     # -- properties
 
-    def action_properties(self) -> tuple[list["Property"], list[str]]:
+    def action_properties(self) -> tuple[list[Property], list[str]]:
         """Returns the parts of PROPERTIES that can be checked on one or two states, and the names of the properties
         that only TLC can check."""
         checkable: list[Property] = []

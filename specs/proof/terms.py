@@ -7,12 +7,11 @@ Invariant: an operation on values of the wrong types raises `TypeMismatch`, and 
 """
 
 from collections.abc import Callable, Sequence
-from typing import TypeAlias
 
 import z3
 from attrs import frozen
 
-Element: TypeAlias = tuple[z3.ExprRef, ...]
+type Element = tuple[z3.ExprRef, ...]
 """An element of a set: one term, or the two or more components of a TLA+ tuple."""
 
 
@@ -38,15 +37,15 @@ class SymbolicSet:
 class SymbolicFunction:
     domain: z3.SortRef
     """The function is defined on this whole sort, so no application can miss its domain."""
-    application: Callable[[z3.ExprRef], "Term"]
+    application: Callable[[z3.ExprRef], Term]
 
-    def at(self, argument: z3.ExprRef) -> "Term":
+    def at(self, argument: z3.ExprRef) -> Term:
         if argument.sort() != self.domain:
             raise TypeMismatch(f"a function on {self.domain} cannot be applied to an element of {argument.sort()}")
         return self.application(argument)
 
 
-Term: TypeAlias = "z3.ExprRef | SymbolicSet | SymbolicFunction | tuple[Term, ...]"
+type Term = z3.ExprRef | SymbolicSet | SymbolicFunction | tuple[Term, ...]
 
 
 def sorts_of(element: Element) -> tuple[z3.SortRef, ...]:
@@ -104,7 +103,7 @@ def equal(left: Term, right: Term) -> z3.BoolRef:
         argument = z3.FreshConst(left.domain)
         return z3.ForAll([argument], equal(left.at(argument), right.at(argument)))
     if isinstance(left, tuple) and isinstance(right, tuple) and len(left) == len(right):
-        return z3.And(list(map(equal, left, right)))
+        return z3.And(list(map(equal, left, right, strict=False)))
     if isinstance(left, z3.ExprRef) and isinstance(right, z3.ExprRef) and left.sort() == right.sort():
         return left == right
     raise TypeMismatch("values of different types cannot be compared")

@@ -41,13 +41,13 @@ class Environment:
 
     bound: Mapping[str, Term] = field(factory=dict)
     """The values of the names that quantifiers bind."""
-    arguments: Mapping[str, tuple[Expr, "Environment"]] = field(factory=dict)
+    arguments: Mapping[str, tuple[Expr, Environment]] = field(factory=dict)
     """The untranslated argument of each parameter and of `@`, because a prime around the name applies to it."""
     is_primed: bool = False
     expanding: tuple[str, ...] = ()
     """The definitions within which the expression stands. They reveal a recursion."""
 
-    def bind(self, names: Mapping[str, Term]) -> "Environment":
+    def bind(self, names: Mapping[str, Term]) -> Environment:
         return evolve(self, bound={**self.bound, **names})
 
 

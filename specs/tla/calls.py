@@ -64,7 +64,7 @@ def is_small(node: Expr) -> bool:
 class Calls:
     """This base class of `Expressions` compiles the calls and bindings of one program."""
 
-    def __init__(self, program: "Program", modules: Modules, facts: Facts) -> None:
+    def __init__(self, program: Program, modules: Modules, facts: Facts) -> None:
         self.program, self.modules, self.facts = program, modules, facts
         self.names_created = 0
         """The number of Python names created so far, which makes each name unique."""

@@ -5,7 +5,7 @@ Invariant: a context is immutable, and a nested scope gets a new one.
 """
 
 from collections.abc import Mapping
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from attrs import frozen
 
@@ -39,11 +39,11 @@ class PartialState:
     def whole(self) -> str:
         return "(" + "".join([f"{py or 'UNSET'}, " for py in self.locals]) + ")"
 
-    def given(self, index: int, py: str) -> "PartialState":
+    def given(self, index: int, py: str) -> PartialState:
         return PartialState((*self.locals[:index], py, *self.locals[index + 1 :]))
 
 
-View: TypeAlias = CompleteState | PartialState
+type View = CompleteState | PartialState
 
 
 @frozen(eq=False)
@@ -74,7 +74,7 @@ class Lazy:
 
     py: str
     expr: Expr
-    context: "Context"
+    context: Context
     condition: bool
     level: int
     ready: bool = False
@@ -88,7 +88,7 @@ class LazyOperator:
 
     py: str
     definition: Definition
-    context: "Context"
+    context: Context
     condition: bool
     level: int
 
@@ -99,11 +99,11 @@ class Replaced:
     use."""
 
     expr: Expr
-    context: "Context"
+    context: Context
     params: tuple[Param, ...] = ()
 
 
-Binding: TypeAlias = Local | LocalOperator | RecursiveFunction | Lazy | LazyOperator | Replaced
+type Binding = Local | LocalOperator | RecursiveFunction | Lazy | LazyOperator | Replaced
 
 
 class Context(NamedTuple):
@@ -127,16 +127,16 @@ class Context(NamedTuple):
     """The locals in which an enclosing loop already holds function values, by (function, argument). All three are
     Python text."""
 
-    def bind(self, bindings: Mapping[str, Binding]) -> "Context":
+    def bind(self, bindings: Mapping[str, Binding]) -> Context:
         return self._replace(env={**self.env, **bindings})
 
-    def local(self, name: str, py: str) -> "Context":
+    def local(self, name: str, py: str) -> Context:
         return self.bind({name: Local(py)})
 
-    def at_states_of(self, other: "Context") -> "Context":
+    def at_states_of(self, other: Context) -> Context:
         return self._replace(now=other.now, next=other.next, depth=other.depth + 1)
 
-    def given(self, index: int, py: str) -> "Context":
+    def given(self, index: int, py: str) -> Context:
         """Returns the context in which one more variable of the state under construction has its value, in the local
         `py`."""
         if isinstance(self.next, PartialState):

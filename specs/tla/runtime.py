@@ -9,15 +9,13 @@ Invariant: a lazy value is evaluated at most once, and only if it is used.
 
 import operator
 from collections.abc import Callable
-from typing import Any, Generic, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 from odradek.specs.tla import library, resume, sets, values
 from odradek.specs.tla.values import EvalError, Unfinished, Value, function
 
-T = TypeVar("T")
 
-
-class later(Generic[T]):
+class later[T]:
     """A lazy value is computed on the first call, and cached for later calls."""
 
     __slots__ = ("made", "make")

@@ -7,7 +7,6 @@ Invariant: a name has one meaning in a module, and an undefined name is rejected
 
 from collections.abc import Mapping
 from pathlib import Path
-from typing import TypeAlias
 
 from attrs import define, field, frozen
 
@@ -37,7 +36,7 @@ class Variable:
 class Operator:
     """An operator is a definition together with the scope of the module in which it was written."""
 
-    home: "Scope"
+    home: Scope
     definition: Definition
     label: str
     """The name for messages, with the prefix of its instance, as in `Inst!Op`."""
@@ -59,7 +58,7 @@ class Standard:
 class Substituted:
     """A constant or variable of an instance stands for an expression of the instantiating module."""
 
-    home: "Scope"
+    home: Scope
     expr: Expr
 
 
@@ -67,12 +66,12 @@ class Substituted:
 class Inner:
     """This is a named instance, as in `Inst == INSTANCE M`. Its module is loaded when it is first used."""
 
-    home: "Scope"
+    home: Scope
     instance: Instance
-    scope: "Scope | None" = None
+    scope: Scope | None = None
 
 
-Entity: TypeAlias = Constant | Variable | Operator | Standard | Substituted | Inner
+type Entity = Constant | Variable | Operator | Standard | Substituted | Inner
 
 
 @define(eq=False)

@@ -12,7 +12,7 @@ Invariant: a state is yielded only when every variable has a value, and once for
 """
 
 from collections.abc import Callable, Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 from odradek.specs.tla import syntax as tla
 from odradek.specs.tla.context import Context, Lazy, Local, LocalOperator, PartialState, Replaced
@@ -21,7 +21,7 @@ from odradek.specs.tla.program import NOW, Program
 from odradek.specs.tla.scope import Operator, Substituted, Variable
 from odradek.specs.tla.syntax import Definition, Expr, SpecError
 
-Rest: TypeAlias = Callable[[Context, int], list[str]]
+type Rest = Callable[[Context, int], list[str]]
 """A continuation that compiles the rest of the action. It takes the context with the variables that are assigned so
 far, and an indentation, and returns lines of Python."""
 

@@ -15,9 +15,9 @@ Invariant: two values are `==` if and only if they are the same TLA+ value, and 
 """
 
 from collections.abc import Callable, Iterable, Mapping, Reversible
-from typing import Any, Final, NoReturn, TypeAlias
+from typing import Any, Final, NoReturn
 
-Value: TypeAlias = Any
+type Value = Any
 """A TLA+ value in the representation above. The type is `Any` because TLA+ is untyped: any operator may be applied to
 any value."""
 
@@ -44,13 +44,13 @@ class Bool:
     def __repr__(self) -> str:
         return "TRUE" if self.truth else "FALSE"
 
-    def __copy__(self) -> "Bool":
+    def __copy__(self) -> Bool:
         return self
 
-    def __deepcopy__(self, memo: object) -> "Bool":
+    def __deepcopy__(self, memo: object) -> Bool:
         return self
 
-    def __reduce__(self) -> tuple[Callable[[bool], "Bool"], tuple[bool]]:
+    def __reduce__(self) -> tuple[Callable[[bool], Bool], tuple[bool]]:
         return boolean, (self.truth,)
 
 
@@ -66,11 +66,11 @@ class ModelValue:
     """A model value is named by a configuration, and is equal only to itself. There is one object for each name."""
 
     __slots__ = ("name",)
-    known: dict[str, "ModelValue"] = {}  # noqa: RUF012
+    known: dict[str, ModelValue] = {}  # noqa: RUF012
 
     name: str
 
-    def __new__(cls, name: str) -> "ModelValue":
+    def __new__(cls, name: str) -> ModelValue:
         instance = cls.known.get(name)
         if instance is None:
             instance = cls.known[name] = super().__new__(cls)
@@ -80,7 +80,7 @@ class ModelValue:
     def __repr__(self) -> str:
         return self.name
 
-    def __reduce__(self) -> tuple[type["ModelValue"], tuple[str]]:
+    def __reduce__(self) -> tuple[type[ModelValue], tuple[str]]:
         return ModelValue, (self.name,)
 
 
@@ -135,7 +135,7 @@ class Fn(dict[Value, Value]):
     def __repr__(self) -> str:
         return show(self)
 
-    def __reduce__(self) -> tuple[type["Fn"], tuple[dict[Value, Value]]]:
+    def __reduce__(self) -> tuple[type[Fn], tuple[dict[Value, Value]]]:
         return Fn, (dict(self),)
 
 
@@ -158,7 +158,7 @@ class Unfinished:
 
     __slots__ = ("arguments", "body", "known")
 
-    def __init__(self, arguments: list[Value], body: "Callable[[Unfinished, Value], Value]") -> None:
+    def __init__(self, arguments: list[Value], body: Callable[[Unfinished, Value], Value]) -> None:
         self.arguments, self.body = frozenset(arguments), body
         self.known: dict[Value, Value] = {}
 

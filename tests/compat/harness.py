@@ -60,7 +60,7 @@ class Client:
     cannot_do: frozenset[str] = frozenset()
     properties: tuple[tuple[str, str], ...] = ()
 
-    def having(self, properties: Mapping[str, str]) -> "Client":
+    def having(self, properties: Mapping[str, str]) -> Client:
         return attrs.evolve(self, properties=(*self.properties, *properties.items()))
 
 

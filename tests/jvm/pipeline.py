@@ -14,7 +14,6 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from random import Random
-from typing import TypeVar
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
@@ -24,8 +23,6 @@ from odradek.io.testing import Cluster
 from tests.compat.transactors import FEW_SHARDS, create_topics
 from tests.support.jvm import java
 from tests.support.waiting import wait_until
-
-T = TypeVar("T")
 
 PARTITIONS = 3
 KEYS = 7
@@ -98,7 +95,7 @@ class Pipeline:
 
         self.wait_for(enough, f"{count} records {when}")
 
-    def wait_for(self, look: Callable[[], T | None], what: str) -> T:
+    def wait_for[T](self, look: Callable[[], T | None], what: str) -> T:
         """The first result of `look` that is true.  The application must not end by itself."""
 
         def look_while_it_runs() -> T | None:

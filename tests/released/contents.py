@@ -6,7 +6,7 @@ Invariant: the same data give the same values, whichever release stored them; `e
 import time
 from collections.abc import Callable, Iterator
 from hashlib import sha256
-from typing import Any, TypeVar
+from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
@@ -29,7 +29,6 @@ LEADER_CHANGES = (
 )
 
 Found = dict[str, Any]
-Value = TypeVar("Value")
 
 
 def fill(servers: str, replicas: int) -> None:
@@ -152,7 +151,7 @@ def reader(servers: str, group: str, more: dict[str, str] | None = None) -> Cons
     )
 
 
-def from_leader(consumer: Consumer, topic: str, request: Callable[[], Value]) -> Value:
+def from_leader[Value](consumer: Consumer, topic: str, request: Callable[[], Value]) -> Value:
     """Repeat a request for offsets until the partition's leader responds, with new metadata for each attempt.
 
     If librdkafka has cached that a partition has no leader, it fails such a request without asking a broker again.
@@ -165,7 +164,7 @@ def from_leader(consumer: Consumer, topic: str, request: Callable[[], Value]) ->
     return patiently(attempt)
 
 
-def patiently(ask: Callable[[], Value]) -> Value:
+def patiently[Value](ask: Callable[[], Value]) -> Value:
     """Repeat a request while the leader changes, or does not know its high watermark yet: librdkafka does not."""
     by = time.monotonic() + ANSWER_S
     while True:

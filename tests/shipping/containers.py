@@ -40,7 +40,7 @@ echo 1 >/proc/sys/net/ipv4/conf/all/route_localnet
 
 
 @contextmanager
-def private_network(home: Path) -> Iterator["Network"]:
+def private_network(home: Path) -> Iterator[Network]:
     """Move this thread into a new network namespace, with the threads and processes that it starts meanwhile.
 
     Such a thread stays there for ever, so a library with a global pool of threads must not be used inside.

@@ -248,6 +248,6 @@ def _succeeds(probe: dict, pod: dict, container: Container) -> bool:
             urllib.request.urlopen(f"http://{address}:{port}{action['path']}", timeout=probe["timeoutSeconds"]).close()
         else:
             socket.create_connection((address, port), probe["timeoutSeconds"]).close()
-    except (OSError, HTTPException):
+    except OSError, HTTPException:
         return False
     return True

@@ -46,7 +46,7 @@ def parent():
         changed, commits = (
             subprocess.run(command, capture_output=True, text=True, check=True).stdout for command in asked
         )
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return ""
     return commits.split()[0 if changed else 1]
 

@@ -51,7 +51,7 @@ class Scraper:
                 if metrics := scrape(port, timeout_s):  # Empty if the broker was killed within the headers.
                     life = self.lives.setdefault((number, metrics["process_start_time_seconds"]), [])
                     life.append(quantities(metrics))
-            except (OSError, HTTPException):
+            except OSError, HTTPException:
                 continue
             except (ValueError, KeyError) as error:
                 self.invalid[number] = f"broker {number}: invalid metrics: {error!r}"

@@ -54,7 +54,7 @@ class Work:
     keys: tuple[Key, ...]
     scribe: Scribe
     stop: threading.Event  # the main phase is over
-    deadline: "Deadline"
+    deadline: Deadline
 
 
 class Deadline:

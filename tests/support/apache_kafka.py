@@ -96,7 +96,7 @@ class ApacheKafka:
     def log(self) -> str:
         return (self.home / "log").read_text(errors="replace")
 
-    def __enter__(self) -> "ApacheKafka":
+    def __enter__(self) -> ApacheKafka:
         try:
             self._format()
             self.start()

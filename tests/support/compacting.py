@@ -128,12 +128,12 @@ class Compacted:
     def cleaner(self) -> Any:
         return self.lab.node.life.cleaner
 
-    def write(self, *batches: str, topic: str = "t") -> "Compacted":
+    def write(self, *batches: str, topic: str = "t") -> Compacted:
         for text in batches:
             assert produce(self.client, topic, bytes(keyed(text, self.lab.wall))).error_code == 0
         return self
 
-    def wait(self, ms: int = 2 * BACKOFF_MS) -> "Compacted":
+    def wait(self, ms: int = 2 * BACKOFF_MS) -> Compacted:
         self.lab.sleep(ms)
         return self
 

@@ -69,12 +69,12 @@ class Scene:
             for group in self.client.request(ListGroupsRequest(**filters), 5).groups
         ]
 
-    def joined(self, name: str, **fields: Any) -> "Consumer":
+    def joined(self, name: str, **fields: Any) -> Consumer:
         member = Consumer(self, name, **fields)
         assert member.beat() == ErrorCode.NONE, member.response
         return member
 
-    def settled(self, *names: str) -> list["Consumer"]:
+    def settled(self, *names: str) -> list[Consumer]:
         members = [self.joined(name) for name in names]
         self.settle(*members)
         return members

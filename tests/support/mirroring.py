@@ -18,7 +18,7 @@ class MirrorProcess:
         self._file = folder / "mirror.log"
         self._command = [*program, "mirror", "run", *map(str, options)]
 
-    def __enter__(self) -> "MirrorProcess":
+    def __enter__(self) -> MirrorProcess:
         with self._file.open("ab") as log:
             self.process = subprocess.Popen(self._command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         return self

@@ -87,14 +87,14 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_call() -> Generator[None, None, None]:
+def pytest_runtest_call() -> Generator[None]:
     """A test that fails by itself keeps its own failure; the lines are then reported with its teardown."""
     yield
     _logs[-1].fail_on_unexpected_lines()
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_teardown() -> Generator[None, None, None]:
+def pytest_runtest_teardown() -> Generator[None]:
     try:
         yield
     finally:

@@ -43,7 +43,7 @@ class Sharer(ScriptedShareSession):
             self.assigned = {bytes(item.topic_id): item.partitions for item in response.assignment.topic_partitions}
         return response
 
-    def join(self, *topics: str) -> "Sharer":
+    def join(self, *topics: str) -> Sharer:
         """Join, and wait for an assignment."""
         response = self.beat(*topics or ("t",), epoch=0)
         for _ in range(5):

@@ -2,19 +2,16 @@
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
 
 BOUND_S = 180
 """The bound only keeps a broken program from hanging the tests.  It is generous, for the sake of busy machines."""
-
-Result = TypeVar("Result")
 
 
 class WaitFailed(AssertionError):
     """What a test waited for has not happened within the bound."""
 
 
-def wait_until(
+def wait_until[Result](
     look: Callable[[], Result],
     what: str,
     pause_s: float = 0.1,

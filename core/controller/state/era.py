@@ -88,13 +88,13 @@ class Era(NamedTuple):
         """This era, followed by its lineage."""
         return (Ancestor(self.number, self.id, self.origin), *self.lineage)
 
-    def certain(self) -> "Era":
+    def certain(self) -> Era:
         """Return the era without an id that may never be committed. Use it for an era that was read from the end of a
         log. The record that opens an era is written only after the one that proposed its id is committed."""
         is_id_in_doubt = self.stage is EraStage.PROPOSED and self.origin is not Origin.COPY
         return self._replace(id=NO_ERA_ID) if is_id_in_doubt else self
 
-    def child(self, era_id: bytes, origin: Origin, parent_end: tuple[int, int]) -> "Era":
+    def child(self, era_id: bytes, origin: Origin, parent_end: tuple[int, int]) -> Era:
         """Return the era that a recovery or a copy begins from this one."""
         stage = EraStage.PROPOSED if origin is Origin.COPY else EraStage.INVENTORY
         return Era(self.number + 1, era_id, origin, stage, self.certain().history[:LINEAGE_MAX], parent_end)
@@ -107,7 +107,7 @@ def have_one_history(first: Era, second: Era) -> bool:
     for position, ancestor in enumerate(newer.history):
         if ancestor.number == older.number:
             # The lineage counts too, because an operator may give one id to copies of different clusters.
-            return all(map(_may_be_same, newer.history[position:], older.history))
+            return all(map(_may_be_same, newer.history[position:], older.history, strict=False))
         if ancestor.origin is Origin.COPY:
             return False
     # Earlier releases kept no lineage.

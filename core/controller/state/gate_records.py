@@ -51,7 +51,7 @@ class CopyEvidence(NamedTuple):
                 offsets = intersection(offsets, lacking)
         return offsets
 
-    def outdated_for(self, nodes: Container[NodeId]) -> "CopyEvidence":
+    def outdated_for(self, nodes: Container[NodeId]) -> CopyEvidence:
         """Return the evidence that remains when these brokers begin to copy the partition anew."""
         return self._replace(
             gap_reports={

@@ -25,7 +25,7 @@ class Identity(NamedTuple):
     may_found_quorum: bool = True
     """Whether a node without fixed voters makes itself the only voter, if its settings name no other controller."""
 
-    def without_initial_controllers(self) -> "Identity":
+    def without_initial_controllers(self) -> Identity:
         """Return the identity that `odradek format --no-initial-controllers` gives a directory."""
         return self._replace(may_found_quorum=False)
 

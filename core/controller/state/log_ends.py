@@ -29,7 +29,7 @@ class LogEnd(NamedTuple):
     """The leader epoch of the last record; -1 if there is none."""
     offset: Offset
 
-    def extends(self, other: "LogEnd") -> bool:
+    def extends(self, other: LogEnd) -> bool:
         """Whether this log reaches further than `other`, and not with records that a later leader has replaced."""
         return self.offset > other.offset and self.last_epoch >= other.last_epoch
 
@@ -63,7 +63,7 @@ class ReplicaLog(NamedTuple):
         earlier = [epoch for epoch, start in self.epochs if start < end.offset]
         return not earlier or earlier[-1] == end.last_epoch
 
-    def includes(self, other: "ReplicaLog") -> bool:
+    def includes(self, other: ReplicaLog) -> bool:
         """Whether this log has all records of `other`."""
         if other.start == other.end.offset:
             return self.end.offset >= other.end.offset

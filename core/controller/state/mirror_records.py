@@ -9,7 +9,7 @@ after a promotion.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
@@ -95,10 +95,9 @@ MIRROR_TYPES: Final[dict[int, tuple[Any, int]]] = {
 _UNTOUCHED: Final = MirrorPartitionRecord()
 
 
-EpochEntry = TypeVar("EpochEntry")
-
-
-def epochs_as(kind: Callable[..., EpochEntry], epochs: Iterable[SourceEpoch | StoredEpoch]) -> tuple[EpochEntry, ...]:
+def epochs_as[EpochEntry](
+    kind: Callable[..., EpochEntry], epochs: Iterable[SourceEpoch | StoredEpoch]
+) -> tuple[EpochEntry, ...]:
     """Convert source epochs to the type `kind`, which is that of a metadata record or that of a request."""
     return tuple(
         kind(leader_epoch=epoch.leader_epoch, first_offset=epoch.first_offset, source_epoch=epoch.source_epoch)

@@ -5,7 +5,7 @@ Invariant: a decision reads a `View`, and changes only the state of its `rng`.
 
 from collections.abc import Collection
 from random import Random
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from odradek.core.config.values import BrokerConfig
 from odradek.core.controller.state.image import Image, PartitionImage
@@ -13,8 +13,6 @@ from odradek.core.controller.state.log_ends import LogEnds
 from odradek.core.controller.state.records import MetadataRecord
 from odradek.core.limits import Limits
 from odradek.core.types import NodeId, TopicPartition
-
-Reply = TypeVar("Reply")
 
 
 class DecisionAction(NamedTuple):
@@ -65,7 +63,7 @@ class View(NamedTuple):
             self.labels.append(DecisionAction(partition, action, witnesses))
 
 
-class Decision(NamedTuple, Generic[Reply]):
+class Decision[Reply](NamedTuple):
     """Records to write as one batch, and the reply to send when they are committed.  Without records, the reply is sent
     at once."""
 

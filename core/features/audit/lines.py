@@ -10,7 +10,7 @@ Invariant: every event is counted in exactly one line, at most `WINDOW_MS` after
 
 from collections.abc import Hashable, Mapping, Sequence
 from itertools import islice
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import AUDIT_LINE
@@ -35,7 +35,7 @@ SUCCESS, FAILURE, DENIED, UNKNOWN = "success", "failure", "denied", "unknown"
 LOGIN: Final = "Login"
 """The action of a failed login.  Every other action is the name of an API."""
 
-Value: TypeAlias = "str | int | float | Sequence[Value] | Mapping[str, Value] | None"
+type Value = str | int | float | Sequence[Value] | Mapping[str, Value] | None
 """A value that JSON can hold."""
 
 

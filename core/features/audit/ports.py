@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 class AuditServices(NodeServices, FeatureServices, Protocol):
     """The timers of a node, and the parts from which the values before and after a change are read."""
 
-    authenticator: "Authenticator | None"
+    authenticator: Authenticator | None
     authorizer: Authorizer
     log_level: str
     """The log level that a client has set; empty if none has."""

@@ -150,7 +150,7 @@ def _document(get: Get, path: str, kind: type) -> Any:
 def _parsed(text: str | bytes) -> object:
     try:
         return json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
 
 

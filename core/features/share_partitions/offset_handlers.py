@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.refusals import report_refusal
@@ -198,10 +198,7 @@ def _described(
     return wire.DescribeShareGroupOffsetsResponse(groups=tuple(parts))
 
 
-ChangeRequest = TypeVar("ChangeRequest", bound=wire.AlterShareGroupOffsetsRequest | wire.DeleteShareGroupOffsetsRequest)
-
-
-def _change(
+def _change[ChangeRequest: wire.AlterShareGroupOffsetsRequest | wire.DeleteShareGroupOffsetsRequest](
     broker: Broker,
     call: Call[ChangeRequest],
     then: Callable[[Call[ChangeRequest], ShareStateChange], object],

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable
 from heapq import heappop, heappush
 from itertools import pairwise
 from struct import Struct
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.types import NO_EPOCH, NO_OFFSET, Offset, TopicId, TopicPartition, WallMs, made
@@ -27,7 +27,6 @@ if TYPE_CHECKING:
         WriteShareGroupStateRequestStateBatch,
     )
 
-Batch = TypeVar("Batch")
 
 AVAILABLE, ACQUIRED, ACKNOWLEDGED, ARCHIVING, ARCHIVED = range(5)
 """The states of a record, by Kafka's numbers.  ACQUIRED is never stored.  ARCHIVING: it waits for its dead letter."""
@@ -140,7 +139,7 @@ class ShareUpdateValue:
     delivery_complete_count: int = int32(default=-1, tag=0, tagged=0)
 
 
-def batches_of(ranges: Iterable[StateRange], kind: Callable[..., Batch]) -> tuple[Batch, ...]:
+def batches_of[Batch](ranges: Iterable[StateRange], kind: Callable[..., Batch]) -> tuple[Batch, ...]:
     """Convert ranges to the state batches of a message or a record, which are structs of the class `kind`."""
     return tuple(
         [

@@ -38,7 +38,7 @@ class MetricReading(NamedTuple):
 class SeriesExpiry(NamedTuple):
     """A timer that fires when a client has stopped pushing."""
 
-    readings: "Readings"
+    readings: Readings
     client: Hashable
 
     def expire(self, now: Now, out: Out) -> None:

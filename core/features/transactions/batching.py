@@ -8,7 +8,7 @@ Invariant: every item completes once, and never inside `add`.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.inter_broker import InterBrokerClient
@@ -18,7 +18,6 @@ from odradek.core.types import NodeId, Now
 if TYPE_CHECKING:
     from odradek.core.features.transactions.ports import TransactionServices
 
-T = TypeVar("T")
 
 IN_FLIGHT_MAX: Final = 4
 """The most requests in flight to one broker."""
@@ -28,7 +27,7 @@ REQUEST_TIMEOUT_MS: Final = 8_000
 """The timeout of a request."""
 
 
-class BatchOwner(Protocol[T]):
+class BatchOwner[T](Protocol):
     """The user of a `Batcher`, which builds the requests and handles their responses."""
 
     def request_for(self, items: list[T]) -> object:
@@ -38,7 +37,7 @@ class BatchOwner(Protocol[T]):
         """Handle the response to the request for these items; None if the request failed."""
 
 
-class Batcher(Generic[T]):
+class Batcher[T]:
     """Queues items, such as transaction markers, for each broker, and sends many of them in one request over a
     connection of its own.
 
@@ -80,7 +79,7 @@ class Batcher(Generic[T]):
         self.flush(now, out)
 
 
-class BatchedRequest(Generic[T]):
+class BatchedRequest[T]:
     """One request in flight, which passes its response to the batcher."""
 
     __slots__ = ("batcher", "items", "node")

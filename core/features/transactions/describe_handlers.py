@@ -72,7 +72,7 @@ def _state_of(shard: TxnShard, txn_id: str, committed: bool) -> TxnEntry | TxnRe
 def _all_described(
     ids: list[str], call: Call, parts: list[TxnEntry | TxnResponse]
 ) -> wire.DescribeTransactionsResponse:
-    return wire.DescribeTransactionsResponse(transaction_states=tuple(map(_described, ids, parts)))
+    return wire.DescribeTransactionsResponse(transaction_states=tuple(map(_described, ids, parts, strict=True)))
 
 
 def _described(txn_id: str, entry: TxnEntry | TxnResponse) -> Described:

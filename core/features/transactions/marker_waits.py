@@ -105,7 +105,7 @@ class MarkerWait:
         entry = host.shard.shown(txn_id, committed=True)
         return entry is not None and entry.state in PREPARED
 
-    def _may_end(self, shard: "Shard", producer_id: int) -> bool:
+    def _may_end(self, shard: Shard, producer_id: int) -> bool:
         if not shard.serving or producer_id not in shard.stored_groups.by_producer:
             return False
         if producer_id in shard.txn_ids:

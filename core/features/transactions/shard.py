@@ -113,7 +113,7 @@ class PendingMarkers:
 
     __slots__ = ("marker", "shard", "txn_id", "unacknowledged")
 
-    def __init__(self, shard: "TxnShard", txn_id: str, entry: TxnEntry) -> None:
+    def __init__(self, shard: TxnShard, txn_id: str, entry: TxnEntry) -> None:
         self.shard = shard
         self.txn_id = txn_id
         commit = entry.state is TxnState.PREPARE_COMMIT

@@ -60,7 +60,7 @@ ROUTINE_ERRORS: Final = (
 """The results of a check during which the coordinator or the leader changes, or the previous transaction ends."""
 
 
-class TxnVerification(Generic[Body]):
+class TxnVerification(Generic[Body]):  # noqa: UP046 - `Body` is covariant
     """The check with the transaction coordinator that the partitions of one transactional write request are in its
     transaction (KIP-890)."""
 

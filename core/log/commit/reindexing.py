@@ -149,7 +149,7 @@ class SegmentJob:
         if self.segment is not self.log.active:
             self.log.committer.indexes.forget(self.log.name, [self.segment])  # An eviction would lose the new entries.
 
-    def _plan(self) -> Generator[Probe, None, None]:
+    def _plan(self) -> Generator[Probe]:
         log, segment = self.log, self.segment
         if segment.must_load_index:
             yield reader.index_probe(log, segment)
@@ -158,7 +158,7 @@ class SegmentJob:
             entry, position = unindexed
             yield from self._fill(entry, position)
 
-    def _fill(self, entry: IndexEntry, stop: int) -> Generator[Probe, None, None]:
+    def _fill(self, entry: IndexEntry, stop: int) -> Generator[Probe]:
         """Read the headers from an index entry up to the file position `stop`."""
         log, segment = self.log, self.segment
         size = HEADER_BYTES  # The range may be one huge batch.

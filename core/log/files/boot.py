@@ -24,7 +24,7 @@ class Unrecoverable(Exception):
 Values = list[Any]
 
 
-def perform_or_fail(effects: list[Effect], failure: str) -> Generator[list[Effect], Values, None]:
+def perform_or_fail(effects: list[Effect], failure: str) -> Generator[list[Effect], Values]:
     """Perform the effects. If one fails, raise `Unrecoverable` with the text `failure` and the disk's error."""
     if not effects:
         return

@@ -78,6 +78,6 @@ def decode(data: bytes) -> LossList | None:
         losses.last_number = int(found["last_number"])
         losses.unlisted = int(found["unlisted"])
         losses.reported_epochs = {name: int(epoch) for name, epoch in found["reported_epochs"].items()}
-    except (ValueError, TypeError, LookupError, AttributeError):
+    except ValueError, TypeError, LookupError, AttributeError:
         return None
     return losses

@@ -59,7 +59,7 @@ def _seal(log: Log, summary: Summary) -> int:
     return index.seal_of(summary, log.epochs.at(max(summary.next - 1, log.start)))
 
 
-def load_at_boot(log: Log, segment: Segment, files: Inventory, out: Out) -> Generator[list[Effect], Values, None]:
+def load_at_boot(log: Log, segment: Segment, files: Inventory, out: Out) -> Generator[list[Effect], Values]:
     """Load the index of the segment that was active in the log's stored state, or remove the file if it is unusable.
     This is a boot script (see `boot`)."""
     file = segment.index_file

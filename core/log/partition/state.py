@@ -38,7 +38,7 @@ class Cleaned(NamedTuple):
     """The time by which all tombstones and transaction markers below `end` will have expired, or -1 if there are
     none."""
 
-    def cut(self, to: Offset) -> "Cleaned":
+    def cut(self, to: Offset) -> Cleaned:
         """Return the progress of compaction for the part of the log before `to`."""
         return self if to >= self.thinned_end else Cleaned(min(self.end, to), to, self.horizon)
 
@@ -77,7 +77,7 @@ class LogState(NamedTuple):
     copy: CompactedCopy = NO_COPY
 
 
-def of(log: "Log") -> LogState:
+def of(log: Log) -> LogState:
     """Return the state of the log as far as it is written. Incomplete appends are left out, because they may fail."""
     end = log.written
     segments = []

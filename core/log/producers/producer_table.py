@@ -161,7 +161,7 @@ class ProducerTable(Mapping[int, Producer]):
         if self._objects.pop(producer_id, None) is None:
             self._packed_states.pop(producer_id, None)
 
-    def copy(self) -> "ProducerTable":
+    def copy(self) -> ProducerTable:
         """Another table with the same producers."""
         other = ProducerTable()
         other._objects = dict(self._objects)

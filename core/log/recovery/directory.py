@@ -93,7 +93,7 @@ class Directory:
         self.tail_bytes_left = 0
         """How many more bytes of dropped tails this recovery may copy to the trash."""
 
-    def record_loss(self) -> Generator[list[Effect], Values, None]:
+    def record_loss(self) -> Generator[list[Effect], Values]:
         """Record that the logs may lack acknowledged records, as after a power cut, so that the broker is not elected
         in place of a replica that has them. Call this before a sign of the loss is removed from the disk. This is a
         boot script (see `boot`)."""

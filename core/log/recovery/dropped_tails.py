@@ -18,7 +18,7 @@ READ_BYTES: Final = MIB
 
 def save_tail(
     directory: Directory, origin: EntryOrigin, parts: Iterable[tuple[FileName, int]]
-) -> Generator[list[Effect], Values, None]:
+) -> Generator[list[Effect], Values]:
     """Copy each of these segment files from the given byte on, as far as `directory.tail_bytes_left` allows. This is a
     boot script (see `boot`)."""
     for source, position in parts:

@@ -109,7 +109,7 @@ def open_directory(boot_id: str, limits: Limits, out: Out) -> Opening:
     return directory
 
 
-def _read_watermarks(directory: Directory, out: Out) -> Generator[list[Effect], Values, None]:
+def _read_watermarks(directory: Directory, out: Out) -> Generator[list[Effect], Values]:
     """Read the stored high watermarks. They are only lower bounds, so the node can do without a damaged file."""
     file = watermarks.WATERMARKS_FILE
     if file not in directory.files:
@@ -122,7 +122,7 @@ def _read_watermarks(directory: Directory, out: Out) -> Generator[list[Effect], 
         directory.watermarks = stored
 
 
-def _make_durable(journals: list[FileName]) -> Generator[list[Effect], Values, None]:
+def _make_durable(journals: list[FileName]) -> Generator[list[Effect], Values]:
     """Sync the journals. After the process was killed, the last frame may be only in the page cache. A power cut could
     then lose it after this run has acknowledged the records in it."""
     yield from perform_or_fail([Sync(file, None) for file in journals], "the commit journal cannot be synced")
@@ -195,7 +195,7 @@ def _needs_a_durable_first_frame(
     return all(later.lacks_first_frame for name, later in journals.items() if name > file)
 
 
-def _finish_removals(directory: Directory) -> Generator[list[Effect], Values, None]:
+def _finish_removals(directory: Directory) -> Generator[list[Effect], Values]:
     """Remove the files that the journal records as removed, but that are still there after a crash."""
     to_remove: list[FileName] = []
     for name in directory.replayed.dropped:

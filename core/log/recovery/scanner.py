@@ -236,7 +236,7 @@ class Scanner:
             yield [Remove(file, None) for file in deleted]
         return bases[len(deleted) :]
 
-    def _remove_stale(self, bases: list[Offset]) -> Generator[list[Effect], Values, None]:
+    def _remove_stale(self, bases: list[Offset]) -> Generator[list[Effect], Values]:
         """Remove the resume points of segments that are scanned whole or missing, because they may refer to bytes that
         no longer exist."""
         last = self.log.active.base if self.log.active is not None else -1
@@ -253,7 +253,7 @@ class Scanner:
         if stale:
             yield [Remove(file, None) for file in stale]
 
-    def _verify_last(self, segment: Segment) -> Generator[list[Effect], Values, None]:
+    def _verify_last(self, segment: Segment) -> Generator[list[Effect], Values]:
         """Check that the segment's last batch is the one that the journal recorded when the file was synced (in a
         SYNCED entry)."""
         known = self.replayed.files.get(segment.base)
@@ -396,7 +396,7 @@ class Scanner:
         boundary = self.proven_end
         return boundary is not None and (base, position) < boundary
 
-    def _drop_from(self, segment: Segment, size: int, why: str) -> Generator[list[Effect], Values, None]:
+    def _drop_from(self, segment: Segment, size: int, why: str) -> Generator[list[Effect], Values]:
         """Remove the torn tail: everything after the last whole batch, in this file and in later ones."""
         effects: list[Effect] = []
         directory = self.directory

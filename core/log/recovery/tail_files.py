@@ -74,7 +74,7 @@ class TailFiles:
         self._out.note("a segment's tail is rewritten without a copy, the disk is full", level="warning", file=segment)
         return None
 
-    def release(self, segment: FileName, tail_file: TailFile) -> Generator[list[Effect], Values, None]:
+    def release(self, segment: FileName, tail_file: TailFile) -> Generator[list[Effect], Values]:
         """Sync a segment that has its tail again, and then remove the tail file."""
         yield from perform_or_fail([Sync(segment, None)], f"{segment} cannot be synced")
         yield from perform_or_fail([Remove(tail_file.name, None)], f"{tail_file.name} cannot be removed")

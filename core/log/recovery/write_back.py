@@ -46,7 +46,7 @@ class WriteBack:
         self._batch_bytes_max = limits.frame_bytes_max
         self._out = out
 
-    def restore_log(self, name: str, replayed: ReplayedLog) -> Generator[list[Effect], Values, None]:
+    def restore_log(self, name: str, replayed: ReplayedLog) -> Generator[list[Effect], Values]:
         """Write the bytes that the segment files of a log lack. `replayed` is what the journal records about the log.
         If the log must be quarantined, the reason is entered in `Directory.quarantine_reasons`."""
         for base, journaled in replayed.files.items():
@@ -132,7 +132,7 @@ class WriteBack:
         yield from self._tails.release(file, tail_file)
         return ""
 
-    def _write(self, file: FileName, copy: FileRange, tail: Buffer) -> Generator[list[Effect], Values, None]:
+    def _write(self, file: FileName, copy: FileRange, tail: Buffer) -> Generator[list[Effect], Values]:
         """Make `copy` and `tail` the content of the file from the position of `copy` on."""
         self._out.note("journaled bytes restored", file=file, at=copy.at, size=len(copy.data))
         effects: list[Effect] = []
@@ -143,7 +143,7 @@ class WriteBack:
         self._files.put(file, copy.end + len(tail))
 
 
-def sync_journaled(files: Inventory, name: str, replayed: ReplayedLog) -> Generator[list[Effect], Values, None]:
+def sync_journaled(files: Inventory, name: str, replayed: ReplayedLog) -> Generator[list[Effect], Values]:
     """Sync the files of a quarantined log that have bytes which are durable only in the journal. A checkpoint does that
     for the other logs before it removes the journal, but it skips a log that recovery has quarantined.
 

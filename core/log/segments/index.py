@@ -106,7 +106,7 @@ class Index:
         """The last entry at or before `position`."""
         return self.entry(bisect_right(self.positions, position) - 1)
 
-    def take(self, stored: "Index") -> None:
+    def take(self, stored: Index) -> None:
         """Replace this index's entries with those of `stored`, which was read from an index file. Entries beyond the
         last stored entry are kept."""
         i = bisect_right(self.positions, stored.positions[-1])
@@ -124,7 +124,7 @@ class Index:
         i = max(1, bisect_left(self.positions, position))
         del self.offsets[i:], self.positions[i:], self.times[i:]
 
-    def thinned(self, size: int, unindexed_bytes_max: int) -> "Index":
+    def thinned(self, size: int, unindexed_bytes_max: int) -> Index:
         """Return an index of the first `size` bytes with fewer entries. It stays dense near the end, where most readers
         are. No entry is left out if that puts more than `unindexed_bytes_max` between two entries."""
         positions = self.positions

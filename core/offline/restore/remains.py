@@ -4,13 +4,11 @@ Invariant: a restore goes past an object only if it is proven to be absent or da
 """
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from odradek.core.features.tiering.layout import backup_objects, formats
 from odradek.core.features.tiering.layout.backup_objects import BackupObjectName, LeaderOffsets, MetadataBackup
 from odradek.core.offline.restore.damage import BadObject, DamageReport
-
-T = TypeVar("T")
 
 
 class UnusableObject(Exception):
@@ -34,11 +32,11 @@ class ReadableBucket(Protocol):
     def listing(self, folder: str) -> Iterator[tuple[str, int]]:
         """Yield the name and the size of each object in a folder, in the order of the names."""
 
-    def read(self, name: str, size: int, decode: Callable[[bytes], T], at: int = 0) -> T:
+    def read[T](self, name: str, size: int, decode: Callable[[bytes], T], at: int = 0) -> T:
         """Return what `decode` makes of `size` bytes from position `at`. Raises `UnusableObject` if the object is
         missing, or if `decode` raises `DamagedObject` or `Damage` for its true bytes."""
 
-    def in_order(self, tasks: Iterable[Callable[[], T]]) -> Iterator[T]:
+    def in_order[T](self, tasks: Iterable[Callable[[], T]]) -> Iterator[T]:
         """Run tasks that read the bucket, possibly several at once, and yield their results in order."""
 
     def failure(self, message: str) -> Exception:
@@ -73,7 +71,7 @@ class Remains:
         """Return the names of the objects of this kind in the folder `subject`, the newest first."""
         return sorted((name for name in self.sizes.get(subject, ()) if name.kind == kind), reverse=True)
 
-    def read(self, name: BackupObjectName, decode: Callable[[bytes], T]) -> T:
+    def read[T](self, name: BackupObjectName, decode: Callable[[bytes], T]) -> T:
         """Read a listed object, as `ReadableBucket.read` does."""
         try:
             return self.bucket.read(name.text, max(1, self.sizes[name.subject][name]), decode)

@@ -7,7 +7,7 @@ has a checksum of its own.  So only the loss of a part costs records, and of a d
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from odradek.core.features.tiering.layout import formats, manifest, names
 from odradek.core.features.tiering.layout.formats import ChunkEntry, DamagedObject, ManifestEntry, SegmentIndex
@@ -20,8 +20,6 @@ from odradek.core.offline.restore.holes import BatchRun, JoinedLog, intact_run, 
 from odradek.core.offline.restore.remains import Remains, UnusableObject
 from odradek.core.records.batch import place
 from odradek.core.types import Buffer, TopicPartition
-
-T = TypeVar("T")
 
 PartReader = Callable[[], list[BatchRun]]
 
@@ -77,7 +75,7 @@ class RemoteLog:
                     offset = max(offset, run.end)
         self._damage.add_lost(offset, self._tier.end)
 
-    def _read(self, name: str, size: int, decode: Callable[[bytes], T], first: int, end: int) -> T | None:
+    def _read[T](self, name: str, size: int, decode: Callable[[bytes], T], first: int, end: int) -> T | None:
         """Read and decode an object that describes the offsets from `first` to before `end`. If it is missing or
         damaged, report that and return None."""
         try:

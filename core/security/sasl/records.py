@@ -94,6 +94,6 @@ class Credentials:
         yield from (self.users[key] for key in sorted(self.users))
         yield from (self.tokens[key] for key in sorted(self.tokens))
 
-    def copy(self) -> "Credentials":
+    def copy(self) -> Credentials:
         """An independent copy; records are never changed."""
         return Credentials(self.users.copy(), self.tokens.copy())

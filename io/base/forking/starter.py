@@ -14,7 +14,7 @@ import atexit
 import os
 import subprocess
 from collections.abc import Mapping, Sequence
-from typing import IO, TYPE_CHECKING, TypeAlias
+from typing import IO, TYPE_CHECKING
 
 from odradek.io.base.forking import inheritance
 from odradek.io.base.forking.inheritance import Inheritance
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from odradek.io.base.forking.connection import ForkServer
     from odradek.io.base.forking.process import ForkedProcess
 
-Child: TypeAlias = "subprocess.Popen[bytes] | ForkedProcess"
+type Child = subprocess.Popen[bytes] | ForkedProcess
 
 PLAIN_START_VARIABLE = "ODRADEK_PLAIN_START"
 """If the starter has this variable, and it is neither empty nor 0, nothing is forked."""
@@ -85,7 +85,7 @@ class Starter:
 
     def _fork(
         self, command: Sequence[str], environment: Mapping[str, str], directory: str, stderr: IO[bytes]
-    ) -> "ForkedProcess | None":
+    ) -> ForkedProcess | None:
         server = self._server_for(environment, is_announced=False)
         if server is None:
             return None
@@ -107,7 +107,7 @@ class Starter:
                 self._plain_starts_due = PLAIN_STARTS_AFTER_FAILURE
             return None
 
-    def _server_for(self, environment: Mapping[str, str], is_announced: bool) -> "ForkServer | None":
+    def _server_for(self, environment: Mapping[str, str], is_announced: bool) -> ForkServer | None:
         """Return the fork server for a start with this environment, or None. The caller holds the lock `launching`."""
         if self._owner_pid != os.getpid():
             self._owner_pid = os.getpid()

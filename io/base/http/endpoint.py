@@ -132,7 +132,7 @@ class HttpEndpoint:
         """Whether requests carry neither a login nor a client certificate."""
         return not (self.has_login or self._security.has_certificate)
 
-    def with_authorization(self, authorization: str) -> "HttpEndpoint":
+    def with_authorization(self, authorization: str) -> HttpEndpoint:
         """Make an endpoint for the same servers that sends this Authorization header. A proxy could read the header of
         a plain request, so only HTTPS may use one."""
         urls = [server.url for server in self._servers]

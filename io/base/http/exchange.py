@@ -93,7 +93,7 @@ def send_request(
         raise NoResponse(why + via, sent=sent, retriable=retriable, has_timed_out=has_timed_out) from None
     except IncompleteRead:
         why, retriable = "the connection closed inside the response", True
-    except (HTTPException, ValueError):
+    except HTTPException, ValueError:
         why, retriable = "the response is not valid HTTP" if sent else "the URL is not valid", False
     raise NoResponse(why + via, sent=sent, retriable=retriable)
 

@@ -39,7 +39,7 @@ def assertion(settings: ListenerSettings) -> str:
         signer: Any = jwt.get_algorithm_by_name(algorithm)
         bound_key = jwt.PyJWK(signer.to_jwk(signer.prepare_key(key), as_dict=True), algorithm)  # As PyJWT 3 requires.
         return jwt.encode(claims, bound_key, algorithm, header | {"alg": algorithm, "typ": "JWT"})
-    except (jwt.PyJWTError, TypeError, ValueError):
+    except jwt.PyJWTError, TypeError, ValueError:
         raise settings.error(KEY, f"it is no key for {ASSERTION}algorithm={algorithm}, or a claim is invalid") from None
 
 
@@ -50,7 +50,7 @@ def _template(settings: ListenerSettings) -> tuple[dict[str, Any], dict[str, Any
     try:
         template = json.loads(text)
         return {**template.get("header", {})}, {**template.get("payload", {})}
-    except (ValueError, TypeError, AttributeError, RecursionError):
+    except ValueError, TypeError, AttributeError, RecursionError:
         raise settings.error(TEMPLATE, 'it is not JSON of the form {"header": {...}, "payload": {...}}') from None
 
 

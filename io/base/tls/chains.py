@@ -70,7 +70,7 @@ def _has_signed(issuer: x509.Certificate, certificate: x509.Certificate) -> bool
         certificate.verify_directly_issued_by(issuer)
     except InvalidSignature:
         return False
-    except (ValueError, TypeError, UnsupportedAlgorithm):
+    except ValueError, TypeError, UnsupportedAlgorithm:
         return None
     return True
 

@@ -83,7 +83,7 @@ def _names(trusted: list[x509.Certificate]) -> list[bytes]:
     try:
         names = [*(cert.subject for cert in trusted), *(cert.issuer for cert in trusted if not _is_authority(cert))]
         return list(dict.fromkeys(name.public_bytes() for name in names))
-    except (ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType):
+    except ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType:
         return []  # OpenSSL reads more than this library; a list without one issuer would lock its clients out.
 
 
@@ -120,6 +120,6 @@ def _openssl() -> Any:
         ):
             function = getattr(library, name)
             function.restype, function.argtypes = result, arguments
-    except (ImportError, OSError, AttributeError):
+    except ImportError, OSError, AttributeError:
         return None
     return library if library.OpenSSL_version_num() == ssl.OPENSSL_VERSION_NUMBER else None

@@ -37,7 +37,7 @@ def trusted_by_java(store: pkcs12.PKCS12KeyAndCertificates, data: bytes, passwor
     own = [store.cert.certificate] if store.cert else []
     try:
         bags = list(_bags(data, password))
-    except (ValueError, LookupError):
+    except ValueError, LookupError:
         return own + _named_outside_of_the_chain(store)
     keys = {bag.attributes.get(LOCAL_KEY_ID) for bag in bags if not bag.certificate} - {None}
     chosen = {der for der, marks in bags if TRUSTED_KEY_USAGE in marks or marks.get(LOCAL_KEY_ID) in keys}

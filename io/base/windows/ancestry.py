@@ -49,7 +49,7 @@ class Process:
     def has_ended(self, wait_ms: int = 0) -> bool:
         return _winapi.WaitForSingleObject(self.handle, wait_ms) == _winapi.WAIT_OBJECT_0
 
-    def parent(self) -> "Process | None":
+    def parent(self) -> Process | None:
         """Return the parent, or None if there is none or it denies access. Raises ProcessLookupError if it ended."""
         pid = self._basic_information().parent_pid
         try:
@@ -81,7 +81,7 @@ class Process:
         api.NtQueryInformationProcess(self.handle, BASIC_INFORMATION, ctypes.byref(found), ctypes.sizeof(found), None)
         return found
 
-    def _read(self, address: int, into: "ctypes.Structure | ctypes.Array[ctypes.c_char]") -> None:
+    def _read(self, address: int, into: ctypes.Structure | ctypes.Array[ctypes.c_char]) -> None:
         api.ReadProcessMemory(self.handle, address, ctypes.byref(into), ctypes.sizeof(into), None)
 
 

@@ -40,27 +40,27 @@ OWNER_POLL_S = 0.05
 WRITE_BYTES = 4096
 
 
-def request_stop(child: "Child") -> None:
+def request_stop(child: Child) -> None:
     assert child.stdin is not None
     with suppress(OSError, ValueError):  # The process has ended, or its input is closed.
         os.write(child.stdin.fileno(), b"\n")
     resume(child)
 
 
-def suspend(child: "Child") -> None:
+def suspend(child: Child) -> None:
     resume(child)  # Windows counts suspensions, but one `resume` must be enough.
     for process in ancestry.with_descendants(child.pid):
         with suppress(OSError):
             api.NtSuspendProcess(process.handle)
 
 
-def resume(child: "Child") -> None:
+def resume(child: Child) -> None:
     for process in ancestry.with_descendants(child.pid):
         with suppress(OSError):
             api.NtResumeProcess(process.handle)
 
 
-def kill(child: "Child") -> None:
+def kill(child: Child) -> None:
     kill_by_id(child.pid)
 
 

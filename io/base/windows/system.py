@@ -100,7 +100,7 @@ def bell() -> Bell:
     return Bell()
 
 
-def close_polled(poller: "AnyPoller", sock: socket.socket, /) -> None:
+def close_polled(poller: AnyPoller, sock: socket.socket, /) -> None:
     """The number of a closed socket may soon be that of any other handle, so the poller must not keep it."""
     poller.unregister(sock.fileno())
     sock.close()

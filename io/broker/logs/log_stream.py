@@ -80,5 +80,5 @@ def non_blocking(stream: TextIO) -> LogStream | TextIO:
     """Return a `LogStream` for the descriptor of a stream, or the stream itself if it has none."""
     try:
         return LogStream(stream.fileno(), stream.encoding)
-    except (AttributeError, OSError, ValueError):
+    except AttributeError, OSError, ValueError:
         return stream

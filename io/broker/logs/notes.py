@@ -93,7 +93,7 @@ class Notes:
         except BlockingIOError:
             self._dropped_lines += 1
             self.counts[LOG_LINES_DROPPED] = self.counts.get(LOG_LINES_DROPPED, 0) + 1
-        except (OSError, ValueError):
+        except OSError, ValueError:
             self.shown = frozenset()
 
 

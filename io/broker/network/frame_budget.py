@@ -20,11 +20,9 @@ overdraft.
 """
 
 from collections import OrderedDict
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from odradek.core.connections.backlog import Backlog, RequestPool
-
-Frame = TypeVar("Frame")
 
 ARRIVED_DIVISOR: Final = 4
 """Frames that have arrived may take this part of the budget in addition. They hardly ever need it, but with TLS a peer
@@ -54,7 +52,7 @@ class QueueKey(NamedTuple):
     """Whether they will keep their memory for seconds. Other frames then need not wait behind all of them."""
 
 
-class WaitingFrames(Generic[Frame]):
+class WaitingFrames[Frame]:
     """A queue in which the oldest and the newest frame take turns.
 
     A sender shows that it is slow only after it has got memory. In the order of arrival, a working sender would wait
@@ -84,7 +82,7 @@ class WaitingFrames(Generic[Frame]):
         return next(reversed(entries) if self.is_turn_of_newest and not self.is_in_order else iter(entries))
 
 
-class FrameBudget(Generic[Frame]):
+class FrameBudget[Frame]:
     """The memory for the frames of one `Receiver` that are still being received, or not yet passed to the node."""
 
     def __init__(self, total_bytes: int) -> None:

@@ -230,7 +230,7 @@ class Receiver:
         inbox.started = 0
         inbox.hungry = False
 
-    def hand_over(self, inbox: Inbox, to: "Receiver") -> None:
+    def hand_over(self, inbox: Inbox, to: Receiver) -> None:
         """Move the memory of a connection from this receiver's budget to that of the receiver `to`, which reads the
         connection from now on."""
         self.budget.release(inbox)

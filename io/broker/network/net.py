@@ -263,7 +263,7 @@ class Network:
         else:
             self._opened(conn, None)
 
-    def _handshake_ended(self, conn: Connection, handshake: "Greeted | None", now: Instant) -> None:
+    def _handshake_ended(self, conn: Connection, handshake: Greeted | None, now: Instant) -> None:
         if handshake is not None:
             conn.stream = handshake.stream
             handshake.stream.on_unread = partial(self._has_unread, conn)

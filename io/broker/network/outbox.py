@@ -12,7 +12,7 @@ import errno
 import socket
 from collections import deque
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, TypeAlias
+from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from odradek.core.effects import Chunks, FileSlice
 from odradek.core.types import Buffer, FileName, made
@@ -24,7 +24,7 @@ from odradek.io.broker.storage.reading import ReadJob
 if TYPE_CHECKING:
     from odradek.io.broker.network.tls.stream import TlsStream
 
-Stream: TypeAlias = "socket.socket | TlsStream"
+type Stream = socket.socket | TlsStream
 
 JOIN_BYTES_MAX: Final = 64 * 1024
 """Up to this size, copying the chunks into one buffer is cheaper than passing each to the kernel."""

@@ -61,7 +61,7 @@ class Progress:
 class CheckResult(NamedTuple):
     """The result of one check of all watched connections."""
 
-    stalled: list[tuple["Connection", str]]
+    stalled: list[tuple[Connection, str]]
     """The connections that were silent for too long, each with a description for the log."""
     transferring: list[ConnId]
     """The clients that are in the middle of a long request or response, and are not silent."""
@@ -84,13 +84,13 @@ class ProgressWatch:
         self._reported_bytes = 0
         """The total of sent and received bytes when the traffic was last reported."""
 
-    def reading_resumed(self, conn: "Connection") -> None:
+    def reading_resumed(self, conn: Connection) -> None:
         """Record that the node reads a connection again, so that the pause does not count as a slow pace."""
         progress = self.watched.get(conn)
         if progress is not None:
             progress.frame_started = 0
 
-    def forget(self, conn: "Connection") -> None:
+    def forget(self, conn: Connection) -> None:
         """Stop watching a connection that has closed."""
         self.moved.pop(conn, None)
         self.watched.pop(conn, None)
@@ -125,7 +125,7 @@ class ProgressWatch:
         self._reported_bytes = total
         return TrafficMeasured(moved_bytes, arriving)
 
-    def _why_stalled(self, conn: "Connection", progress: Progress) -> str:
+    def _why_stalled(self, conn: Connection, progress: Progress) -> str:
         silent_ms = progress.silent_checks * self._interval_ns // MS
         if conn.outbox.queue:
             return "the peer has stopped reading its responses" if silent_ms >= self._limits.send_timeout_ms else ""
@@ -133,7 +133,7 @@ class ProgressWatch:
             return "the peer has stopped sending in the middle of a request"
         return ""
 
-    def slowest_senders(self, receiver: Receiver) -> Iterator["Connection"]:
+    def slowest_senders(self, receiver: Receiver) -> Iterator[Connection]:
         """Yield the slow connections that hold memory for which other frames of `receiver` wait, the slowest first,
         until those frames fit. Call this once after each check, and close each connection before taking the next."""
         if not receiver.budget.is_short():
@@ -158,26 +158,26 @@ class ProgressWatch:
             if progress.pace and not self._is_slow_holder(conn, progress.pace)
         ]
 
-    def _is_slow_holder(self, conn: "Connection", pace: int) -> bool:
+    def _is_slow_holder(self, conn: Connection, pace: int) -> bool:
         """Whether a connection's frame has a buffer, and `pace` bytes for each check are too few to justify that."""
         pace_min = self._limits.partial_bytes_per_s_min * self._interval_ns // (1000 * MS)
         is_slow = pace < max(pace_min, conn.inbox.size // PATIENCE_CHECKS)
         return is_slow and conn.inbox.body is not None and system.unread_bytes(conn.sock) < UNREAD_BYTES_MIN
 
-    def slowest_readers(self) -> list["Connection"]:
+    def slowest_readers(self) -> list[Connection]:
         """Return the connections that have unsent responses in memory, in the order in which to close them: those that
         were silent for longest, then those that have been behind for longest, then the largest. Connections
         between nodes come after all those of clients."""
         unchecked = Progress()
 
-        def slowness(conn: "Connection") -> tuple[bool, int, int, int]:
+        def slowness(conn: Connection) -> tuple[bool, int, int, int]:
             progress = self.watched.get(conn, unchecked)
             return not conn.is_between_nodes, progress.silent_checks, progress.sending_checks, conn.counted
 
         return sorted((conn for conn in self.watched | self.moved if conn.counted), key=slowness, reverse=True)
 
 
-def _measure(conn: "Connection", progress: Progress, has_moved: bool) -> None:
+def _measure(conn: Connection, progress: Progress, has_moved: bool) -> None:
     """Bring the progress of one connection up to date."""
     inbox = conn.inbox
     is_sending = bool(conn.outbox.queue)

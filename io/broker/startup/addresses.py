@@ -45,7 +45,7 @@ def _ip_addresses(name: str) -> list[str]:
     """Look up the addresses of a name. As in Java, those of IPv4 come first."""
     try:
         entries = socket.getaddrinfo(name, 0, type=socket.SOCK_STREAM)
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return []
     return sorted((str(address[0]) for *_, address in entries), key=lambda address: ":" in address)
 

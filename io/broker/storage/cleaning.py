@@ -85,7 +85,7 @@ class Cleaning:
     def _perform(self, effect: Clean) -> Event:
         try:
             result = self._run_job(effect)
-        except (EOFError, BrokenPipeError, pickle.UnpicklingError):
+        except EOFError, BrokenPipeError, pickle.UnpicklingError:
             result = f"the worker ended with status {self._end_worker()}"
         except OSError as error:
             result = f"the worker cannot be started: {error.strerror}"

@@ -101,7 +101,7 @@ def read_identity(path: str, node_id: int) -> Identity | None:
     try:
         users = [bytes.fromhex(user_hex) for user_hex in marker.get("scram.users", "").split()]
         return identity._replace(users=tuple(decode_struct(UserScramCredentialRecord, 0, user) for user in users))
-    except (ValueError, WireError):
+    except ValueError, WireError:
         raise Unusable(f"scram.users in {os.path.join(path, MARKER)} is damaged: restore it, {ANOTHER}") from None
 
 
@@ -179,7 +179,7 @@ def _has_initial_snapshot(path: str) -> bool:
     try:
         with open(file_path, "rb") as file:
             return not decode(file.read(INITIAL_SNAPSHOT_BYTES_MAX))[1].records
-    except (OSError, Refused):
+    except OSError, Refused:
         return False
 
 

@@ -17,7 +17,7 @@ class Operation:
 
     __slots__ = ("_running", "file", "kind")
 
-    def __init__(self, running: dict["Operation", Instant], kind: str, file: str) -> None:
+    def __init__(self, running: dict[Operation, Instant], kind: str, file: str) -> None:
         self._running = running
         self.kind = kind
         self.file = file

@@ -81,7 +81,7 @@ class Presence:
         try:
             if not os.path.samestat(os.stat(self._path), os.fstat(self._root)):
                 return f"{self._path} is another directory now"
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return f"{self._path} was removed or moved"
         folders = [JOURNAL_FOLDER, *islice(self._written, WRITTEN_CHECKED_MAX), *islice(self._newest, IDLE_CHECKED_MAX)]
         for folder in dict.fromkeys(folders):
@@ -98,7 +98,7 @@ class Presence:
             file.change_is_known = False
         try:
             status = file_calls.stat(file.name, dir_fd=self._root, follow_symlinks=False)
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return f"{self._path_of(file)} was removed or moved"
         if isinstance(file, OpenFile) and file.fd >= 0 and not _is_same_file(file, status):
             return f"{self._path_of(file)} is another file now"

@@ -38,7 +38,7 @@ class ReadJob:
 
     __slots__ = ("at", "data", "delays_truncation", "file", "on_done", "queue", "size", "why")
 
-    def __init__(self, file: OpenFile, at: int, size: int, on_done: Callable[["ReadJob"], None]) -> None:
+    def __init__(self, file: OpenFile, at: int, size: int, on_done: Callable[[ReadJob], None]) -> None:
         self.file = file
         self.at = at
         self.size = size

@@ -137,7 +137,7 @@ def _password(args: argparse.Namespace) -> str:
         else:
             data = sys.stdin.buffer.read(PASSWORD_BYTES_MAX + 1)
         password = text_of(data, args.password_file or "standard input").rstrip("\r\n")
-    except (EOFError, UnicodeError):
+    except EOFError, UnicodeError:
         password = ""
     if not password or "\n" in password or len(data) > PASSWORD_BYTES_MAX:
         raise Failed(f"a password is one line of text, with 1 to {PASSWORD_BYTES_MAX} bytes")

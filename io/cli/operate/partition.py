@@ -258,7 +258,7 @@ def _wait(connected: Client, targets: Mapping[TopicPartition, Sequence[int]], is
     try:
         _watch(connected, targets, output)
         await_replicas(connected, targets)
-    except (KeyboardInterrupt, SystemExit, ClientError):
+    except KeyboardInterrupt, SystemExit, ClientError:
         if is_throttled:
             print("odradek: the throttle stays; run the same command again to wait and to remove it", file=sys.stderr)
         raise

@@ -58,7 +58,7 @@ def _execute(args: argparse.Namespace, connected: Client, status: StatusLine) ->
     try:
         execution.finish_running()
         execution.run(_proposed(args, connected, status), args.parallel)
-    except (KeyboardInterrupt, SystemExit):
+    except KeyboardInterrupt, SystemExit:
         status.show("")
         print(
             "odradek: stopped; copies that have begun go on with their throttle: run the same command to continue, or "

@@ -223,7 +223,7 @@ class CopyTargets:
     def _described(self, name: str, partitions: int) -> _Topic:
         try:
             entries = describe_configs(self._client, TOPIC, [name], keys=(*INHERITED, TIMESTAMP_TYPE))[name]
-        except (ServerError, Unsupported):
+        except ServerError, Unsupported:
             return _Topic(partitions, retention=None, inherited={})
         values = {entry.name: entry.value for entry in entries if entry.value is not None}
         own = {entry.name for entry in entries if entry.own}

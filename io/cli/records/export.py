@@ -156,7 +156,7 @@ def _offsets(text: str) -> dict[int, int]:
     return {int(partition): int(offset) for partition, offset in (pair.split(":") for pair in text.split(","))}
 
 
-def _decoders(chosen: argparse.Namespace) -> "Decoders":
+def _decoders(chosen: argparse.Namespace) -> Decoders:
     from odradek.io.tools.values.decoders import Decoders  # noqa: PLC0415 - start-up time
 
     return Decoders(chosen.key_decoder or "auto", chosen.value_decoder or "auto")

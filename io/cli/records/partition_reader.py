@@ -118,7 +118,7 @@ class _LastRecord(NamedTuple):
     digest: int
 
     @classmethod
-    def of(cls, record: Record) -> "_LastRecord":
+    def of(cls, record: Record) -> _LastRecord:
         return cls(record.offset, hash((record.timestamp, record.key, record.value)))
 
 

@@ -108,14 +108,14 @@ def _topic_decoder(text: str) -> tuple[str, str]:
     return topic, format_name()(name)
 
 
-def _decoders(args: argparse.Namespace) -> "dict[str, Decoders]":
+def _decoders(args: argparse.Namespace) -> dict[str, Decoders]:
     from odradek.io.tools.values.decoders import Decoders  # noqa: PLC0415 - start-up time
 
     keys, values = {"": "auto", **dict(args.key_decoder)}, {"": "auto", **dict(args.value_decoder)}
     return {topic: Decoders(keys.get(topic, keys[""]), values.get(topic, values[""])) for topic in keys | values}
 
 
-def chosen_decoder(chosen: argparse.Namespace) -> "RecordDecoder | None":
+def chosen_decoder(chosen: argparse.Namespace) -> RecordDecoder | None:
     """Return a record decoder that uses the schema registry named in the options, or None if they name none."""
     if not chosen.registry:
         return None
@@ -126,7 +126,7 @@ def chosen_decoder(chosen: argparse.Namespace) -> "RecordDecoder | None":
     return record_decoder(Decoder(registry_client(chosen)))
 
 
-def _show(session: "Session", text: str, output: str) -> None:
+def _show(session: Session, text: str, output: str) -> None:
     """Run the SQL statements in `text`, and print their results in the format `output`. A table is aligned page by
     page, so that a long result can be streamed."""
     for statement in session.statements(text):

@@ -195,7 +195,7 @@ def _vanished(*coverages: Coverage) -> dict[str, Vanished]:
 
 def _show_comparisons(
     args: argparse.Namespace,
-    comparisons: list["ComparedPartition"],
+    comparisons: list[ComparedPartition],
     others: list[Difference],
     vanished: dict[str, Vanished],
     warnings: list[str],

@@ -160,7 +160,7 @@ def sampled_forecast(args: argparse.Namespace, source: Client, target: Client, t
     return forecast.warnings()
 
 
-def schema_copier(args: argparse.Namespace) -> "SchemaCopier":
+def schema_copier(args: argparse.Namespace) -> SchemaCopier:
     """Make the copier from the registry of `--from-registry` to that of `--registry`. Raises `Usage`."""
     from odradek.io.base.http.commands import security_of_command  # noqa: PLC0415 - start-up time
     from odradek.io.web.registry.client import RegistryClient  # noqa: PLC0415 - start-up time

@@ -55,7 +55,7 @@ def run_mirror(argv: list[str]) -> int:
         print(f"mirror ready from {source.addresses[0]} to {target.addresses[0]}{where}", flush=True)
         try:
             drive(mirror, source, target, watch.tick)
-        except (KeyboardInterrupt, SystemExit):
+        except KeyboardInterrupt, SystemExit:
             return 0
     if mirror.failure:
         raise Failed(mirror.failure)

@@ -71,7 +71,7 @@ def lag(argv: list[str]) -> int:
                 began = monotonic()
                 _poll(read_report, pages, changes)
                 spent = monotonic() - began
-        except (KeyboardInterrupt, SystemExit):
+        except KeyboardInterrupt, SystemExit:
             return 0
 
 

@@ -80,7 +80,7 @@ class StatusLine:
         """Print a line on standard error."""
         print(text, file=sys.stderr)
 
-    def __enter__(self) -> "StatusLine":
+    def __enter__(self) -> StatusLine:
         return self
 
     def __exit__(self, *error: object) -> None:

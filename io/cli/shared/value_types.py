@@ -2,15 +2,12 @@
 
 import argparse
 from collections.abc import Callable
-from typing import TypeVar
 
 from odradek.io.base.quantities import BadValue, setting_value, throttle_bytes
 from odradek.io.cli.shared.terminal import pair
 
-T = TypeVar("T")
 
-
-def argument_type(parse: Callable[[str], T]) -> Callable[[str], T]:
+def argument_type[T](parse: Callable[[str], T]) -> Callable[[str], T]:
     """Make an argparse type that shows the message of a `BadValue`, which argparse would replace with its own."""
 
     def parse_argument(text: str) -> T:

@@ -56,7 +56,7 @@ def _serve(cluster: Cluster, declared: Declared, args: argparse.Namespace) -> in
         raise Failed("all nodes have ended")
     except BrokerFailed as error:
         raise Failed(str(error)) from None
-    except (KeyboardInterrupt, SystemExit):
+    except KeyboardInterrupt, SystemExit:
         return _stop(cluster)
     finally:
         if commands is not None:

@@ -50,7 +50,7 @@ def _dev(argv: list[str]) -> int:
             _serve(args, stack)
     except BrokerFailed as error:
         raise Failed(str(error)) from None
-    except (KeyboardInterrupt, SystemExit):
+    except KeyboardInterrupt, SystemExit:
         return 0
     raise Failed("all nodes have ended")
 
@@ -108,7 +108,7 @@ def _admit_own_services(nodes: Sequence[Broker]) -> None:
             node.config["super.users"] = ANONYMOUS
 
 
-def _connect_client(url: str) -> "ConnectClient":
+def _connect_client(url: str) -> ConnectClient:
     from odradek.io.web.console.connect_client import ConnectClient  # noqa: PLC0415 - start-up time
 
     try:

@@ -11,7 +11,7 @@ machine's clock, unless a field says otherwise.
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from time import time
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from odradek.core.base.client_notes import ClientIdentity
 from odradek.core.base.commit_progress import NEVER, CommitProgress, Mover, Visit
@@ -25,8 +25,6 @@ from odradek.io.client.tasks import together
 
 RESPONSE_TIMEOUT_S = 5.0
 """A node that hangs is given up after this time, because the reports of the others are worth having."""
-
-T = TypeVar("T")
 
 
 class MemberOrigin(NamedTuple):
@@ -179,14 +177,14 @@ def connections_at(link: Link, node: int) -> Connections:
     return Connections([entry for page in pages for entry in page.listed], sum(page.hidden for page in pages))
 
 
-def _pages(link: Link, read: Callable[[Mapping[str, Any]], T], **fields: Any) -> Iterator[T]:
+def _pages[T](link: Link, read: Callable[[Mapping[str, Any]], T], **fields: Any) -> Iterator[T]:
     first: int | None = 0
     while first is not None:
         page, first = _request(link, lambda found: (read(found), found["next"]), first_connection=first, **fields)
         yield page
 
 
-def _request(link: Link, read: Callable[[Mapping[str, Any]], T], **fields: Any) -> T:
+def _request[T](link: Link, read: Callable[[Mapping[str, Any]], T], **fields: Any) -> T:
     if not link.has(DescribeNodeStateRequest) or link.version(DescribeNodeStateRequest) < node_state.SUBJECT_SINCE:
         raise Unsupported(f"the broker at {link.address} does not report on its clients: that needs Odradek 0.11")
     response = link.ask(DescribeNodeStateRequest(about_clients=True, **fields), timeout_s=RESPONSE_TIMEOUT_S)

@@ -6,7 +6,7 @@ Invariant: an unknown group is an error or empty, never a guess.
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.errors import ErrorCode
@@ -53,8 +53,6 @@ LISTS_TYPES = 5
 GroupOffsetsResponse = OffsetFetchResponse | OffsetFetchResponseGroup
 """The offsets of one group: a whole response before version 8, and an entry of it from then on."""
 
-T = TypeVar("T")
-Row = TypeVar("Row", bound=tuple[str, *tuple[object, ...]])
 
 INVISIBLE = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.GROUP_AUTHORIZATION_FAILED)
 """The errors of a listed group that was deleted meanwhile, or that this client may not describe."""
@@ -127,7 +125,7 @@ def describable_groups(client: Client, names: Iterable[str]) -> list[str]:
     return [name for name, code in codes.items() if code in (ErrorCode.NONE, ErrorCode.COORDINATOR_NOT_AVAILABLE)]
 
 
-def merged(lists: Iterable[Iterable[Row]]) -> list[Row]:
+def merged[Row: tuple[str, *tuple[object, ...]]](lists: Iterable[Iterable[Row]]) -> list[Row]:
     """Merge the lists of several coordinators by name. While a coordinator moves, two brokers may list the same
     name."""
     by_name = {entry[0]: entry for entries in lists for entry in entries}
@@ -212,7 +210,7 @@ def commits_at(link: Link, groups: Sequence[str]) -> dict[str, dict[TopicPartiti
     return _visible(committed_at(link, groups))
 
 
-def _visible(results: Results[str, T]) -> dict[str, T]:
+def _visible[T](results: Results[str, T]) -> dict[str, T]:
     for error in results.errors.values():
         if error.code not in INVISIBLE:
             raise error
@@ -227,7 +225,7 @@ def committed_at(
     return _offsets_at(link, groups, _commits, require_stable)
 
 
-def _offsets_at(
+def _offsets_at[T](
     link: Link, groups: Sequence[str], read: Callable[[str, GroupOffsetsResponse], T], require_stable: bool = False
 ) -> Results[str, T]:
     """Fetch all offsets of these groups, and return what `read` makes of each group's response."""

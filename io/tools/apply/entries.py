@@ -10,7 +10,7 @@ import os
 import re
 import sys
 from collections.abc import Callable
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from odradek.core.controller.state.names import why_invalid
 from odradek.core.errors import Refused
@@ -105,10 +105,6 @@ STRIMZI_ADVICE = (
 class _HasOrigin(Protocol):
     @property
     def origin(self) -> str: ...
-
-
-K = TypeVar("K")
-V = TypeVar("V", bound=_HasOrigin)
 
 
 class RecordEntry(NamedTuple):
@@ -433,7 +429,7 @@ def parse_record(declared: Declared, entry: Fields) -> Wanted:
     return record
 
 
-def _add_once(table: dict[K, V], key: K, declaration: V, resource: str, entry: Fields) -> None:
+def _add_once[K, V: _HasOrigin](table: dict[K, V], key: K, declaration: V, resource: str, entry: Fields) -> None:
     if key in table:
         raise BadLine(f"{resource} is already declared in {table[key].origin}", entry.line)
     table[key] = declaration

@@ -64,7 +64,7 @@ class Fields(dict[str, object]):
     def optional_texts(self, name: str) -> list[str]:
         return [] if self.get(name, []) == [] else self.texts(name)
 
-    def mapping(self, name: str) -> "Fields":
+    def mapping(self, name: str) -> Fields:
         members = self.get(name)
         if not isinstance(members, Fields) or not all(map(is_printable, members)):
             raise self.error(name, f'"{name}" needs a mapping from printable names to values')

@@ -87,7 +87,7 @@ def _read(client: Client) -> Values:
 def _parsed(data: bytes) -> Values:
     try:
         values = json.loads(data)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         values = None
     if not isinstance(values, dict) or not all(isinstance(properties, dict) for properties in values.values()):
         advice = "delete the topic with its records, and the next run starts without earlier values"

@@ -16,7 +16,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from enum import Enum
 from functools import cached_property
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from odradek.core.security.acl import Operation
 from odradek.io.base.errors import Failed
@@ -31,8 +31,6 @@ from odradek.io.tools.destructive.steps import DestructiveStep, named
 HIDDEN = "(secret)"
 """What a difference shows in place of a password or a secret setting."""
 NOT_REMOVED = "nothing is removed while other changes fail, because they may be what replaces it"
-
-K = TypeVar("K")
 
 
 class Consent(Enum):
@@ -196,7 +194,9 @@ class Plan:
     def _part(self) -> _Part:
         return _PART.get(_Part(self.steps, self.leftovers))
 
-    def plan_each(self, origins: Mapping[K, str], plan_one: Callable[[K], object], at_once: int = THREADS_MAX) -> None:
+    def plan_each[K](
+        self, origins: Mapping[K, str], plan_one: Callable[[K], object], at_once: int = THREADS_MAX
+    ) -> None:
         """Plan resources together, each within `planning` for its origin. Their steps get the order of `origins`."""
 
         def plan_part(key: K) -> _Part:
@@ -265,7 +265,7 @@ class Plan:
                     }
                 else:
                     self._run_together(steps, errors)
-            except (ClientError, KeyboardInterrupt):  # The changes that were made must still be reported.
+            except ClientError, KeyboardInterrupt:  # The changes that were made must still be reported.
                 yield from (steps[index]._replace(error=errors[index]) for index in sorted(errors))
                 raise
             has_failed |= any(errors.values()) and not steps[0].is_removal

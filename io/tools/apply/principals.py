@@ -153,7 +153,7 @@ class Principals:
         return {name.strip() for value in self._state.broker_values("super.users") for name in value.split(";")}
 
     @cached_property
-    def _links(self) -> list["_NodeLink"]:
+    def _links(self) -> list[_NodeLink]:
         return [link for entries in self._state.brokers.values() for link in _node_links(entries)]
 
     @cached_property

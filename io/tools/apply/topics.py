@@ -169,7 +169,7 @@ class TopicPlanner:
     def _have_all_factors_changed(self) -> bool:
         try:
             self._set_replicas(dict(sorted(self._new_factors.items())))
-        except (ClientError, Failed):
+        except ClientError, Failed:
             return False
         return True
 

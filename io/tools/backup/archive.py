@@ -66,7 +66,7 @@ class SavedLog(NamedTuple):
     provisional, and this is the last offset and the checksum of the last batch in `parts`."""
 
     @property
-    def stable(self) -> "SavedLog":
+    def stable(self) -> SavedLog:
         """The log without its provisional file: what an incremental backup may take over."""
         if self.stable_last_batch is None:
             return self

@@ -162,7 +162,11 @@ class BackupLog:
         for header, batch in self.batches(wanted):
             for piece in in_pieces(partition, batch, wanted, record_bytes_max=RECORD_BYTES_MAX):
                 offsets = piece.records.offsets
-                if wanted <= offsets[0] and offsets[-1] < self.saved.end and all(map(lt, offsets, offsets[1:])):
+                if (
+                    wanted <= offsets[0]
+                    and offsets[-1] < self.saved.end
+                    and all(map(lt, offsets, offsets[1:], strict=False))
+                ):
                     wanted = offsets[-1] + 1
                     yield header.compression, piece.records
                     continue

@@ -8,7 +8,6 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
-from typing import TypeVar
 
 from odradek.core.events import DENIED, MISSING, UNAVAILABLE
 from odradek.core.features.tiering.layout.formats import DamagedObject
@@ -25,8 +24,6 @@ AT_ONCE = 4
 READS_MAX = 5
 """The maximum number of reads of an object that fails to decode. It counts as damaged only when two reads in a row
 return the same bytes, since bytes can also be corrupted in transit. If that does not happen, the restore fails."""
-
-T = TypeVar("T")
 
 
 class Bucket:
@@ -50,7 +47,7 @@ class Bucket:
             yield from page
             after = page[-1][0]
 
-    def read(self, name: str, size: int, decode: Callable[[bytes], T], at: int = 0) -> T:
+    def read[T](self, name: str, size: int, decode: Callable[[bytes], T], at: int = 0) -> T:
         """Read `size` bytes of an object from position `at`, and return the result of `decode` for them. `decode`
         raises `DamagedObject` or `Damage` for invalid bytes. Raises `UnusableObject` if the object is proven to be
         missing or damaged, and `Failed` for other failures.
@@ -83,7 +80,7 @@ class Bucket:
                 raise StoreFailure(UNAVAILABLE, "the store lists the object, but does not find it") from None
         raise MissingObject("is missing")
 
-    def _patiently(self, what: str, request: Callable[[], T]) -> T:
+    def _patiently[T](self, what: str, request: Callable[[], T]) -> T:
         attempts = Outage(self._patience_s, has_responded=True).attempts()
         while True:
             try:
@@ -94,7 +91,7 @@ class Bucket:
                 if not attempts.pause():
                     raise Failed(f"cannot {what}: {failure}") from None
 
-    def in_order(self, tasks: Iterable[Callable[[], T]]) -> Iterator[T]:
+    def in_order[T](self, tasks: Iterable[Callable[[], T]]) -> Iterator[T]:
         """Run the tasks in threads, up to AT_ONCE at a time, and yield their results in the order of the tasks."""
         with ThreadPoolExecutor(AT_ONCE, "bucket") as threads:
             running: deque[Future[T]] = deque()

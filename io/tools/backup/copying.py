@@ -14,7 +14,7 @@ from collections.abc import Iterator, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 from time import monotonic
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from odradek.core.records.batch import parse
 from odradek.io.base.errors import Failed
@@ -42,9 +42,6 @@ class LogReader(Protocol):
 
     def reach(self, position: int, error: ClientError | None) -> None:
         """Note how far the log is read. After an error it is read no further."""
-
-
-R = TypeVar("R", bound=LogReader)
 
 
 class LogCopy:
@@ -142,7 +139,7 @@ def _write(fetched: list[tuple[LogCopy, list[memoryview]]]) -> None:
         copy.write(batches)
 
 
-def read_logs(
+def read_logs[R: LogReader](
     client: Client, readers: Mapping[TopicPartition, R], reporter: Reporter, *, committed: bool
 ) -> Iterator[list[tuple[R, list[memoryview]]]]:
     """Fetch until each reader is at its end or has failed, and yield the batches of each round. Unless only `committed`

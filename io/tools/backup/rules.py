@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 from math import isfinite
 from types import MappingProxyType
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from odradek.core.errors import ErrorCode
 from odradek.core.security.acl import Acl
@@ -14,8 +14,6 @@ from odradek.io.client import Client
 from odradek.io.client.admin.acls import list_acls
 from odradek.io.client.admin.quotas import list_quotas
 from odradek.io.client.errors import ServerError
-
-T = TypeVar("T")
 
 
 class SavedRules(NamedTuple):
@@ -33,7 +31,7 @@ def omission_of(what: str) -> str:
 def read_rules(connected: Client, omitted: list[str]) -> SavedRules:
     """Read the ACLs and quotas of a cluster. Adds a sentence to `omitted` if the cluster rejects a request."""
 
-    def attempt(what: str, request: type, read: Callable[[Client], T]) -> T | None:
+    def attempt[T](what: str, request: type, read: Callable[[Client], T]) -> T | None:
         try:
             return read(connected) if connected.retry(connected.any).has(request) else None
         except ServerError as error:

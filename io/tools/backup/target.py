@@ -8,7 +8,6 @@ refuses stops no other one.
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
-from typing import TypeVar
 
 from odradek.core.errors import ErrorCode
 from odradek.core.security.quota import Entity
@@ -25,9 +24,6 @@ from odradek.io.tools.backup.archive import Manifest, SavedTopic
 from odradek.io.tools.backup.rules import SavedRules
 from odradek.io.tools.destructive.steps import DestructiveStep, listed, named
 from odradek.io.tools.groups.offset_reset import require_empty
-
-K = TypeVar("K")
-V = TypeVar("V")
 
 
 class Target:
@@ -209,7 +205,7 @@ class Target:
             self.reporter.warn(f"Warning: {shown(warning)}")
         return len(rules.acls) - len(copy.errors) - len(copy.warnings)
 
-    def _missing(self, saved: Mapping[K, V], present: Mapping[K, object], owner: str, noun: str) -> dict[K, V]:
+    def _missing[K, V](self, saved: Mapping[K, V], present: Mapping[K, object], owner: str, noun: str) -> dict[K, V]:
         """Return the saved values that the cluster lacks, and warn of those in which it differs."""
         if changed := [f"{key}={present[key]}" for key in saved if key in present and present[key] != saved[key]]:
             self.reporter.warn(f"Warning: {shown(owner)} keeps its {named(noun, changed)}, in place of what was saved")

@@ -56,7 +56,7 @@ class Board:
             for node in load.replicas:
                 self.held[node].add(index)
                 self.topics[node][load.topic] += 1
-                self.loads[node] = tuple(map(add, self.loads[node], self.weight(index, node)))
+                self.loads[node] = tuple(map(add, self.loads[node], self.weight(index, node), strict=True))
         self.shares = self._shares(options)
         self.bounds = {
             node: [_bounds(goal, share, options.tolerance) for goal, share in enumerate(shares)]
@@ -86,7 +86,7 @@ class Board:
         """Return the load, for each goal, that partition `index` puts on broker `node`, which holds one of its
         replicas."""
         leads = self.replicas[index][0] == node
-        return tuple(map(add, self.copy[index], self.lead[index])) if leads else self.copy[index]
+        return tuple(map(add, self.copy[index], self.lead[index], strict=True)) if leads else self.copy[index]
 
     def surplus(self, goal: int, node: int) -> float:
         """Return by how much a broker's load exceeds its fair share for a goal. The result is negative if the load is
@@ -161,8 +161,8 @@ class Board:
         replicas.insert(0, replicas.pop(replicas.index(target)))
 
     def _shift(self, weights: Weights, source: int, target: int) -> None:
-        self.loads[source] = tuple(map(sub, self.loads[source], weights))
-        self.loads[target] = tuple(map(add, self.loads[target], weights))
+        self.loads[source] = tuple(map(sub, self.loads[source], weights, strict=True))
+        self.loads[target] = tuple(map(add, self.loads[target], weights, strict=True))
 
 
 def _bounds(goal: int, share: float, tolerance: int) -> tuple[int, int]:

@@ -288,7 +288,9 @@ class _Search:
         for heavy_index, light_index in product(heavy, light):
             if heavy_index in board.held[target] or light_index in board.held[source]:
                 continue
-            difference = tuple(map(sub, board.weight(heavy_index, source), board.weight(light_index, target)))
+            difference = tuple(
+                map(sub, board.weight(heavy_index, source), board.weight(light_index, target), strict=True)
+            )
             if self._helps(goal, difference, source, target):
                 why = self._why(goal, source, target)
                 board.move(heavy_index, source, target)

@@ -80,7 +80,7 @@ class Throttle:
     def _restore_rates(self, node: int) -> None:
         alter_broker(self._client, node, {**dict.fromkeys(RATES), **self._replaced.get(node, {})})
 
-    def _remember_rates(self, brokers: set[int], lists: "_Lists", rates: dict[str, str]) -> None:
+    def _remember_rates(self, brokers: set[int], lists: _Lists, rates: dict[str, str]) -> None:
         """Remember the rates that an operator has given these brokers, before `rates` replace them."""
         self._replaced |= {node: {} for node in brokers}
         live = (brokers - lists.brokers_of(lists.reassigned)) & self._client.nodes().keys()

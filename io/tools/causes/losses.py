@@ -38,7 +38,7 @@ class LostOffsets(NamedTuple):
     def records(self) -> int:
         return sum(map(len, self.ranges))
 
-    def with_range(self, added: range, at_ms: int, reader: str = "") -> "LostOffsets":
+    def with_range(self, added: range, at_ms: int, reader: str = "") -> LostOffsets:
         """Return this record with the offsets `added`, which were lost at the time `at_ms`."""
         ranges: list[range] = []
         for offsets in sorted(filter(None, (*self.ranges, added)), key=lambda offsets: offsets.start):
@@ -52,7 +52,7 @@ class LostOffsets(NamedTuple):
             return self._replace(reader=self.reader or reader)
         return LostOffsets(tuple(ranges), max(at_ms, self.at_ms), reader)
 
-    def with_note(self, note: ClientNote, now_ms: int) -> "LostOffsets":
+    def with_note(self, note: ClientNote, now_ms: int) -> LostOffsets:
         """Return this record with the loss that a node has noted."""
         if note.kind is NoteKind.READ_BELOW_START:
             latest = range(note.numbers["offset"], note.numbers["start"])

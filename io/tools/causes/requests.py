@@ -6,7 +6,6 @@ that does not respond makes the observations a missing part: any other error is 
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import TypeVar
 
 from odradek.io.client import Client, missing
 from odradek.io.client.admin.notes import NodeNotes
@@ -17,8 +16,6 @@ PATIENCE_S = 0.2
 """How long a request is retried: long enough to find a coordinator or a leader that has moved."""
 
 NO_NOTES = NodeNotes(notes=[], writers=[], nodes=(), is_partial=True, lacks_brokers=True)
-
-T = TypeVar("T")
 
 
 @contextmanager
@@ -39,7 +36,7 @@ def briefly(client: Client, seconds: float) -> Iterator[None]:
             client.deadline.ran_out = ran_out
 
 
-def unless_failed(read: Callable[[], T]) -> T | None:
+def unless_failed[T](read: Callable[[], T]) -> T | None:
     """Return what `read` returns, or None if its request fails, as it does without a right."""
     try:
         return read()

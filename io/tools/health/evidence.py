@@ -203,7 +203,7 @@ def parse_state(text: str) -> NodeState | None:
                 for node, kind, detail, advice, *_ in fields.get("observations", ())
             ],
         )
-    except (ValueError, TypeError, LookupError, OverflowError, RecursionError):
+    except ValueError, TypeError, LookupError, OverflowError, RecursionError:
         return None
 
 

@@ -65,7 +65,7 @@ class HealthWatch:
         return self._last if monotonic() < self._until + self._interval_s + self._timeout_s else None
 
     @contextmanager
-    def repeating(self, interval_s: float) -> Iterator["HealthWatch"]:
+    def repeating(self, interval_s: float) -> Iterator[HealthWatch]:
         """Examine at this interval while the block runs."""
         self._interval_s, stopped = interval_s, Event()
 

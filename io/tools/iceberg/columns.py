@@ -54,9 +54,9 @@ class Column:
     name: str
     kind: str
     """STRUCT, LIST, MAP, a decimal type, or a key of `PRIMITIVES`."""
-    children: list["Column"] = Factory(list)
+    children: list[Column] = Factory(list)
     """The members of a struct in the table's order, or the one element of a list or a map."""
-    by_field: dict[str, list["Column"]] = Factory(dict)
+    by_field: dict[str, list[Column]] = Factory(dict)
     """For a struct, the columns of each field, beginning with its first column."""
     is_prepared: bool = False
     """Whether a user has created the column, and so has chosen its type."""
@@ -75,7 +75,7 @@ class Column:
         """The name under which a document has the value for this column, if it is a second column."""
         return f"odradek#{self.id}"
 
-    def by_key(self) -> dict[str, "Column"]:
+    def by_key(self) -> dict[str, Column]:
         """The members of a struct that fields fill, by their names in a document."""
         return {
             column.second_key if index else field: column
@@ -83,7 +83,7 @@ class Column:
             for index, column in enumerate(columns)
         }
 
-    def untied(self) -> list["Column"]:
+    def untied(self) -> list[Column]:
         """The members of a struct that no field fills."""
         tied = set(self.by_key().values())
         return [child for child in self.children if child not in tied] if self.kind == STRUCT else []
@@ -96,7 +96,7 @@ class Column:
             return (ListOf if self.kind == LIST else MapOf)(self.children[0].shape())
         return self.kind
 
-    def walk(self) -> Iterator["Column"]:
+    def walk(self) -> Iterator[Column]:
         yield self
         for child in self.children:
             yield from child.walk()

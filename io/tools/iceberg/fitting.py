@@ -161,11 +161,11 @@ class _Document:
             members = _parse_declared(source.decode()) if self._is_declared else inference.parse(source, [])
             stored, _ = self._struct(self._evolution.columns.root, members, doubtful, ())
             return None if stored is members else json_text(stored, compact=True).encode(errors="backslashreplace")
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             self.losses.append(Loss((), "cannot be checked against the table's types, so its fields are NULL"))
             return b""
 
-    def _struct(self, struct: Column, value: dict[str, Any], shape: "Shape | None", path: Path) -> tuple[Any, Fit]:
+    def _struct(self, struct: Column, value: dict[str, Any], shape: Shape | None, path: Path) -> tuple[Any, Fit]:
         changes: dict[str, Any] = {}
         fit = Fit.EXACTLY
         for field, member in (shape if isinstance(shape, dict) else dict.fromkeys(value)).items():
@@ -184,7 +184,7 @@ class _Document:
                 fit = Fit.NOT  # The whole object gets a second column.
         return value | changes if changes else value, fit
 
-    def _field(self, struct: Column, value: Any, shape: "Shape | None", path: Path, changes: dict[str, Any]) -> bool:
+    def _field(self, struct: Column, value: Any, shape: Shape | None, path: Path, changes: dict[str, Any]) -> bool:
         """Put what the columns of a field store into `changes`. Return whether one of them holds the value."""
         columns = self._evolution.columns_of(struct, path[-1])
         if not columns:
@@ -217,14 +217,14 @@ class _Document:
                 return True
         return fit is Fit.AS_TEXT
 
-    def _second(self, column: Column, value: Any, shape: "Shape | None", path: Path, changes: dict[str, Any]) -> bool:
+    def _second(self, column: Column, value: Any, shape: Shape | None, path: Path, changes: dict[str, Any]) -> bool:
         """Store a value in a second column if it fits exactly, and return whether it does."""
         stored, fit = self._value(column, value, shape if self._is_declared else None, path)
         if fit is Fit.EXACTLY:
             changes[column.second_key] = json_text(value, compact=True) if column.kind == JSON else stored
         return fit is Fit.EXACTLY
 
-    def _wanted(self, value: Any, shape: "Shape | None") -> Shape:
+    def _wanted(self, value: Any, shape: Shape | None) -> Shape:
         """The type for a new column that holds the value."""
         wanted = inference.shape_of(value)
         if self._is_declared and isinstance(shape, str) and isinstance(value, str):
@@ -237,7 +237,7 @@ class _Document:
             return f"DECIMAL({PRECISION_MAX},{scale})"
         return MIXED_SCALARS if wanted == ROUNDED else wanted
 
-    def _value(self, column: Column, value: Any, shape: "Shape | None", path: Path) -> tuple[Any, Fit]:
+    def _value(self, column: Column, value: Any, shape: Shape | None, path: Path) -> tuple[Any, Fit]:
         """Return what a column stores for a JSON value: the same object if it needs no change."""
         kind = column.kind
         if value is None or kind == JSON:

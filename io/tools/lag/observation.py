@@ -88,7 +88,7 @@ class Observation(NamedTuple):
         """The text without users, hosts, keys and values."""
         return self.public().text
 
-    def public(self) -> "Observation":
+    def public(self) -> Observation:
         return self._replace(fact=self.public_fact, advice=self.public_advice or self.advice)
 
     def concerns(self, partition: TopicPartition) -> bool:

@@ -176,7 +176,7 @@ class GroupLag(NamedTuple):
         """The number of partitions in which running consumers make no progress, as far as was last known."""
         return sum(lag.verdict.is_stall and not lag.is_former for lag in self.partitions.values())
 
-    def public(self) -> "GroupLag":
+    def public(self) -> GroupLag:
         """A copy whose reasons have no users, hosts, keys or values."""
         return self._replace(observations=tuple(observation.public() for observation in self.observations))
 

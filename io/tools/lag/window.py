@@ -45,7 +45,7 @@ class Window(NamedTuple):
     """The smallest lag in each block of `WINDOW` commits, since there was last no lag."""
     commits_in_block: int = 0
 
-    def seen(self, offset: int, lag: int, at_ms: int, *, has_other_owner: bool = False) -> "Window":
+    def seen(self, offset: int, lag: int, at_ms: int, *, has_other_owner: bool = False) -> Window:
         """Return this history with one more reading, at which `lag` records waited at the position `offset`."""
         window = self if self.commits and self.commits[-1].offset == offset else self._moved(offset, lag, at_ms)
         is_steady = bool(self.readings) and not has_other_owner
@@ -60,7 +60,7 @@ class Window(NamedTuple):
             floors=window.floors if lag else (),
         )
 
-    def _moved(self, offset: int, lag: int, at_ms: int) -> "Window":
+    def _moved(self, offset: int, lag: int, at_ms: int) -> Window:
         commit = Commit(offset, at_ms, lag, at_ms - self.waiting_since if self.waiting else 0)
         if self.floors and self.commits_in_block < WINDOW:
             floors, commits_in_block = (*self.floors[:-1], min(self.floors[-1], lag)), self.commits_in_block + 1
@@ -74,7 +74,7 @@ class Window(NamedTuple):
             commits_in_block=commits_in_block,
         )
 
-    def backdated(self, waiting_since: int, steady_since: int, reading_ms: int) -> "Window":
+    def backdated(self, waiting_since: int, steady_since: int, reading_ms: int) -> Window:
         """Return a first reading as if there had been one every `reading_ms` since these times."""
         waiting_since, steady_since = min(waiting_since, self.at_ms), min(steady_since, self.at_ms)
         return self._replace(

@@ -62,7 +62,7 @@ def drive(
 
 def _send(
     requests: list[ScriptRequest],
-    lanes: dict[tuple[Side, int, str], "_Lane"],
+    lanes: dict[tuple[Side, int, str], _Lane],
     clients: dict[Side, Client | None],
     ended: SimpleQueue[Ended],
 ) -> None:

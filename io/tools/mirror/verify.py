@@ -124,7 +124,7 @@ def _settings(client: Client, topics: list[str]) -> dict[str, dict[str, str | No
 
 
 def _compared_partition(
-    comparison: "Comparison", partition: TopicPartition, sides: tuple["Extent", "Extent"], state: int
+    comparison: Comparison, partition: TopicPartition, sides: tuple[Extent, Extent], state: int
 ) -> ComparedPartition:
     """Run the comparison of a partition whose topic has this mirroring state. Raises a retriable `ClientError`."""
     original, copy = sides

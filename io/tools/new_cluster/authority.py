@@ -30,14 +30,14 @@ class Authority:
         self._certificate = certificate
 
     @classmethod
-    def create(cls, cluster_id: str) -> "Authority":
+    def create(cls, cluster_id: str) -> Authority:
         key = ec.generate_private_key(ec.SECP256R1())
         name = _name(f"Odradek CA {cluster_id}")
         builder = _builder(name, key, name, key, datetime.now(UTC) + AUTHORITY_LIFETIME, is_authority=True)
         return cls(key, builder.sign(key, SHA256()))
 
     @classmethod
-    def from_pem(cls, key_pem: str, certificate_pem: str) -> "Authority":
+    def from_pem(cls, key_pem: str, certificate_pem: str) -> Authority:
         """Load an authority that has not expired. Raises ValueError, and TypeError for an encrypted key."""
         key = load_pem_private_key(key_pem.encode(), None)
         certificate = x509.load_pem_x509_certificate(certificate_pem.encode())

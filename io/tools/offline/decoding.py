@@ -56,7 +56,7 @@ def internal_content(topic: str, key: bytes | None, value: bytes | None) -> Row 
     """The "type", "key" and "value" of a record of a coordinator's topic, or None if its kind or version is unknown."""
     try:
         content = _DECODERS[topic](Record(0, 0, key, value))
-    except (Refused, WireError, ValueError):
+    except Refused, WireError, ValueError:
         return None
     return content if "type" in content else None
 

@@ -65,7 +65,7 @@ def survey_of(root: Path) -> Survey:
 
 
 @contextmanager
-def claimed(root: Path) -> Iterator["DurableFiles"]:
+def claimed(root: Path) -> Iterator[DurableFiles]:
     """Lock the data directory while the block runs, so that no node can start on it, and yield its files. Raises
     `Unusable`."""
     used = root / LOCK if (root / LOCK).exists() else root / MARKER

@@ -49,7 +49,7 @@ class GroupLock:
         self._released = Event()
         self._heartbeats = Thread(target=self._send_heartbeats, name="heartbeats", daemon=True)
 
-    def __enter__(self) -> "GroupLock":
+    def __enter__(self) -> GroupLock:
         try:
             if (refusal := self._join()) is not None:
                 self._reporter.warn(f"Warning: a second replay at the same time would send letters twice: {refusal}")

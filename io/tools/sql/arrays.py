@@ -44,7 +44,7 @@ class RecordArrays(NamedTuple):
     headers: list[Headers]
 
     @classmethod
-    def of(cls, records: RecordColumns) -> "RecordArrays":
+    def of(cls, records: RecordColumns) -> RecordArrays:
         offsets, timestamps = np.array(records.offsets, np.int64), np.array(records.timestamps, np.int64)
         return cls(offsets, timestamps, Blobs.of(records.keys), Blobs.of(records.values), records.headers)
 
@@ -62,7 +62,7 @@ class RecordArrays(NamedTuple):
         columns.keys, columns.values = self.keys.as_list(), self.values.as_list()
         return columns
 
-    def within(self, span: range) -> "RecordArrays":
+    def within(self, span: range) -> RecordArrays:
         part = slice(*self.offsets.searchsorted([span.start, span.stop]))
         return RecordArrays(*(column[part] for column in self))  # type: ignore[arg-type]
 
@@ -140,7 +140,7 @@ def _at_once(run: list[_Opened]) -> RecordArrays | None:
             return None
         headers = _headers(data, view, at, bounds[1:])
         offsets, timestamps = _absolute([opened.header for opened in run], deltas, times)
-    except (IndexError, ValueError, OverflowError):
+    except IndexError, ValueError, OverflowError:
         return None
     return RecordArrays(offsets, timestamps, keys, values, headers) if (offsets[:-1] < offsets[1:]).all() else None
 

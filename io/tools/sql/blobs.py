@@ -31,7 +31,7 @@ class Blobs:
         self._ends = ends
 
     @classmethod
-    def of(cls, strings: Sequence[bytes | None]) -> "Blobs":
+    def of(cls, strings: Sequence[bytes | None]) -> Blobs:
         filled = [string or b"" for string in strings]
         sizes = np.fromiter(map(len, filled), np.int64, len(filled))
         present, ends = sizes > 0, np.cumsum(sizes)
@@ -39,7 +39,7 @@ class Blobs:
             present = np.array([string is not None for string in strings], np.bool_)
         return cls(b"".join(filled), ends - sizes, ends, present)
 
-    def __getitem__(self, chosen: slice) -> "Blobs":
+    def __getitem__(self, chosen: slice) -> Blobs:
         return Blobs(self._data, self._starts[chosen], self._ends[chosen], self.present[chosen])
 
     def first_bytes(self) -> NDArray[np.uint8]:

@@ -67,7 +67,7 @@ QuickKey = Callable[[bytes, Headers], bytes | None]
 class RecordDecoder(Protocol):
     """What the engine needs of a schema registry. Each method raises `Failed` or `RegistryDown` in an outage."""
 
-    def for_connect(self) -> "RecordDecoder":
+    def for_connect(self) -> RecordDecoder:
         """Return a decoder whose columns also have the types that Kafka Connect and Debezium name."""
 
     def decode(self, part: Part, is_certain: bool) -> Decoded | None:

@@ -15,7 +15,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import closing, suppress
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import duckdb
 from arro3.core import RecordBatch, RecordBatchReader
@@ -44,7 +44,6 @@ from odradek.io.tools.values.shapes import (
 
 __all__ = ["Answer", "QueryError", "Rows", "Session", "bounded_query"]
 
-T = TypeVar("T")
 
 SAMPLE_RECORDS = 1000
 SAMPLE_PARTITIONS = 8
@@ -94,7 +93,7 @@ class TopicStream:
     problems of the last scan."""
 
     def __init__(
-        self, session: "Session", table: TopicTable, spans: Spans, columns: set[str] | None, statement: Wanted
+        self, session: Session, table: TopicTable, spans: Spans, columns: set[str] | None, statement: Wanted
     ) -> None:
         self.table = table
         self.spans = spans
@@ -425,7 +424,7 @@ class Session:
         self._awaited(self.database.execute, f"select {', '.join(cells)} from (\n{text}\n)")
         return Rows(names, self._awaited(self.database.fetchmany, PAGE_ROWS))
 
-    def _awaited(self, call: Callable[..., T], argument: object) -> T:
+    def _awaited[T](self, call: Callable[..., T], argument: object) -> T:
         """Run `call(argument)` in the worker thread, and return its result. DuckDB handles signals late or not at all
         while it computes, so the calling thread only waits, and interrupts the query if a signal ends the wait."""
         outcome = self._worker.submit(call, argument)

@@ -5,7 +5,6 @@ A round begins at the progress that the export has stored, so a round that has f
 
 from collections.abc import Callable, Generator, Iterator
 from time import monotonic, sleep
-from typing import TypeVar
 
 from odradek.core.base.backoff import ExponentialBackoff
 from odradek.core.errors import ErrorCode
@@ -14,12 +13,10 @@ from odradek.io.client.errors import ClientError, Unreachable
 from odradek.io.tools.sql.database import Outage
 from odradek.io.tools.sql.scan import Spans, open_transaction_warning
 
-T = TypeVar("T")
-
 BACKOFF = ExponentialBackoff(first_ms=500, max_ms=30_000)
 
 
-def rounds(
+def rounds[T](
     export_round: Callable[[], Generator[T, None, Spans]],
     interval_s: float | None,
     strict: bool,

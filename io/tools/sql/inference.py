@@ -165,7 +165,7 @@ def _number(shape: str, value: Any, path: Path, losses: list[Loss]) -> str:
     string, because decimals and Protobuf's 64-bit integers are strings in JSON."""
     try:
         number = Decimal(value)
-    except (ArithmeticError, TypeError, ValueError):
+    except ArithmeticError, TypeError, ValueError:
         losses.append(Loss(path, "is NULL, because it is not a number"))
         return UNKNOWN
     is_integer = isinstance(value, int) or (isinstance(value, str) and value.lstrip("-").isdigit())

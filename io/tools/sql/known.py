@@ -101,7 +101,7 @@ def _compiled(fields: dict[str, Shape]) -> Any:
     options.encoding, options.max_mem, options.log_errors = re2.Options.Encoding.LATIN1, MEMORY_BYTES_MAX, False
     try:
         pattern = re2.compile(rf"(?:\x00{_members(fields)}\}}{SPACE})*".encode(), options)
-    except (re2.error, OverflowError):
+    except re2.error, OverflowError:
         return None
     re2.purge()  # Its cache would keep the states of the last 128 patterns.
     return pattern if pattern.programsize <= INSTRUCTIONS_MAX else None

@@ -21,7 +21,7 @@ class LastRecord(NamedTuple):
     """The CRC of its key and value. It is None if only the record's row is known, in which they may be decoded."""
 
     @classmethod
-    def of(cls, records: RecordArrays, index: int) -> "LastRecord":
+    def of(cls, records: RecordArrays, index: int) -> LastRecord:
         key, value = (blobs[index : index + 1].as_list()[0] or b"" for blobs in (records.keys, records.values))
         return cls(int(records.offsets[index]), int(records.timestamps[index]), crc32(value, crc32(key)))
 

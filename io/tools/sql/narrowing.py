@@ -33,7 +33,7 @@ class Window:
         self.high = dict.fromkeys(NUMBERS, 2**63 - 2)
         self.partitions: list[int] | None = None
 
-    def without_time(self) -> "Window":
+    def without_time(self) -> Window:
         """The same partitions and offsets, at any time."""
         window = copy(self)
         window.low = self.low | {"_timestamp": 0}

@@ -135,7 +135,7 @@ def _read(path: Path) -> dict[int, Position]:
         }
     except FileNotFoundError:
         return {}
-    except (ValueError, KeyError, TypeError, AttributeError, OverflowError):
+    except ValueError, KeyError, TypeError, AttributeError, OverflowError:
         raise Failed(
             f"{path} is damaged, or belongs to another program: move it away to continue after the Parquet files"
         ) from None

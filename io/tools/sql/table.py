@@ -312,7 +312,7 @@ class TopicTable:
         try:
             ((structure, count),) = self._scratch.execute(STRUCTURE_OF_ALL, [joined.decode()]).fetchall()
             (members,) = json.loads(structure)
-        except (duckdb.InvalidInputException, ValueError, RecursionError):
+        except duckdb.InvalidInputException, ValueError, RecursionError:
             return False
         if not isinstance(members, dict) or count != len(values) or UNCLEAR in structure:
             return False

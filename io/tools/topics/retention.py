@@ -61,7 +61,7 @@ class Retention(NamedTuple):
     is_tiered: bool
 
     @classmethod
-    def of(cls, settings: Mapping[str, str]) -> "Retention":
+    def of(cls, settings: Mapping[str, str]) -> Retention:
         """Raises ValueError if a limit is not a number."""
         policies = {policy.strip() for policy in settings.get("cleanup.policy", "delete").lower().split(",")}
 

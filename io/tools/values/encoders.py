@@ -32,6 +32,6 @@ def encode(name: str, text: bytes, by_schema: SchemaEncode, losses: list[Loss]) 
 
     try:
         value = parse_json(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         value = None
     return window_bytes(kind, value, encode_key)

@@ -67,9 +67,9 @@ class Decoded(NamedTuple):
     registry) numbers its schemas from 1."""
     message: tuple[int, ...] = (0,)
     """For Protobuf, Confluent's message indexes: (1, 0) is the first type nested in the schema's second message."""
-    envelope_schema: "ValueSchema | None" = None
+    envelope_schema: ValueSchema | None = None
     """The schema that came with the value, in an envelope of Kafka Connect."""
-    as_connect: "Convert | None" = None
+    as_connect: Convert | None = None
     """If the schema names types of Kafka Connect that `value` still has as integers or bytes, this converts `value`."""
 
     def text(self, compact: bool = False) -> str:

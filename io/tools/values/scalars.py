@@ -60,7 +60,7 @@ def scalar_bytes(name: str, text: str, losses: list[Loss]) -> bytes:
     """Encode text with one of `names.SCALARS`. A rounded number is added to `losses`. Raises `Unencodable`."""
     try:
         return text.encode() if name == "string" else _parsed(name, text.strip(), losses)
-    except (OverflowError, struct_error):
+    except OverflowError, struct_error:
         raise Unencodable(f"{text[:40]!r} is out of the range of the type {name}") from None
     except ValueError:
         raise Unencodable(f"{text[:40]!r} is not of the type {name}") from None

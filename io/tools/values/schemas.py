@@ -21,11 +21,11 @@ class Projection(NamedTuple):
     def apply(self, value: Any) -> Any:
         return value if self.convert is None else self.convert(value)
 
-    def in_list(self) -> "Projection":
+    def in_list(self) -> Projection:
         convert = self.convert
         return Projection(ListOf(self.shape), convert and (lambda items: [convert(item) for item in items]))
 
-    def in_map(self) -> "Projection":
+    def in_map(self) -> Projection:
         convert = self.convert
         return Projection(MapOf(self.shape), convert and (lambda items: {key: convert(items[key]) for key in items}))
 

@@ -10,7 +10,7 @@ Invariant: a name or a text from a topic enters SQL only through `identifier` or
 import json
 import re
 from collections.abc import Container, Iterable, Iterator
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 UNKNOWN, JSON, BLOB, TEXT = "NULL", "JSON", "BLOB", "VARCHAR"
 SHORT_INTEGER = "BIGINT"
@@ -64,14 +64,14 @@ DECIMAL = re.compile(r"DECIMAL\((\d+),(\d+)\)")
 
 
 class ListOf(NamedTuple):
-    item: "Shape"
+    item: Shape
 
 
 class MapOf(NamedTuple):
-    value: "Shape"
+    value: Shape
 
 
-Shape: TypeAlias = "str | dict[str, Shape] | ListOf | MapOf"
+type Shape = str | dict[str, Shape] | ListOf | MapOf
 """The type of a field: the name of an SQL type, the fields of a struct, a list or a map. In a document, a BLOB is
 encoded in base64."""
 
@@ -219,7 +219,7 @@ def column_names(fields: Iterable[str]) -> dict[str, str]:
 
 
 def columns(
-    fields: "dict[str, Shape]", document: str, likely: Container[str] | None = None, unknown: str = TEXT
+    fields: dict[str, Shape], document: str, likely: Container[str] | None = None, unknown: str = TEXT
 ) -> tuple[dict[str, str], dict[str, str]]:
     """Return the SQL that reads `fields` from the JSON expression `document`, as two dicts of expressions by name.
     Those in the first parse the JSON into structs, and those in the second compute the columns from these structs. A

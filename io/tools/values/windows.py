@@ -51,7 +51,7 @@ def window_bytes(kind: str, value: Any, encode_key: Callable[[Any], bytes]) -> b
         raise Unencodable(f"a key of a {kind} is a JSON object with the fields key, {', '.join(names)}")
     try:
         suffix = layout.pack(*[_milliseconds(value[name]) for name in names])
-    except (ValueError, TypeError, struct_error):
+    except ValueError, TypeError, struct_error:
         raise Unencodable("a time of a window is a number of milliseconds, or ISO 8601 with a time zone") from None
     return encode_key(value["key"]) + suffix
 

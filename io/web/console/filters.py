@@ -106,7 +106,7 @@ class Condition(NamedTuple):
     """The literal as text."""
     literal: Any = None
     """The literal as a JSON value."""
-    column: "Condition | None" = None
+    column: Condition | None = None
     """The same comparison on one of `TABLE_COLUMNS`, for messages whose value lacks the field."""
     misread_column: str = ""
     """The one of `TABLE_COLUMNS` that the path names, if the literal is not a value of that column."""

@@ -8,7 +8,6 @@ it, with the same topic id.
 
 from collections import Counter
 from collections.abc import Collection, Mapping
-from typing import TypeVar
 
 from odradek.io.client import TopicPartition
 from odradek.io.client.admin.logs import LogDir
@@ -22,8 +21,6 @@ SLOW_S = 300
 """Time between two points of the series of free disk space, and of the total of produced records."""
 
 SLOW_POINTS = (DAY_S + HOUR_S) // SLOW_S + 1
-
-K = TypeVar("K")
 
 
 class History:
@@ -133,7 +130,7 @@ class History:
             self.bytes_in.add(at, size / seconds)
 
 
-def _continued(old: Mapping[K, Series], at: float, values: Mapping[K, float]) -> dict[K, Series]:
+def _continued[K](old: Mapping[K, Series], at: float, values: Mapping[K, float]) -> dict[K, Series]:
     series = {name: old.get(name) or Series() for name in values}
     for name, value in values.items():
         series[name].add(at, value)

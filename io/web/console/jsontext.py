@@ -36,7 +36,7 @@ def parsed(text: str) -> Any:
     """The value, with numbers as `Decimal`; `INVALID` if the text is not JSON."""
     try:
         return _decode(text.removeprefix("\ufeff"))
-    except (ValueError, ArithmeticError, RecursionError):
+    except ValueError, ArithmeticError, RecursionError:
         return INVALID
 
 

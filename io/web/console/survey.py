@@ -7,7 +7,7 @@ not permit, is no problem.
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from types import MappingProxyType
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from odradek.io.client import Client, Cluster, TopicPartition
 from odradek.io.client.admin.cluster import Described, Node, brokers, describe_cluster
@@ -26,8 +26,6 @@ from odradek.io.tools.mirror.status import Standing, read_standings
 QUORUM_S = 3.0
 """The time limit for describing the quorum. It is needed because a broker does not respond to that request while no
 controller leads."""
-
-T = TypeVar("T")
 
 
 class Survey(NamedTuple):
@@ -48,7 +46,7 @@ class Survey(NamedTuple):
 def survey(client: Client, cluster: Cluster) -> Survey:
     problems = []
 
-    def tried(part: str, read: Callable[[], T]) -> T | None:
+    def tried[T](part: str, read: Callable[[], T]) -> T | None:
         try:
             return read()
         except ClientError as error:

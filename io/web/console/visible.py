@@ -9,7 +9,7 @@ a snapshot, a reading or a group stays hidden until it is added.
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from odradek.io.client import Cluster, TopicPartition
 from odradek.io.client.admin.activity import GroupActivity
@@ -22,8 +22,6 @@ from odradek.io.web.console.snapshot import GroupRow, NodeRow, Snapshot, TopicRo
 FAILURE = "the console gets no current data from the brokers; the details need DESCRIBE on the cluster"
 PROBLEM = "a part of the cluster cannot be read; the details need DESCRIBE on the cluster"
 UNREADABLE = "the group, or a part of it, cannot be read now"
-
-T = TypeVar("T")
 
 
 class Scope(NamedTuple):
@@ -64,7 +62,7 @@ def _problems(problems: Iterable[str], scope: Scope) -> tuple[str, ...]:
     return tuple(dict.fromkeys(problem if scope.cluster else PROBLEM for problem in problems))
 
 
-def _own(by_partition: Mapping[TopicPartition, T], scope: Scope) -> dict[TopicPartition, T]:
+def _own[T](by_partition: Mapping[TopicPartition, T], scope: Scope) -> dict[TopicPartition, T]:
     return {partition: value for partition, value in by_partition.items() if partition.topic in scope.topics}
 
 

@@ -190,5 +190,5 @@ def _default(field: AvroField) -> Any:
     holder = AvroType("record", fields=[field])
     try:
         return avro_value(holder, avro_data(holder, {}, []))[field.name]
-    except (Misfit, ValueError):
+    except Misfit, ValueError:
         return None

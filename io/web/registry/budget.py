@@ -30,7 +30,7 @@ class Budget:
         self.steps_max = STEPS_MAX if steps_max is None else steps_max
         self.spent = 0
 
-    def active(self) -> "_Activation":
+    def active(self) -> _Activation:
         return _Activation(self)
 
     def cancel(self) -> None:

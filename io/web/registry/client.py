@@ -8,7 +8,7 @@ Invariant: the client needs no package of an extra, and shows no password. Threa
 import json
 from collections.abc import Callable, Mapping
 from copy import copy
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 from urllib.parse import quote, urlsplit
 
 from odradek.io.base.http.commands import endpoint_of_command, security_of_command
@@ -31,8 +31,6 @@ PAGES_MAX = 1000
 CLUSTER_REALM = "odradek cluster"
 HIDES_SUBJECTS = "x-odradek-hides-subjects"
 """The header with which a listing says whether the registry has subjects that its user may not read."""
-
-T = TypeVar("T")
 
 
 def realm_of(cluster_id: str | None) -> str:
@@ -86,7 +84,7 @@ class RegistryClient:
         makes the Authorization header for all further requests."""
         self._authorization: Callable[[], str] | None = None
 
-    def with_authorization(self, authorization: str) -> "RegistryClient":
+    def with_authorization(self, authorization: str) -> RegistryClient:
         """Make a client for the same registry that sends this Authorization header."""
         client = copy(self)
         client.endpoint = self.endpoint.with_authorization(authorization)
@@ -210,7 +208,7 @@ class RegistryClient:
         reasons = [text for text in map(str, member(response, "messages", list) or ()) if not text.startswith(DETAILS)]
         return [] if member(response, "is_compatible", bool) else reasons or ["the registry gives no reason"]
 
-    def ask(self, kind: type[T], method: str, target: str, document: object = None) -> T:
+    def ask[T](self, kind: type[T], method: str, target: str, document: object = None) -> T:
         """Send any request, with `document` as its JSON body. Return the JSON of the response, which must have the type
         `kind`."""
         # The other POST requests look a schema up, or test its compatibility.

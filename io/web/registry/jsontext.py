@@ -5,7 +5,7 @@ import json
 import math
 from decimal import Decimal
 from json.encoder import encode_basestring
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 from odradek.io.web.registry.budget import spend
 from odradek.io.web.registry.errors import Code, InvalidSchema, RegistryError
@@ -17,7 +17,6 @@ DOUBLE_DIGITS = 15
 WORDS = {None: "null", True: "true", False: "false"}
 TYPE_NAMES = {str: "a string", int: "an integer", bool: "true or false", list: "an array", dict: "an object"}
 
-T = TypeVar("T")
 Document = dict[str, Any]
 
 
@@ -82,7 +81,7 @@ def write_json(value: Any, *, sort: bool = False, indent: str = "", depth: int =
     return f"{{{','.join(parts)}{line}}}" if is_object else f"[{','.join(parts)}{line}]"
 
 
-def member(document: Any, name: str, kind: type[T]) -> T | None:
+def member[T](document: Any, name: str, kind: type[T]) -> T | None:
     """A field of an object; None if it is absent or null.  Raises `RegistryError` if it has another type."""
     if not isinstance(document, dict):
         raise RegistryError(Code.BAD_REQUEST, f"Expected a JSON object with the field '{name}'")

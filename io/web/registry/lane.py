@@ -9,13 +9,11 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import Future
 from queue import SimpleQueue
-from typing import Any, TypeVar
+from typing import Any
 
 from odradek.io.web.registry.errors import Code, RegistryError
 
 JOBS_MAX = 1000
-
-T = TypeVar("T")
 
 
 class Lane:
@@ -27,12 +25,12 @@ class Lane:
         for _ in range(threads):
             threading.Thread(target=self._work, args=(last,), name=f"registry {name}", daemon=True).start()
 
-    def run(self, job: Callable[[], T]) -> asyncio.Future[T]:
+    def run[T](self, job: Callable[[], T]) -> asyncio.Future[T]:
         """Queue a job, and return a future for its result or exception. Raises `RegistryError` if `JOBS_MAX` jobs are
         already waiting."""
         return asyncio.wrap_future(self.submit(job))
 
-    def submit(self, job: Callable[[], T]) -> Future[T]:
+    def submit[T](self, job: Callable[[], T]) -> Future[T]:
         """Like `run`, for a caller outside of the event loop."""
         if self._jobs.qsize() >= JOBS_MAX:
             raise RegistryError(Code.UNAVAILABLE, "Too many requests are waiting: try again")

@@ -65,7 +65,7 @@ class ProtoColumns(JsonWalk):
             if descriptor.full_name == TIME and 0 <= value["nanos"] < 10**9:
                 clock = time(value["hours"], value["minutes"], value["seconds"]).isoformat()
                 return clock + f".{value['nanos']:09}".rstrip("0").rstrip(".")
-        except (ValueError, LookupError, TypeError):  # Its column is NULL, and the table counts that.
+        except ValueError, LookupError, TypeError:  # Its column is NULL, and the table counts that.
             return value
         return self._members(descriptor, value, path)
 

@@ -117,5 +117,5 @@ def pretty(source: Source) -> str:
     try:
         with Budget(PRETTY_STEPS_MAX).active():
             return write_json(read_json(source.text), indent="  ")
-    except (InvalidSchema, OverBudget):
+    except InvalidSchema, OverBudget:
         return source.text

@@ -109,7 +109,7 @@ class TextDecoder:
     def _json(self, data: bytes, at: int) -> bytes | None:
         try:
             return json_text(parse_json(data[at:]), self._compact).encode()
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return None
 
     def _converted(self, read: TextReader, as_connect: Convert, data: bytes, at: int) -> bytes | None:

@@ -135,7 +135,7 @@ class Evidence:
         for host in hosts.values():
             host.disk.fault_observers.append(partial(self._around_fault, host))
 
-    def add(self, partition: Partition, informed: "Evidence") -> None:
+    def add(self, partition: Partition, informed: Evidence) -> None:
         """Begin to follow a partition that exists in the metadata of `informed`, which has the newest."""
         self.partitions[partition.name] = partition
         self.applied = informed.applied

@@ -52,7 +52,7 @@ class Batches:
             kept = self.at(end)
             self.values, self.ends = self.values[:kept], self.ends[:kept]
 
-    def add(self, pieces: Iterable[Piece], removed: "Batches | None" = None) -> None:
+    def add(self, pieces: Iterable[Piece], removed: Batches | None = None) -> None:
         """Append batches. One that compaction may have written stands for the batches of `removed` that it covers."""
         for piece in pieces:
             batch = piece.batch
@@ -67,7 +67,7 @@ class Batches:
         count = self.at(offset)
         return count > 0 and (self.ends[count - 1], self.values[count - 1]["epoch"]) == (offset, epoch)
 
-    def extend(self, other: "Batches", upto: int) -> None:
+    def extend(self, other: Batches, upto: int) -> None:
         """Appends the batches that `other` has beyond this sequence, up to a total of `upto` batches."""
         start = len(self.ends)
         self.values += other.values[start:upto]

@@ -181,7 +181,7 @@ class GroupWalk:
         """The in-flight responses to commits that were followed by a commit of a lower offset. They guarantee
         nothing."""
 
-    def fork(self, title: str) -> "GroupWalk":
+    def fork(self, title: str) -> GroupWalk:
         """Return a copy of this walk, for another coordinator."""
         other = copy(self)
         other.walk = Walk(module(), title, self.walk.state, self.count)
@@ -327,7 +327,7 @@ class Coordinators:
         self.compared_once: dict[str, None] = {}
         """The groups that are compared, or were before they were excluded."""
 
-    def walk_for(self, machine: str, leader: Leader, is_alone: bool) -> "ShardWalk":
+    def walk_for(self, machine: str, leader: Leader, is_alone: bool) -> ShardWalk:
         """Return the walk for the coordinator on this leader."""
         epoch = 0 if is_alone else leader.epoch
         if epoch not in self.by_epoch:

@@ -9,12 +9,9 @@ Invariant: a stored state is never changed.
 
 from bisect import bisect_right
 from collections.abc import Hashable
-from typing import Generic, TypeVar
-
-Kept = TypeVar("Kept")
 
 
-class Past(Generic[Kept]):
+class Past[Kept]:
     """This class stores the history of each host's states, indexed by the step of the simulation."""
 
     def __init__(self) -> None:

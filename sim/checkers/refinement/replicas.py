@@ -210,7 +210,7 @@ class ObservedReplica:
         if self.state.high_watermark:
             self.committed_prefixes.append(self.state.batches[: self.state.high_watermark])
 
-    def successor(self) -> "ObservedReplica":
+    def successor(self) -> ObservedReplica:
         """Return the empty replica that takes the place of this one when it is removed. The node's file of high
         watermarks outlives the log, and applies again if the partition moves back and has the same records."""
         self._remember_committed()

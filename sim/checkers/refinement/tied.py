@@ -8,7 +8,7 @@ Invariant: damage weakens the comparison only of the logs that it may have affec
 
 from collections.abc import Callable, Iterable
 from time import perf_counter_ns
-from typing import Concatenate, ParamSpec, TypeVar
+from typing import Concatenate
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
@@ -42,14 +42,12 @@ ReceivedOffsets = Callable[[str, int], frozenset[int]]
 """A function that takes a topic and a partition index, and returns the offsets that clients have received."""
 
 
-Given = ParamSpec("Given")
-Made = TypeVar("Made")
-
-
-def clocked(method: Callable[Concatenate["Tied", Given], Made]) -> Callable[Concatenate["Tied", Given], Made]:
+def clocked[**Given, Made](
+    method: Callable[Concatenate[Tied, Given], Made],
+) -> Callable[Concatenate[Tied, Given], Made]:
     """Decorates a method so that its duration is added to `spent_ns`."""
 
-    def taken(tie: "Tied", /, *args: Given.args, **named: Given.kwargs) -> Made:
+    def taken(tie: Tied, /, *args: Given.args, **named: Given.kwargs) -> Made:
         began = perf_counter_ns()
         try:
             return method(tie, *args, **named)

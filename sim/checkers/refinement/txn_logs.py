@@ -21,7 +21,7 @@ from odradek.sim.world import Violation
 class Link:
     """A link is one batch in the tree. The root stands for the start of the log, and has no `data`."""
 
-    def __init__(self, before: "Link | None" = None, data: bytes = b"") -> None:
+    def __init__(self, before: Link | None = None, data: bytes = b"") -> None:
         self.before = before or self
         self.data = data
         self.end = self.header.next_offset if data else 0
@@ -43,12 +43,12 @@ class Link:
             return "abort" if self.records[0].key == ABORT_KEY else "commit"
         return "data" if self.header.is_transactional else "plain"
 
-    def at(self, end: int) -> "Link":
+    def at(self, end: int) -> Link:
         """Return the last batch, among this one and its ancestors, that ends at or before offset `end`."""
         later = self.since(end)
         return later[0].before if later else self
 
-    def since(self, end: int) -> list["Link"]:
+    def since(self, end: int) -> list[Link]:
         """Returns the batches that end after the offset `end`, in order, up to and including this batch."""
         links, link = [], self
         while link.end > end:

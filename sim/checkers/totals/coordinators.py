@@ -4,7 +4,6 @@ A memory budget is recounted from the shards that the node hosts now, so the byt
 """
 
 from collections.abc import Iterator
-from typing import TypeVar
 
 from odradek.core.coordinator.memory import family_of
 from odradek.core.features.groups.classic.group import Group
@@ -30,10 +29,8 @@ from odradek.core.features.transactions.shard import TxnShard
 from odradek.core.kernel.broker import Broker
 from odradek.sim.checkers.totals.recount import Instances, Total, recounts, tally, without_zeros
 
-S = TypeVar("S")
 
-
-def _hosted(instances: Instances, kind: type[S]) -> list[S]:
+def _hosted[S](instances: Instances, kind: type[S]) -> list[S]:
     """Return the shards of this class that the node hosts."""
     coordinators = [coordinator for broker in instances.of(Broker) for coordinator in broker.coordinators.values()]
     shards = [host.shard for coordinator in coordinators for host in coordinator.hosts.values()]

@@ -11,9 +11,7 @@ from collections.abc import Callable, Iterator
 from enum import Enum
 from functools import cache, partial
 from types import CellType, FunctionType, GeneratorType, MethodType
-from typing import Final, NamedTuple, TypeVar, cast
-
-T = TypeVar("T")
+from typing import Final, NamedTuple, cast
 
 CARRIERS: Final = frozenset(
     {list, tuple, set, frozenset, deque, dict, OrderedDict, defaultdict, Counter}
@@ -47,7 +45,7 @@ class Instances:
                     seen.add(id(held))
                     left.append(held)
 
-    def of(self, kind: type[T]) -> list[T]:
+    def of[T](self, kind: type[T]) -> list[T]:
         """Return the objects of a class and of its subclasses."""
         found = [instances for own_class, instances in self._by_class.items() if issubclass(own_class, kind)]
         return cast("list[T]", [instance for instances in found for instance in instances])
@@ -76,11 +74,11 @@ def recounts(*attributes: str, needs_rest: bool = False) -> Callable[[Compute], 
     return lambda compute: Recount(compute, attributes, needs_rest)
 
 
-def without_zeros(counts: dict[T, int]) -> dict[T, int]:
+def without_zeros[T](counts: dict[T, int]) -> dict[T, int]:
     """Return a table of counts in the form in which two tables can be compared."""
     return {key: count for key, count in counts.items() if count}
 
 
-def tally(keys: Iterator[T] | list[T]) -> dict[T, int]:
+def tally[T](keys: Iterator[T] | list[T]) -> dict[T, int]:
     """Return how often each key occurs."""
     return dict(Counter(keys))

@@ -2,7 +2,7 @@
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
 from odradek.core.wire import consumer_groups, membership, streams
@@ -17,10 +17,9 @@ MUST_REJOIN: Final = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH
 
 Task = tuple[str, int]
 """A subtopology id, and the number of a partition of its input topics."""
-Owned = TypeVar("Owned")
 
 
-class EpochMember(ABC, Generic[Owned]):
+class EpochMember[Owned](ABC):
     """A member that gets its epoch and its assignment from heartbeats, and gives up at once what is revoked."""
 
     def __init__(self, group: str, member_id: str, fields: dict[str, Any]) -> None:

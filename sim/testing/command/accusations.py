@@ -57,7 +57,7 @@ class CheckingRunner:
     def scenario(self, scenario: Scenario) -> None:
         self._runner.scenario = scenario
 
-    def results(self, runs: Sequence[Run]) -> Generator[Run, None, None]:
+    def results(self, runs: Sequence[Run]) -> Generator[Run]:
         """Yield the results in the order of `runs`."""
         done = 0
         while done < len(runs):

@@ -41,7 +41,7 @@ class RealRunner:
         self.setup = setup
         self._show = show
 
-    def results(self, runs: Sequence[Run]) -> Generator[Run, None, None]:
+    def results(self, runs: Sequence[Run]) -> Generator[Run]:
         for run in runs:
             yield in_real_time(partial(self._with_progress, self.scenario), self.setup, run, Cluster, RelayedStage)
 

@@ -122,7 +122,7 @@ def _getenv(name: bytes) -> int:
 
 
 @cache
-def _c_string(text: str) -> "ctypes.Array[ctypes.c_char]":
+def _c_string(text: str) -> ctypes.Array[ctypes.c_char]:
     return ctypes.create_string_buffer(os.fsencode(text))
 
 

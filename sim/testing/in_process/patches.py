@@ -115,7 +115,7 @@ class _ForeignEventLoop:
     def close(self) -> None:
         self.closed = True
 
-    def __enter__(self) -> "_ForeignEventLoop":
+    def __enter__(self) -> _ForeignEventLoop:
         return self
 
     def __exit__(self, *details: object) -> None:

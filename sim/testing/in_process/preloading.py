@@ -104,5 +104,5 @@ def _parse(file: str) -> ast.Module:
     try:
         with open(file, "rb") as source:
             return ast.parse(source.read())
-    except (OSError, SyntaxError, ValueError):
+    except OSError, SyntaxError, ValueError:
         return ast.Module([], [])

@@ -12,12 +12,10 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from datetime import UTC, datetime
 from functools import cache, cached_property, partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from odradek.sim.testing.in_process.files import check_written
 from odradek.sim.testing.network.scheduler import SECOND, WALL_NS, calling_thread, scheduler
-
-T = TypeVar("T")
 
 BUSY_RETRY_S: Final = 0.005
 TIME_FUNCTIONS: Final = {"date": 0, "time": 0, "datetime": 0, "julianday": 0, "unixepoch": 0, "strftime": 1}
@@ -36,7 +34,7 @@ def install() -> None:
 
 
 class _Cursor(sqlite3.Cursor):
-    connection: "_Connection"
+    connection: _Connection
 
     def execute(self, sql: str, parameters: Any = (), /) -> Any:
         self.connection.when_unlocked(partial(super().execute, sql, parameters))
@@ -71,7 +69,7 @@ class _Connection(sqlite3.Connection):
     """The only thread that may use the connection, if `check_same_thread` is set. SQLite's own check is not used,
     because it would forbid closing the connection from the thread that kills its process."""
 
-    def when_unlocked(self, operation: Callable[[], T]) -> T:
+    def when_unlocked[T](self, operation: Callable[[], T]) -> T:
         """Repeat an operation while the database is locked, up to the connection's timeout."""
         if self.owner is not None and self.owner is not calling_thread():
             raise sqlite3.ProgrammingError("SQLite objects created in a thread can only be used in that same thread")
@@ -99,7 +97,7 @@ class _Connection(sqlite3.Connection):
         return cursor
 
     @cached_property
-    def cursors(self) -> "weakref.WeakSet[sqlite3.Cursor]":
+    def cursors(self) -> weakref.WeakSet[sqlite3.Cursor]:
         return weakref.WeakSet()
 
     def execute(self, sql: str, parameters: Any = (), /) -> Any:
@@ -152,7 +150,7 @@ def _connect(database: Any, *arguments: Any, **options: Any) -> sqlite3.Connecti
     return connection
 
 
-def _close(reference: "weakref.ref[_Connection]") -> None:
+def _close(reference: weakref.ref[_Connection]) -> None:
     """Close a connection, if it still exists, and first all its cursors. SQLite keeps the locks of a closed connection
     for as long as one of its cursors has rows left."""
     if (connection := reference()) is not None:

@@ -4,14 +4,12 @@ import json
 import re
 from collections.abc import Iterable, Iterator
 from functools import lru_cache
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from odradek.sim.testing.observing.following import WORD
 
 Fields = dict[str, tuple[str, ...]]
 """The values of each field as text, by a path such as `value.lines.price`. A field inside a list has several values."""
-Key = TypeVar("Key")
-Item = TypeVar("Item")
 
 NUMBER: Final = re.compile(r"-?\d+(?:\.\d+)?(?:e[-+]\d+)?")
 DIGITS: Final = re.compile(r"[0-9a-f]{8,}|\d+")
@@ -68,11 +66,11 @@ def parsed(raw: object) -> object:
     try:
         text = raw.decode(errors="surrogateescape") if isinstance(raw, bytes) else raw
         return json.loads(text) if isinstance(text, str) else raw
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return raw
 
 
-def grouped(pairs: Iterable[tuple[Key, Item]]) -> dict[Key, list[Item]]:
+def grouped[Key, Item](pairs: Iterable[tuple[Key, Item]]) -> dict[Key, list[Item]]:
     """Return the items that come with each key, in their order."""
     groups: dict[Key, list[Item]] = {}
     for key, item in pairs:

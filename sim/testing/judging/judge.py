@@ -389,7 +389,7 @@ class Judge:
         if (state := self.per_key.pop(target, None)) and paths and (rest := state.without_fields(paths)):
             self.per_key[target] = rest
 
-    def inherit(self, earlier: "Judge") -> None:
+    def inherit(self, earlier: Judge) -> None:
         """Take over the findings of the judge of an earlier round, which tested the service with fewer inputs."""
         for target, differences in earlier.usual.withdrawn.items():
             if target in self.roles.assignments:

@@ -179,7 +179,7 @@ class Outcome(NamedTuple):
     """The summary of each sort of effect, such as `row orders {status: paid}`."""
 
     @classmethod
-    def of(cls, source: str, response: str, effects: Iterable[str]) -> "Outcome":
+    def of(cls, source: str, response: str, effects: Iterable[str]) -> Outcome:
         """Return an outcome with its effects in their fixed order, in which rows come first."""
         return cls(source, response, tuple(sorted(set(effects), key=lambda text: (not text.startswith("row "), text))))
 

@@ -59,7 +59,7 @@ class Origins:
             if all(ORIGIN in effect for run in self.references for effect in self.uncovered(target, run)):
                 self._add_checks(target, self.references, [(Selector(ORIGIN, WHOLE), self._ids)])
 
-    def of(self, references: Iterable[Observation]) -> "Origins":
+    def of(self, references: Iterable[Observation]) -> Origins:
         """Return what other references show about the same inputs."""
         return Origins(self.inputs, self._named, References(*references))
 

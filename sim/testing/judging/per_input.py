@@ -83,7 +83,7 @@ class PerInput(NamedTuple):
             if seen != _contents(self.expected[index], self.paths):
                 yield self._difference(index, seen, index in observation.redelivered)
 
-    def without_fields(self, paths: Sequence[str]) -> "PerInput":
+    def without_fields(self, paths: Sequence[str]) -> PerInput:
         """Return this check, but without the comparison of these fields."""
         return self._replace(paths=[path for path in self.paths if path not in paths])
 
@@ -158,8 +158,8 @@ def learn_per_input(
         # The runs may differ only in their last inputs, which can wait for a batch to fill.
         written = zip(runs, references, strict=True)
         waiting = [{at for at in run.written if len(own.get(at, ())) != len(known.get(at, ()))} for own, run in written]
-        last = map(_after_last_effect, runs, references)
-        if all(map(set.issubset, waiting, last)) and 2 * max(map(len, waiting)) <= len(known):
+        last = map(_after_last_effect, runs, references, strict=False)
+        if all(map(set.issubset, waiting, last, strict=False)) and 2 * max(map(len, waiting)) <= len(known):
             is_rare = 2 * len(known) <= len(ids)
             paths = [path for path in paths_of(effects[0]) if _is_result(path, target, is_rare, runs, references)]
             are_uncommitted = all(own <= run.uncommitted for own, run in zip(waiting, references, strict=True))

@@ -52,7 +52,7 @@ class PerKey(NamedTuple):
     def effects_in(self, run: Observation) -> list[Fields]:
         return uncovered(run.effects.get(self.target, []), self.other_checks)
 
-    def without_keys_of(self, uncertain: Sequence[Input], inputs: Sequence[Input]) -> "PerKey":
+    def without_keys_of(self, uncertain: Sequence[Input], inputs: Sequence[Input]) -> PerKey:
         """Return this check for only the keys that no `uncertain` input can have changed. Such an input may or may not
         have been processed. A key is safe if it names something, such as a customer, that only other inputs name."""
         if not uncertain:
@@ -71,7 +71,7 @@ class PerKey(NamedTuple):
                     safe.update(key for key, values in named.items() if values.isdisjoint(doubtful[source]))
         return self._replace(expected={key: state for key, state in self.expected.items() if key in safe})
 
-    def without_fields(self, paths: Sequence[str]) -> "PerKey | None":
+    def without_fields(self, paths: Sequence[str]) -> PerKey | None:
         """Return this check, but without the comparison of these fields; None if it could then notice nothing."""
         trends = {path: trend for path, trend in self.trends.items() if path not in paths}
         return self._replace(trends=trends) if trends or self.is_counted or not self.trends else None

@@ -54,10 +54,10 @@ class Summary(NamedTuple):
     is_log_line: bool = False
 
     @property
-    def without_departures(self) -> "Summary":
+    def without_departures(self) -> Summary:
         return self._replace(departures=())
 
-    def with_changes(self, paths: Iterable[str]) -> "Summary":
+    def with_changes(self, paths: Iterable[str]) -> Summary:
         """Return this summary with a departure for each of these fields that it does not show yet."""
         shown = dict(_shown(path, "another") for path in sorted(paths)[:VALUES_MAX]) | dict(self.departures)
         return self._replace(departures=tuple(sorted({*self.departures, *shown.items()})))

@@ -10,7 +10,7 @@ another in its place, as with sampling, or with a row that a later input overwri
 
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from odradek.sim.testing.judging.fields import ORIGIN, STATE_VALUE, Fields, grouped, name_of, paths_of
 from odradek.sim.testing.judging.model import Difference, Observation, Outcome, Role, Target
@@ -24,7 +24,6 @@ RELIABLE_COUNT: Final = 24
 
 Effects = dict[Summary, list[Fields]]
 """The effects of one input in one run."""
-Sort = TypeVar("Sort", bound=Hashable)
 
 
 class Result(NamedTuple):
@@ -228,7 +227,7 @@ def _uncovered_targets(effects: frozenset[tuple[Summary, bool]]) -> set[Target]:
     return {summary.target for summary, is_covered in effects if not is_covered}
 
 
-def _alternatives(of_each_input: list[list[Sort]]) -> dict[Sort, list[Sort]]:
+def _alternatives[Sort: Hashable](of_each_input: list[list[Sort]]) -> dict[Sort, list[Sort]]:
     """Return for each item all that occur together with it, directly or through others, including itself."""
     groups: dict[Sort, list[Sort]] = {}
     for items in dict.fromkeys(map(tuple, of_each_input)):

@@ -71,7 +71,7 @@ class Values:
         self.of_keys = {target: Constants(samples) for target, samples in rest.items()}
         """The constants of the effects that belong to no single input."""
         totals = {state.target: state.trends for state in states if state.is_running_total}
-        self._runs = list(map(self.with_responses, usual.references, usual.effects))
+        self._runs = list(map(self.with_responses, usual.references, usual.effects, strict=False))
         for summary in sorted({summary for run in self._runs for effects in run.values() for summary in effects}):
             if summary.target not in usual.roles.targets(Role.DEAD_LETTERS):
                 self._learn(summary, usual.compared_fields(summary.target).union(totals.get(summary.target, ())))
@@ -131,7 +131,7 @@ class Values:
             self._add(Decision(f"{field_label(path)} in {label_of(summary.target.name)}", summary, path))
 
     def _add(self, decision: Decision) -> None:
-        plain, retimed, _ = map(decision.counts, self._usual.outcomes, self._runs)
+        plain, retimed, _ = map(decision.counts, self._usual.outcomes, self._runs, strict=False)
         # Random ids and times are no choices: they have many values, and other ones in each run.
         is_choice = len(plain & retimed) > 1 and len(plain | retimed) <= min(VALUES_MAX, plain.total() // 2)
         if is_choice or (plain == retimed and _are_serial(plain)) or not decision.path:

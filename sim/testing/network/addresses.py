@@ -66,7 +66,7 @@ class Tap(Protocol):
 class Network:
     """The network holds the names, addresses and sockets of one run."""
 
-    active: ClassVar["Network"]
+    active: ClassVar[Network]
     """The one network of this process."""
 
     def __init__(

@@ -75,7 +75,7 @@ class Action:
     repetition only as a possible cause of the failure."""
     request: str = ""
     """The whole text of a request to a store; empty if the action is one row, one record or one call."""
-    written: "Followed | None" = None
+    written: Followed | None = None
     """The record, if the target is a topic. The remaining fields are only for such actions."""
     header: Header | None = None
     response: int | None = None

@@ -163,7 +163,7 @@ class Watcher:
 
     def _new_items(self, address: int, container: dict[object, object]) -> list[tuple[object, object]]:
         before = self._copies[address]
-        if len(before) == len(container) and all(map(is_, before.values(), container.values())):
+        if len(before) == len(container) and all(map(is_, before.values(), container.values(), strict=True)):
             return []
         self._copies[address] = dict(container)
         return [(key, value) for key, value in container.items() if key not in before or before[key] is not value]

@@ -364,7 +364,7 @@ class ConnectionTap:
                         self._waiting.append(request)
                 except UnsupportedApi as error:
                     self._conversation.unsupported_request_sent(error.api_key, error.api_version)
-                except (WireError, Refused):
+                except WireError, Refused:
                     pass  # The broker responds or closes; neither is an event.
         return completed
 

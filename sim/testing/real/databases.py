@@ -10,7 +10,7 @@ import subprocess
 from abc import abstractmethod
 from collections.abc import Callable
 from contextlib import closing, suppress
-from typing import ClassVar, Final, TypeVar
+from typing import ClassVar, Final
 
 from odradek.sim.testing.observing.observed import START, Observed, service_of
 from odradek.sim.testing.real.relay import READ_BYTES, Life, RelayedConnection, Stream
@@ -25,8 +25,6 @@ from odradek.sim.testing.stores.installation import ServerError
 from odradek.sim.testing.stores.postgres import SUPERUSER, Postgres
 from odradek.sim.testing.stores.recorder import Recorder
 from odradek.sim.testing.stores.redis import Redis
-
-T = TypeVar("T")
 
 START_S_MAX: Final = 60
 
@@ -119,7 +117,7 @@ class RealDatabase(Database):
     async def _connect(self) -> Stream:
         return Stream(*await asyncio.open_unix_connection(self._engine.socket_path))
 
-    async def _request(self, request: bytes, parse: Callable[[bytes], list[T] | None]) -> list[T]:
+    async def _request[T](self, request: bytes, parse: Callable[[bytes], list[T] | None]) -> list[T]:
         reader, writer = await self._connect()
         with closing(writer):
             writer.write(request)

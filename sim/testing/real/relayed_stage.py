@@ -14,7 +14,7 @@ from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
 from time import monotonic
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from odradek.sim.testing.network.addresses import Endpoint, parse_endpoint
 from odradek.sim.testing.network.security.gateway import Gateway
@@ -38,7 +38,6 @@ ADDRESS: Final = re.compile(r"(?:^|(?<=//)|(?<=[@,=\s]))([\w.-]+):(\d{2,5})(?=$|
 """A host and a port, alone or in a URL."""
 
 Relaying = Callable[[Life, Stream], Coroutine[Any, Any, None]]
-SomeDatabase = TypeVar("SomeDatabase", bound=RealDatabase)
 
 
 class RelayedStage(RealStage):
@@ -91,7 +90,9 @@ class RelayedStage(RealStage):
         for listener in self._listeners:
             listener.close()
 
-    async def start_database(self, kind: Callable[..., SomeDatabase], url: str, *more_urls: str) -> SomeDatabase:
+    async def start_database[SomeDatabase: RealDatabase](
+        self, kind: Callable[..., SomeDatabase], url: str, *more_urls: str
+    ) -> SomeDatabase:
         """Start a database server, and serve it at the port of its URL."""
         home = self._home / ".databases" / "run"
         home.mkdir(parents=True, exist_ok=True)

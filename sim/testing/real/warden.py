@@ -40,7 +40,7 @@ class Warden:
         id."""
         self._send(f"{group} 0")
 
-    def __enter__(self) -> "Warden":
+    def __enter__(self) -> Warden:
         return self
 
     def __exit__(self, *details: object) -> None:

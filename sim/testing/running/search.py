@@ -47,7 +47,7 @@ class Search(NamedTuple):
     setup: Setup
     runs: list[Run]
     shrink: bool
-    strategy: "Strategy | None" = None
+    strategy: Strategy | None = None
     """What the child process calls in place of `searched`."""
 
 
@@ -78,7 +78,7 @@ class Runner(Protocol):
     can_repeat: bool
     """Whether a second run of a seed should take the same steps."""
 
-    def results(self, runs: Sequence[Run]) -> Generator[Run, None, None]:
+    def results(self, runs: Sequence[Run]) -> Generator[Run]:
         """Yield the results in the order of `runs`."""
 
 
@@ -103,7 +103,7 @@ class Forks:
         self._home = home
         self._cores = sorted(os.sched_getaffinity(0)) if sys.platform == "linux" else list(range(os.cpu_count() or 1))
 
-    def results(self, runs: Sequence[Run]) -> Generator[Run, None, None]:
+    def results(self, runs: Sequence[Run]) -> Generator[Run]:
         """Yield the results in the order of `runs`."""
         turn = os.getpid() % len(self._cores)  # Searches that run side by side begin on different cores.
         free, ahead_max = self._cores[turn:] + self._cores[:turn], AHEAD_PER_CORE * len(self._cores)
@@ -159,7 +159,7 @@ class Forks:
         try:
             run, loaded = pickle.loads((home / "result").read_bytes())
             _load(*loaded)
-        except (OSError, EOFError):
+        except OSError, EOFError:
             why = describe_death(-code) if code < 0 else f"ended with code {code}"
             why = f"took more than {self._real_s_max(run)} real seconds" if code == -signal.SIGALRM else why
             why = OWN_ERROR if code == os.EX_SOFTWARE else why

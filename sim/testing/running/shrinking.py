@@ -21,7 +21,7 @@ class Shrinker:
     """A shrinker tries smaller variants of one failing run, and keeps the smallest that still fails."""
 
     def __init__(
-        self, run: Run, perform: Callable[[Sequence[Run]], Generator[Run, None, None]], show: Callable[[str], object]
+        self, run: Run, perform: Callable[[Sequence[Run]], Generator[Run]], show: Callable[[str], object]
     ) -> None:
         self._best = run
         self._perform = perform

@@ -155,7 +155,7 @@ def search_in_child(
 
 
 def _errors_at_end(
-    process: "subprocess.Popen[bytes]", home: Path, show: Callable[[str], object], interim: Callable[[Findings], object]
+    process: subprocess.Popen[bytes], home: Path, show: Callable[[str], object], interim: Callable[[Findings], object]
 ) -> str:
     """Show the progress of the search until it ends, and return its standard error."""
     progress = home / PROGRESS_FILE

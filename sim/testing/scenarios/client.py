@@ -11,7 +11,7 @@ import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from odradek.core.config.address import Address, parse_address
 from odradek.core.errors import RETRIABLE, ErrorCode
@@ -23,7 +23,6 @@ from odradek.core.wire.frames import decode_response, encode_request
 from odradek.sim.testing.observing.batches import batches_in
 from odradek.sim.testing.observing.observed import Message, Partition, named
 
-T = TypeVar("T")
 Route = tuple[Address, str, int]
 """The key by which batches are grouped into one Produce request: the leader's address, the topic and the producer
 id."""
@@ -274,7 +273,7 @@ class ScenarioClient:
         self._leader_ids |= leaders
         return sorted(leaders)
 
-    async def _retry(self, attempt: Callable[[], Awaitable[T]]) -> T:
+    async def _retry[T](self, attempt: Callable[[], Awaitable[T]]) -> T:
         while True:
             with suppress(RetriableError, OSError, EOFError):
                 return await attempt()

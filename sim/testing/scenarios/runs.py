@@ -87,7 +87,7 @@ class Run(NamedTuple):
     secrets: frozenset[str] = frozenset()
     """See `Observed.secrets`."""
 
-    def planned(self) -> "Run":
+    def planned(self) -> Run:
         """Return the input of this run, without its result."""
         return Run(self.seed, self.faults, records_max=self.records_max, start_s=self.start_s)
 

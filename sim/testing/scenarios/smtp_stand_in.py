@@ -64,7 +64,7 @@ def parse_mail(sender: str, recipients: list[str], data: bytes) -> Mail:
         page = message.get_body(("html",))
         html = "" if page is None or page is body else page.get_content().strip()
         return Mail(sender, recipients, str(message["subject"] or ""), text, names, html)
-    except (LookupError, ValueError, AttributeError, RecursionError):
+    except LookupError, ValueError, AttributeError, RecursionError:
         return Mail(sender, recipients, "", data.decode(errors="replace"), [])
 
 

@@ -459,7 +459,7 @@ class World:
         self._faults = ()
         return controls
 
-    async def play(self, scenario: Callable[["World"], Coroutine[Any, Any, object]]) -> None:
+    async def play(self, scenario: Callable[[World], Coroutine[Any, Any, object]]) -> None:
         """Run a scenario, and end everything that it started."""
         try:
             if not inspect.isawaitable(playing := scenario(self)):

@@ -11,7 +11,7 @@ import _socket
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from odradek.sim.testing.network.addresses import Network
 from odradek.sim.testing.network.scheduler import SECOND, WALL_NS, current, scheduler
@@ -22,8 +22,6 @@ from odradek.sim.testing.stores.installation import ServerDirectory, ServerError
 from odradek.sim.testing.stores.lockstep import NEVER, Lockstep, ServerProcess
 from odradek.sim.testing.stores.recorder import Recorder
 from odradek.sim.world.net import Conn
-
-T = TypeVar("T")
 
 READ_BYTES: Final = 1 << 16
 OUTPUT_BYTES_MAX: Final = 1 << 30
@@ -71,7 +69,7 @@ class Engine(Protocol):
 class Link:
     """A link is one connection to the real server. To the simulated network it is the server's `End`."""
 
-    def __init__(self, bridge: "Bridge", real: _socket.socket, process: ServerProcess, life: str) -> None:
+    def __init__(self, bridge: Bridge, real: _socket.socket, process: ServerProcess, life: str) -> None:
         self.real = real
         self.process = process
         """The process of the server that reads this connection."""
@@ -291,7 +289,7 @@ def _can_write(link: Link) -> bool:
     return len(link.unsent) < size_before
 
 
-def in_world(action: Callable[[], T]) -> T:
+def in_world[T](action: Callable[[], T]) -> T:
     """Call `action` in the simulator's own thread (the world), block the calling application thread meanwhile, and
     return the result. Unlike the application, the simulator may use real sockets and processes."""
     thread = current()

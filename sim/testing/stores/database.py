@@ -7,7 +7,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import ClassVar, Final, TypeVar
+from typing import ClassVar, Final
 from urllib.parse import urlsplit
 
 from odradek.sim.testing.network.addresses import LOCAL_NAMES, Endpoint, Network
@@ -18,8 +18,6 @@ from odradek.sim.testing.services.service import Service
 from odradek.sim.testing.stores.bridge import Bridge, Engine, Link, in_world
 from odradek.sim.testing.stores.description import DEFAULT_PORTS, StoreUrl, parse_url
 from odradek.sim.testing.stores.front import Front, serve
-
-T = TypeVar("T")
 
 POLL_S: Final = 0.05
 """How often a request of the scenario looks whether the server is back, or has answered."""
@@ -125,7 +123,7 @@ class Database(Store):
 
     # The scenario's own requests ---------------------------------------------------------------------------------
 
-    async def _request(self, request: bytes, parse: Callable[[bytes], list[T] | None]) -> list[T]:
+    async def _request[T](self, request: bytes, parse: Callable[[bytes], list[T] | None]) -> list[T]:
         """Send bytes on a connection of their own, once the server is up. `parse` returns None until the response is
         complete."""
         while (link := in_world(partial(self._send, request))) is None:

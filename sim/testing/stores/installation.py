@@ -152,7 +152,7 @@ class ServerDirectory:
 
     def start(
         self, command: list[str], environment: dict[str, str], *descriptors: int, new_session: bool = False
-    ) -> "subprocess.Popen[bytes]":
+    ) -> subprocess.Popen[bytes]:
         """Start a program as the server's user, with its output in the log. It inherits none of this process's
         environment variables: it gets only `environment`, a default PATH and TZ=UTC."""
         identity: dict[str, Any] = {}

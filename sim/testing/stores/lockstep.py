@@ -47,7 +47,7 @@ class ReportKind(IntEnum):
 class ServerProcess:
     """This is one process of a server, such as the PostgreSQL backend of one connection."""
 
-    def __init__(self, pid: int, real_pid: int, control: _socket.socket, parent: "ServerProcess | None") -> None:
+    def __init__(self, pid: int, real_pid: int, control: _socket.socket, parent: ServerProcess | None) -> None:
         self.pid = pid
         """The simulated process id, by which the server knows it."""
         self.real_pid = real_pid

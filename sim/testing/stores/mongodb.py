@@ -212,7 +212,7 @@ def _commands_in(schema: str) -> list[Mapping[str, object]]:
     for text in (schema, f"[{','.join(lines)}]"):
         try:
             parsed = json_util.loads(text)
-        except (ValueError, TypeError, RecursionError, errors.BSONError):
+        except ValueError, TypeError, RecursionError, errors.BSONError:
             continue
         commands = parsed if isinstance(parsed, list) else [parsed]
         if all(isinstance(command, dict) and command for command in commands):

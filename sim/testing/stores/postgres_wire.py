@@ -105,7 +105,7 @@ def parse_rows(response: bytes) -> list[tuple[Any, ...]] | None:
         if kind == "T":
             types = [_column_type(body) for _ in range(body.integer("H"))]
         elif kind == "D":
-            rows.append(tuple(map(_from_text, types, body.values())))
+            rows.append(tuple(map(_from_text, types, body.values(), strict=False)))
         elif kind == "C":
             last_rows = rows
             rows = []

@@ -78,7 +78,7 @@ class SimulatedProxy(Proxy):
     def accepts(self, port: int) -> bool:
         return self.is_open and self.server in self.net.listeners
 
-    def opened(self, conn: Conn) -> "_Link":
+    def opened(self, conn: Conn) -> _Link:
         client = conn.pipes[False].to
         assert isinstance(client, SimulatedSocket)
         return _Link(self, conn, client.process.name)

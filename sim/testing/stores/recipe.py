@@ -69,7 +69,7 @@ def rows_in(output: bytes, database: str = "") -> Iterator[Row]:
             continue
         try:
             value = json.loads(line.decode(errors="replace"), strict=False)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             shown = line[:80].decode(errors="replace")
             raise ServerError(
                 f"a dump prints one JSON value on each line, but its line {number} is {shown!r}"

@@ -100,7 +100,7 @@ class RedisEngine:
     def prepare_start(self) -> list[str]:
         return self._command
 
-    def decoder(self, recorder: Recorder, process: ServerProcess | None) -> "RedisDecoder":
+    def decoder(self, recorder: Recorder, process: ServerProcess | None) -> RedisDecoder:
         return RedisDecoder(recorder, self)
 
     def follow_log(self, server: Lockstep, clock: Callable[[], int]) -> None:
@@ -141,7 +141,7 @@ class RedisDecoder:
                     self._requested(words)
         except EOFError:
             pass
-        except (ValueError, QueryError, RecursionError):  # An inline command, or nonsense. The server judges it.
+        except ValueError, QueryError, RecursionError:  # An inline command, or nonsense. The server judges it.
             self._buffer.clear()
 
     def from_server(self, data: bytes) -> bool:

@@ -66,7 +66,7 @@ class AppendOnlyLog:
                 while True:
                     words, end = parse(data, end)
                     self._add([words[0].upper(), *words[1:]])
-            except (EOFError, ValueError):  # The rest is not written yet, or is a snapshot.
+            except EOFError, ValueError:  # The rest is not written yet, or is a snapshot.
                 self._positions[path] = position + end
 
     def _files(self) -> list[str]:

@@ -99,7 +99,7 @@ class CommitWatch(Probe):
             if os.stat(self._path).st_size > WATCHED_BYTES_MAX:
                 return
             tables = read_tables(self._path, self._scratch)
-        except (OSError, sqlite3.Error):  # The service is replacing the file. The next change shows the result.
+        except OSError, sqlite3.Error:  # The service is replacing the file. The next change shows the result.
             return
         writes = [write for name, rows in tables.items() for write in _writes(name, self._tables.get(name), rows)]
         self._tables = tables

@@ -18,7 +18,7 @@ from contextlib import suppress
 from errno import ECONNREFUSED, ECONNRESET, EDESTADDRREQ, EINVAL, EMSGSIZE, EPIPE
 from functools import partial
 from select import POLLHUP, poll
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.core.types import MS
 from odradek.sim.testing.network.addresses import LOCAL_NAMES, Endpoint
@@ -61,7 +61,7 @@ class Channel:
     inode: int
     """The inode of the program's end, which is also the key for which its threads wait."""
 
-    def __init__(self, life: "TracedLife") -> None:
+    def __init__(self, life: TracedLife) -> None:
         self.life = life
         self.messages: deque[Message] = deque()
         self.is_closed = False
@@ -94,7 +94,7 @@ class Channel:
     def _write(self, data: bytes) -> int:
         try:
             written = self.real.send(data, _socket.MSG_NOSIGNAL)
-        except (BlockingIOError, ConnectionError):
+        except BlockingIOError, ConnectionError:
             return 0
         self.life.file_changed(self.inode)
         return written
@@ -104,7 +104,7 @@ class Socket(Channel):
     """This is a datagram socket, and the base of `Stream`. Queries for names and for network interfaces get a response,
     and the life's own sockets get their datagrams. Others are lost, as UDP allows."""
 
-    def __init__(self, life: "TracedLife", family: int, simulated: SimulatedSocket) -> None:
+    def __init__(self, life: TracedLife, family: int, simulated: SimulatedSocket) -> None:
         super().__init__(life)
         self.family = family
         self.simulated = simulated
@@ -179,7 +179,7 @@ class Stream(Socket):
     real socket is then made unwritable, until a third of that room is free again.
     """
 
-    def __init__(self, life: "TracedLife", family: int, simulated: SimulatedSocket) -> None:
+    def __init__(self, life: TracedLife, family: int, simulated: SimulatedSocket) -> None:
         super().__init__(life, family, simulated)
         self.unread = 0
         """The number of bytes in the program's socket."""
@@ -327,13 +327,10 @@ class Stream(Socket):
         self.life.world.after(delay_ns, "", partial(self.life.soon, check))
 
 
-SocketType = TypeVar("SocketType", bound=Socket)
-
-
 class Channels:
     """This class creates the channels of one life, and notices when the program has closed them."""
 
-    def __init__(self, life: "TracedLife") -> None:
+    def __init__(self, life: TracedLife) -> None:
         self.by_inode: dict[int, Channel] = {}
         self._life = life
         _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -363,7 +360,7 @@ class Channels:
                 return real
             real.close()
 
-    def on_port(self, kind: type[SocketType], port: int) -> list[SocketType]:
+    def on_port[SocketType: Socket](self, kind: type[SocketType], port: int) -> list[SocketType]:
         """Return the sockets of exactly this class that have a local port."""
         sockets = [channel for channel in self.by_inode.values() if type(channel) is kind]
         return [socket for socket in sockets if socket.has_address and socket.local.port == port]

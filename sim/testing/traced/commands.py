@@ -39,7 +39,7 @@ class Command(NamedTuple):
     environment: dict[str, str]
     directory: str
 
-    def with_alias_for(self, home: str) -> "Command":
+    def with_alias_for(self, home: str) -> Command:
         """Return the command with `HOME_ALIAS` in place of the run's directory in its arguments and variables."""
         program, *arguments = self.words
         environment = {name: value.replace(home, HOME_ALIAS) for name, value in self.environment.items()}

@@ -31,7 +31,7 @@ class RealStatus(NamedTuple):
     size: int
 
     @classmethod
-    def of(cls, status: os.stat_result) -> "RealStatus":
+    def of(cls, status: os.stat_result) -> RealStatus:
         return cls((status.st_dev, status.st_ino), status.st_mtime_ns, status.st_size)
 
 
@@ -51,7 +51,7 @@ class ShownStatus:
     """The real status that these times describe. None if it has not been seen since the latest recorded write."""
 
     @classmethod
-    def at(cls, identity: Identity, time_ns: int) -> "ShownStatus":
+    def at(cls, identity: Identity, time_ns: int) -> ShownStatus:
         return cls(identity, time_ns, time_ns, time_ns, time_ns)
 
 

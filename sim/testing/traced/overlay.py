@@ -50,7 +50,7 @@ def status_of(real_path: bytes) -> os.stat_result | None:
     """Return the result of `lstat`, or None if there is no such file. Raises `CallFailed` for other errors."""
     try:
         return posix.lstat(real_path)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
     except OSError as error:
         raise CallFailed(error.errno or EIO) from None
@@ -139,7 +139,7 @@ class Overlay:
                 Entry(entry.name, self.times.shown_identity((device, entry.inode()))[1], _file_type(entry))
                 for entry in os.scandir(real_path)
             ]
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return []
         except OSError as error:
             raise CallFailed(error.errno or EIO) from None
@@ -191,7 +191,7 @@ class Overlay:
         if status and self.times.shown_identity(identity_of(status)) in self.copied:
             self._renamed.append((old, new))
 
-    def begin_as_copy_of(self, other: "Overlay") -> None:
+    def begin_as_copy_of(self, other: Overlay) -> None:
         """Take over the changes that another instance has made so far."""
         self._hidden = set(other._hidden)
         pending = [b"/"] if status_of(other.upper) else []

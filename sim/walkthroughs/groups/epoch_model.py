@@ -20,7 +20,7 @@ class Task(NamedTuple):
     is_active: bool = True
 
     @property
-    def other_role(self) -> "Task":
+    def other_role(self) -> Task:
         return Task(self.name, self.number, not self.is_active)
 
 

@@ -180,7 +180,7 @@ class Caller:
 class Incoming:
     """A request of the real node that has arrived at a peer."""
 
-    def __init__(self, conn: Conn, frame: bytes, unanswered: deque["Incoming"]) -> None:
+    def __init__(self, conn: Conn, frame: bytes, unanswered: deque[Incoming]) -> None:
         self.conn = conn
         request = decode_request(memoryview(frame)[4:])
         self.key = request.api_key

@@ -114,7 +114,7 @@ class ScriptedBroker:
         request = self.isr_change(name, index, isr, version=3, successor=successor)
         self.caller.expect(request, ErrorCode.NEW_LEADER_ELECTED, version=3)
 
-    def join(self) -> "ScriptedBroker":
+    def join(self) -> ScriptedBroker:
         """Register a new process, and have it unfenced."""
         self.register()
         self.heartbeat()

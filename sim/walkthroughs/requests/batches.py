@@ -149,7 +149,7 @@ def records_in(header: Header, body: bytes) -> list[Record] | None:
     stream = BytesIO(body)
     try:
         records = [_read_record(_read_sized(stream) or b"", index, header) for index in range(header.count)]
-    except (ValueError, IndexError):
+    except ValueError, IndexError:
         return None
     return None if stream.read() else records
 

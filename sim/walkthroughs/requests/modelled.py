@@ -5,7 +5,7 @@ Invariant: when all clients have their responses or have left, a node holds noth
 
 from collections.abc import Iterable, Sequence
 from itertools import groupby
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from odradek.core.connections.fetch_sessions import FetchSession
 from odradek.core.errors import ErrorCode
@@ -25,8 +25,7 @@ from odradek.sim.walkthroughs.requests.log_model import LogModel, failed_fetch
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.world.net import US
 
-T = TypeVar("T")
-Entries = Iterable[tuple[str, T]]
+type Entries[T] = Iterable[tuple[str, T]]
 """The partitions of a request or a response, each with the name of its topic."""
 
 SETTINGS: Final = {"log.retention.ms": -1, "log.roll.ms": 1 << 62, "log.index.interval.bytes": 1}
@@ -46,7 +45,7 @@ class Exchange(NamedTuple):
     version: int | None = None
 
 
-def by_topic(entries: Entries[T]) -> list[tuple[str, tuple[T, ...]]]:
+def by_topic[T](entries: Entries[T]) -> list[tuple[str, tuple[T, ...]]]:
     """Group the consecutive entries of each topic."""
     return [(name, tuple(entry for _, entry in run)) for name, run in groupby(entries, lambda entry: entry[0])]
 

@@ -6,7 +6,7 @@ Invariant: neither fails unless the walkthrough says so, and the calls for one f
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from fnmatch import fnmatchcase
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from odradek.core.effects import Clean
 from odradek.core.events import Event, Failed
@@ -15,8 +15,6 @@ from odradek.sim.walkthroughs.cluster import DISK
 from odradek.sim.world.disk_timing import DiskEffect, Job, Lane, TimedDisk
 from odradek.sim.world.host import Host
 from odradek.sim.world.worker import SimulatedWorker
-
-Kind = TypeVar("Kind", bound=DiskEffect)
 
 STRAGGLER_MS_MAX: Final = 80
 """A straggler may take longer than the delay after which the journal records a sync."""
@@ -48,7 +46,7 @@ class ScriptedDisk(TimedDisk):
         self._delays_ms: dict[Calls, int] = {}
         self._errors: dict[Calls, str] = {}
 
-    def calls(self, kind: type[Kind], pattern: str = "*") -> list[Kind]:
+    def calls[Kind: DiskEffect](self, kind: type[Kind], pattern: str = "*") -> list[Kind]:
         """Return the calls in `history` of one kind whose file matches a shell pattern."""
         selected = Calls(kind, pattern)
         return [effect for _, effect in self.history if isinstance(effect, kind) and selected.include(effect)]

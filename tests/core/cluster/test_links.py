@@ -29,7 +29,7 @@ SMALL = Limits(link_requests_in_flight=2, link_requests_waiting=3, links_max=4)
 class Asked:
     """Sends a request, and keeps its answer."""
 
-    def __init__(self, bench: "Bench", number: int) -> None:
+    def __init__(self, bench: Bench, number: int) -> None:
         self.bench = bench
         self.number = number
         self.asks = 0

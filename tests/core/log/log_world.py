@@ -47,7 +47,7 @@ def batch(
     return build(found, producer_id=producer[0], producer_epoch=producer[1], base_sequence=producer[2])
 
 
-def filled(count: int = 8, *, limits: Limits = TINY, producer: int = -1, **changes: object) -> "World":
+def filled(count: int = 8, *, limits: Limits = TINY, producer: int = -1, **changes: object) -> World:
     """A log "t" of `count` batches of two records, at offsets 0, 2, 4, …, all durable and recorded as synced."""
     world = World(7, limits).boot()
     world.create("t", **changes)
@@ -59,7 +59,7 @@ def filled(count: int = 8, *, limits: Limits = TINY, producer: int = -1, **chang
     return world
 
 
-def run_but(world: "World", file: FileName, kind: type[Effect]) -> list[Effect]:
+def run_but(world: World, file: FileName, kind: type[Effect]) -> list[Effect]:
     """As `World.run`, but what is asked of `kind` on `file` is never performed: it is handed back, in order."""
     world.settle()
     held: list[Effect] = []
@@ -135,7 +135,7 @@ class World:
 
     # Life
 
-    def boot(self, **configs: LogConfig) -> "World":
+    def boot(self, **configs: LogConfig) -> World:
         """Begin, open every log asked for or known before, serve."""
         self.configs.update(configs)
         self.begin()
@@ -151,7 +151,7 @@ class World:
         self.store.serve(self.now, out)
         self.take(out)
 
-    def reborn(self, boots: int = 0) -> "World":
+    def reborn(self, boots: int = 0) -> World:
         """The next run on the same disk, after `boots` restarts of the system."""
         again = World(self.rng.randrange(1 << 30), self.limits, self.disk)
         again.configs = self.configs
@@ -159,15 +159,15 @@ class World:
         again.boots = self.boots + boots
         return again.boot()
 
-    def kill(self) -> "World":
+    def kill(self) -> World:
         self.disk.kill()
         return self.reborn()
 
-    def power(self) -> "World":
+    def power(self) -> World:
         self.disk.power()
         return self.reborn(boots=1)
 
-    def stop(self) -> "World":
+    def stop(self) -> World:
         """A clean shutdown and the next run."""
         self.close()
         self.disk.kill()

@@ -35,7 +35,7 @@ def survives(frame: bytes) -> bool:
     """Whether the frame is accepted.  Anything but `WireError` and `UnsupportedApi` escapes, and fails the test."""
     try:
         frames.decode_request(memoryview(frame))
-    except (WireError, frames.UnsupportedApi):
+    except WireError, frames.UnsupportedApi:
         return False
     return True
 

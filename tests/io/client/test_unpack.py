@@ -74,7 +74,7 @@ def test_the_short_way_reads_damaged_records_as_the_general_one_does():
         data[chance.randrange(12)] = chance.choice([0, 1, 2, 3, 0x7F, 0x80, 0x81, 0xFF])
         try:
             expected = [record_at(data, header, 100)]
-        except (ValueError, IndexError):
+        except ValueError, IndexError:
             expected = []
 
         assert list(read_piece(bytes(data), 1, header)[0]) == expected, seed

@@ -21,7 +21,7 @@ class Crowd:
         self._leaves = Event()
         self._thread = Thread(target=self._fill, daemon=True)
 
-    def __enter__(self) -> "Crowd":
+    def __enter__(self) -> Crowd:
         self._thread.start()
         return self
 

@@ -72,7 +72,7 @@ def _chain_if_served(context: ssl.SSLContext, port: int) -> list[str] | None:
         with context.wrap_socket(socket.create_connection(("127.0.0.1", port), 60), server_hostname="127.0.0.1") as tls:
             tls.sendall(API_VERSIONS)
             return [entry.public_bytes() for entry in tls._sslobj.get_unverified_chain()] if tls.recv(4) else None
-    except (ssl.SSLError, ConnectionError):
+    except ssl.SSLError, ConnectionError:
         return None
 
 

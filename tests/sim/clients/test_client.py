@@ -38,7 +38,7 @@ class Broker:
     def accepts(self, port: int) -> bool:
         return True
 
-    def opened(self, conn: Conn) -> "Broker":
+    def opened(self, conn: Conn) -> Broker:
         return self
 
     def arrived(self, conn: Conn, data: bytes) -> None:

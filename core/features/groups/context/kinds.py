@@ -10,7 +10,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Hashable
 from enum import Enum
-from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from odradek.core.coordinator.out import Budget
 from odradek.core.features.groups.history.events import GroupHistory
@@ -79,10 +79,7 @@ class RecordGroup(AnyGroup, Protocol):
         order."""
 
 
-GroupOfType = TypeVar("GroupOfType", bound=AnyGroup)
-
-
-class GroupRules(ABC, Generic[GroupOfType]):
+class GroupRules[GroupOfType: AnyGroup](ABC):
     """The rules of one type of group, as its shard needs them.  They get only groups of their type."""
 
     @abstractmethod

@@ -10,7 +10,7 @@ Invariant: only `EpochGroup.apply` changes what is durable.  A member exists unt
 
 from abc import ABC, abstractmethod
 from enum import Enum
-from typing import Any, ClassVar, Final, Generic, NamedTuple, TypeVar
+from typing import Any, ClassVar, Final, NamedTuple
 
 from odradek.core.features.groups.context.settings import EpochSettings
 from odradek.core.features.groups.history.events import GroupHistory
@@ -20,9 +20,6 @@ from odradek.core.types import WallMs
 FIRST_EPOCH: Final = 1
 """The epoch of a new group, for which no epoch is stored in `__consumer_offsets` yet, as in Kafka 4.3.  It is not 0,
 because a member epoch of 0 means that the member is joining."""
-
-Metadata = TypeVar("Metadata")
-"""The value of the record that holds what a member has sent about itself."""
 
 
 class RecordKinds(NamedTuple):
@@ -36,7 +33,7 @@ class RecordKinds(NamedTuple):
     """The current assignment of a member, with its epochs."""
 
 
-class EpochMember(Generic[Metadata]):
+class EpochMember[Metadata]:
     """A member of a consumer, share or streams group.
 
     It is stored in three records: its metadata, its target assignment, and its current assignment with its epochs.  The
@@ -74,10 +71,7 @@ class EpochMember(Generic[Metadata]):
         return None
 
 
-Member = TypeVar("Member", bound=EpochMember[Any])
-
-
-class EpochGroup(ABC, Generic[Member]):
+class EpochGroup[Member: EpochMember[Any]](ABC):
     """A consumer, share or streams group at its coordinator.  It implements `kinds.RecordGroup`."""
 
     __slots__ = (

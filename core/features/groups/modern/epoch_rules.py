@@ -13,13 +13,14 @@ from odradek.core.features.groups.context.shard_context import SESSION, ShardCon
 from odradek.core.features.groups.history import events
 from odradek.core.features.groups.modern import epochs
 from odradek.core.features.groups.modern.drafts import Draft
-from odradek.core.features.groups.modern.membership import Group, Membership
+from odradek.core.features.groups.modern.epoch_group import AnyEpochGroup
+from odradek.core.features.groups.modern.membership import Membership
 from odradek.core.features.groups.stored.state_records import RecordKey
 from odradek.core.features.groups.stored.uncommitted import Undo
 from odradek.core.wire.commits import OffsetFetchRequestGroup
 
 
-class EpochRules(GroupRules[Group]):
+class EpochRules[Group: AnyEpochGroup](GroupRules[Group]):
     """The rules of a type of group whose members have epochs.  No request is ever parked in such a group."""
 
     GROUP_TIMERS: ClassVar[tuple[str, ...]] = ()

@@ -17,7 +17,7 @@ equals it in an empty group (KAFKA-20442).  An instance id belongs to at most on
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from odradek.core.base.client_notes import ClientIdentity
 from odradek.core.coordinator.out import Ticket
@@ -27,10 +27,8 @@ from odradek.core.features.groups.history import events
 from odradek.core.features.groups.history.member_notes import member_event
 from odradek.core.features.groups.modern import epochs
 from odradek.core.features.groups.modern.drafts import Draft
-from odradek.core.features.groups.modern.epoch_group import AnyEpochGroup, Member, Metadata
+from odradek.core.features.groups.modern.epoch_group import AnyEpochGroup, EpochMember
 from odradek.core.features.groups.stored.state_records import RecordKey
-
-Group = TypeVar("Group", bound=AnyEpochGroup)
 
 
 class Inheritance(NamedTuple):
@@ -44,7 +42,7 @@ class Inheritance(NamedTuple):
     assigned."""
 
 
-class Membership(ABC, Generic[Group, Member, Metadata]):
+class Membership[Group: AnyEpochGroup, Member: EpochMember[Any], Metadata](ABC):
     """The rules for the members and the epochs of one type of group.  It has no state of its own."""
 
     # Heartbeats --------------------------------------------------------------------------------------------------
@@ -232,7 +230,9 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
         `witnesses` (arguments) of that action. It does nothing for a type of group without a specification."""
 
 
-class ExclusiveMembership(Membership[Group, Member, Metadata]):
+class ExclusiveMembership[Group: AnyEpochGroup, Member: EpochMember[Any], Metadata](
+    Membership[Group, Member, Metadata]
+):
     """The rules for the types of group in which a partition or a task has one owner: consumer and streams groups.
 
     Only these have static members, which keep their assignment over a restart.  Both refine `GroupConsumer.tla`.

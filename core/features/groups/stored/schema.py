@@ -9,7 +9,7 @@ Invariant: a record that was read is written again with the same meaning, so tha
 
 from copy import copy
 from functools import lru_cache
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from odradek.core.coordinator.out import Record
 from odradek.core.errors import ErrorCode, Refused
@@ -23,8 +23,6 @@ from odradek.core.types import NO_TIMESTAMP
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.schema import ZERO_UUID, array, bytes_, int32, int64, record, string, struct, uuid
 from odradek.core.wire.structs import decode_struct, encode_struct
-
-T = TypeVar("T")
 
 NO_PARTITION_COUNT = 0
 
@@ -218,7 +216,7 @@ def read_group(value: bytes) -> GroupMetadataValue:
     return group
 
 
-def _read(cls: type[T], value: bytes, newest: int) -> T:
+def _read[T](cls: type[T], value: bytes, newest: int) -> T:
     version = int.from_bytes(value[:2], "big", signed=True)
     if len(value) < 2 or not 0 <= version <= newest:
         raise Refused(

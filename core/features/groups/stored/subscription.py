@@ -39,7 +39,7 @@ def subscribed_topics(metadata: bytes) -> tuple[str, ...] | None:
                 return None
             topics.append(metadata[at : at + size].decode())
             at += size
-    except (error, UnicodeDecodeError):
+    except error, UnicodeDecodeError:
         return None
     return tuple(topics)
 

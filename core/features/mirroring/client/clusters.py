@@ -4,7 +4,7 @@ Invariant: after a broker has failed to respond, the next request that any broke
 """
 
 from collections.abc import Iterable
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from odradek.core.config.address import Address
 from odradek.core.features.mirroring.client.interface import (
@@ -21,8 +21,6 @@ from odradek.core.wire.metadata import MetadataRequest, MetadataResponse, Metada
 
 NO_LEADER = -1
 METADATA_TIMEOUT_MS = 10_000
-
-T = TypeVar("T")
 
 
 class NamedPartition(NamedTuple):
@@ -129,7 +127,7 @@ def is_restore(origin: str) -> bool:
     return "/" in origin
 
 
-def per_topic(pairs: Iterable[tuple[str, T]]) -> list[tuple[str, tuple[T, ...]]]:
+def per_topic[T](pairs: Iterable[tuple[str, T]]) -> list[tuple[str, tuple[T, ...]]]:
     """Group pairs of a topic name and an item by topic, as requests need them."""
     grouped: dict[str, list[T]] = {}
     for name, item in pairs:

@@ -10,7 +10,7 @@ requests of one lane in order.
 
 from collections.abc import Callable, Generator, Hashable
 from enum import Enum
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import attrs
 
@@ -24,8 +24,6 @@ ANY = -1
 TIMEOUT_MS = 15_000
 BROKER_WAIT_MS = 10_000
 """The timeout within a request, after which the broker responds although its work is not complete."""
-
-T = TypeVar("T")
 
 
 class Side(Enum):
@@ -63,7 +61,7 @@ class RetriableMirrorError(Exception):
     """A retriable error: this round of a script cannot continue, but the next may succeed. The text is for the user."""
 
 
-Script = Generator[list[ScriptRequest] | int, list[Any], T]
+type Script[T] = Generator[list[ScriptRequest] | int, list[Any], T]
 """A generator that yields a list of requests and gets their responses in the same order, or yields a pause in
 milliseconds."""
 

@@ -6,7 +6,7 @@ are.  Batches are unpacked only if their checksums differ, which compaction alon
 """
 
 from collections.abc import Callable, Mapping
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.mirroring.client.clusters import ClusterMetadata, NamedPartition, per_topic
@@ -23,8 +23,6 @@ PARTITION_BYTES = 32 << 10
 
 EMPTY_RESPONSES_MAX = 20
 """How many fetches in a row may return nothing. A broker responds without records while it reads them from a bucket."""
-
-T = TypeVar("T")
 
 
 class ComparedEnds(NamedTuple):
@@ -71,7 +69,7 @@ def _differ(original: bytes, copy: bytes) -> bool:
     return any(by_offset.get(record.offset, record) != record for record in records(copy))
 
 
-def _read(
+def _read[T](
     cluster: ClusterMetadata,
     lane: str,
     ends: Mapping[NamedPartition, Offset],

@@ -151,7 +151,7 @@ def decode_cluster(data: Buffer) -> MetadataBackup:
             at = end
     except WireError as error:
         raise DamagedObject(str(error)) from None
-    except (ValueError, TypeError, LookupError, AssertionError):
+    except ValueError, TypeError, LookupError, AssertionError:
         raise DamagedObject("it does not describe a cluster") from None
     return cluster
 

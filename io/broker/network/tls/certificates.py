@@ -125,7 +125,7 @@ def _path_of_trust(settings: ListenerSettings, own: KeyPair) -> list[x509.Certif
     trust the same issuers. The path is only reported, so a trust store that cannot be read is left out."""
     try:
         path = path_of_trust(own.chain, trusted(settings))
-    except (ConfigError, ValueError):
+    except ConfigError, ValueError:
         path = own.chain
     return path[:PATH_LENGTH_MAX]
 
@@ -144,7 +144,7 @@ def _check_renewal(settings: ListenerSettings, old: x509.Certificate, new: KeyPa
 def _names(certificate: x509.Certificate) -> set[x509.GeneralName]:
     try:
         return set(certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value)
-    except (x509.ExtensionNotFound, x509.DuplicateExtension, x509.UnsupportedGeneralNameType, ValueError):
+    except x509.ExtensionNotFound, x509.DuplicateExtension, x509.UnsupportedGeneralNameType, ValueError:
         return set()
 
 

@@ -55,7 +55,7 @@ handshake's result, or None after a failure."""
 class Handshake:
     """A `Handshake` is the state of one handshake in progress."""
 
-    def __init__(self, conn: "Connection", listener: str, host: str | None, ended: Ended, now: Instant) -> None:
+    def __init__(self, conn: Connection, listener: str, host: str | None, ended: Ended, now: Instant) -> None:
         self.conn = conn.id
         self.sock = conn.sock
         self.peer = conn.peer[0] if host is None else f"{host}:{conn.peer[1]}"
@@ -149,7 +149,7 @@ class Handshakes:
                 return True
         return False
 
-    def begin(self, conn: "Connection", listener: str, host: str | None, ended: Ended, now: Instant) -> None:
+    def begin(self, conn: Connection, listener: str, host: str | None, ended: Ended, now: Instant) -> None:
         """Start a handshake on a connected socket, and own the socket until `ended` is called. `host` is None for an
         accepted connection."""
         handshake = self.by_fd[conn.sock.fileno()] = Handshake(conn, listener, host, ended, now)

@@ -82,7 +82,7 @@ def _columns(visit: Visit) -> list[tuple[str, str]] | str:
     return sorted(columns, key=lambda column: column[0].startswith("_"))
 
 
-def _csv(result: "Answer") -> tuple[str, int]:
+def _csv(result: Answer) -> tuple[str, int]:
     """The text of the CSV file, and the number of its cells that are guarded against being run as a formula."""
     printer = CsvRows()
     rows = [[None if value is None else _text(value) for value in row] for row in result.rows]
@@ -90,7 +90,7 @@ def _csv(result: "Answer") -> tuple[str, int]:
     return text, printer.guarded
 
 
-def _answer(visit: Visit, text: str) -> "Answer":
+def _answer(visit: Visit, text: str) -> Answer:
     from odradek.io.tools.sql.engine import QueryError, bounded_query  # noqa: PLC0415 - needs the extra
     from odradek.io.web.registry.columns import record_decoder  # noqa: PLC0415 - needs the extra
 

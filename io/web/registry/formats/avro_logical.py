@@ -72,7 +72,7 @@ def _bytes_text(declared: AvroType, data: bytes) -> str:
         stream = BytesIO(data)
         try:
             unscaled, scale = BinaryDecoder(stream).read_bytes(), BinaryDecoder(stream).read_long()
-        except (AvroException, TypeError):
+        except AvroException, TypeError:
             raise ValueError("a big-decimal ends too early") from None
         if stream.tell() != len(data) or abs(scale) >= 1 << 31:
             raise ValueError("a big-decimal is not a number and a scale")
@@ -145,7 +145,7 @@ def _decimal(declared: AvroType, value: Any) -> bytes:
     exact = Context(prec=digits, traps=[Inexact, InvalidOperation])
     try:
         unscaled = int(exact.scaleb(exact.quantize(exact_number(value), Decimal(f"1e-{scale}")), scale))
-    except (ArithmeticError, ValueError):
+    except ArithmeticError, ValueError:
         raise ValueError(f"use a number of at most {digits} digits, {scale} of them after the point") from None
     return _twos_complement(unscaled, declared.json["size"] if declared.kind == "fixed" else None)
 

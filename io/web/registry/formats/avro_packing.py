@@ -42,7 +42,7 @@ class AvroWriter:
         try:
             if self._pack is not None:
                 return self._pack(value)
-        except (Misfit, TypeError, ValueError, LookupError, ArithmeticError):
+        except Misfit, TypeError, ValueError, LookupError, ArithmeticError:
             pass
         return avro_data(self._declared, value, losses)
 

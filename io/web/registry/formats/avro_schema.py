@@ -80,7 +80,7 @@ class AvroSchema:
     def formatted(self, name: str) -> str | None:
         return self._text(set(), sort=False) if name == "resolved" else None
 
-    def findings(self, writer: "AvroSchema", sides: Sides, lenient: bool) -> list[Finding]:
+    def findings(self, writer: AvroSchema, sides: Sides, lenient: bool) -> list[Finding]:
         return AvroRules(sides).compare.at(self.root.short_name or "(value)", self.root, writer.root)
 
     def validate(self, new: bool = True, fields: bool = False) -> None:

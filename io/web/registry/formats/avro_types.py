@@ -22,7 +22,7 @@ class AvroField(NamedTuple):
     """A field of a record; `json` is its declaration."""
 
     name: str
-    type: "AvroType"
+    type: AvroType
     aliases: list[str]
     json: Document
 
@@ -37,7 +37,7 @@ class AvroType:
     """The full name of a named type, or empty."""
     aliases: list[str] = Factory(list)
     """The full names of its aliases."""
-    parts: list["AvroType"] = Factory(list)
+    parts: list[AvroType] = Factory(list)
     """The branches of a union, or the element type of an array or a map."""
     fields: list[AvroField] = Factory(list)
 

@@ -10,15 +10,13 @@ Invariant: a check takes a bounded number of steps, and no result rests on an as
 
 from collections.abc import Callable, Hashable, Iterable
 from itertools import islice
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from odradek.io.web.registry.budget import spend
 from odradek.io.web.registry.errors import InvalidSchema
 
 STEPS_MAX = 500_000
 FINDINGS_MAX = 50
-
-T = TypeVar("T", bound=Hashable)
 
 
 class Sides(NamedTuple):
@@ -54,7 +52,7 @@ class Steps:
             raise InvalidSchema(f"it is too complex to check in {STEPS_MAX} steps")
 
 
-class Comparison(Generic[T]):
+class Comparison[T: Hashable]:
     """A memoized comparison that applies `rules` to pairs (reader, writer). A pair counts as compatible while it is
     being compared."""
 

@@ -63,7 +63,7 @@ class JsonSchema:
     def formatted(self, name: str) -> str | None:
         return None
 
-    def findings(self, writer: "JsonSchema", sides: Sides, lenient: bool) -> list[Finding]:
+    def findings(self, writer: JsonSchema, sides: Sides, lenient: bool) -> list[Finding]:
         with _malformed():
             return JsonRules(sides, lenient).compare.at("#", self._shape(), writer._shape())
 

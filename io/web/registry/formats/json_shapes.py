@@ -35,10 +35,10 @@ class Shape:
     kind: str
     """The name of a type, one of `COMBINED`, or "enum", "const", "not", "if", "anything" or "nothing"."""
     json: Document = Factory(dict)
-    shapes: "Shapes | None" = None
-    parts: list["Shape"] = Factory(list)
+    shapes: Shapes | None = None
+    parts: list[Shape] = Factory(list)
 
-    def inner(self, json: Any) -> "Shape":
+    def inner(self, json: Any) -> Shape:
         """Convert `json`, a subschema inside this schema, to a `Shape`: the form in which compatibility is checked."""
         assert self.shapes is not None
         return self.shapes.of(json)

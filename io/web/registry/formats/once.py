@@ -5,12 +5,10 @@ that work on others.  Here two threads may both compute the value.
 """
 
 from collections.abc import Callable
-from typing import Any, Generic, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 
-class once(Generic[T]):
+class once[T]:
     """A decorator that turns a method without arguments into a property that is computed at its first use."""
 
     def __init__(self, method: Callable[[Any], T]) -> None:

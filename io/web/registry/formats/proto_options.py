@@ -72,7 +72,7 @@ def set_options(file: FileDescriptorProto, pool: Any) -> None:
                 try:
                     parsed = text_format.Merge(_as_text_format(name, value, scope, pool), kind())
                     element.options.MergeFromString(parsed.SerializePartialToString())
-                except (text_format.ParseError, KeyError, ValueError):
+                except text_format.ParseError, KeyError, ValueError:
                     add_written(element, name, value)
 
 

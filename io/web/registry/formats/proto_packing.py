@@ -38,7 +38,7 @@ class MessageBuilder:
         self._depth = 0
         try:
             return bytes(kind(**self._converter(kind.DESCRIPTOR)(value)).SerializeToString(deterministic=True))
-        except (ValueError, TypeError, LookupError, ArithmeticError, message.Error):
+        except ValueError, TypeError, LookupError, ArithmeticError, message.Error:
             return None
 
     def _compiled(self, declared: Any) -> Convert:

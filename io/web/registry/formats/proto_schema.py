@@ -160,7 +160,7 @@ class ProtoSchema:
             return b64encode(self._loadable(self._complete()).SerializePartialToString()).decode()
         return ProtoPrinter(_without_extensions(parse_proto(self.text))).text() if name == "ignore_extensions" else None
 
-    def findings(self, writer: "ProtoSchema", sides: Sides, lenient: bool) -> list[Finding]:
+    def findings(self, writer: ProtoSchema, sides: Sides, lenient: bool) -> list[Finding]:
         return ProtoRules(Linked(self._file, self._types), Linked(writer._file, writer._types), sides).findings()
 
     def validate(self, new: bool = True, fields: bool = False) -> None:
@@ -327,7 +327,7 @@ def _read(text: str) -> FileDescriptorProto:
     try:
         file = FileDescriptorProto.FromString(b64decode(text))
         "".join([file.package, *file.dependency])  # The runtime returns a name that is not UTF-8 as bytes.
-    except (ValueError, TypeError, DecodeError):
+    except ValueError, TypeError, DecodeError:
         raise InvalidSchema("it is neither a .proto file nor a FileDescriptorProto in base64") from None
     return without_written(file)
 

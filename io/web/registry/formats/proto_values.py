@@ -57,7 +57,7 @@ def message_type(schema: ProtoSchema, payload: bytes) -> tuple[Positions, int]:
     return tuple(_type_by_name(schema, payload, wire) or _type_by_positions(wire)), wire.at
 
 
-def _type_by_positions(wire: "Wire") -> list[int]:
+def _type_by_positions(wire: Wire) -> list[int]:
     """Read the message indexes that Confluent's serializers write."""
     count = wire.zigzag()
     positions = [wire.zigzag() for _ in range(min(count, NESTING_MAX))] or [0]
@@ -66,7 +66,7 @@ def _type_by_positions(wire: "Wire") -> list[int]:
     return positions
 
 
-def _type_by_name(schema: ProtoSchema, payload: bytes, wire: "Wire") -> list[int] | None:
+def _type_by_name(schema: ProtoSchema, payload: bytes, wire: Wire) -> list[int] | None:
     """Read the prefix that Apicurio's serializer writes: the size of a message, and that message, whose field 1 is the
     name of a top-level type. Return None, and read nothing, unless the payload names a type of the schema so."""
     if len(payload) < 4 or payload[1] != FIRST_FIELD_SIZED or payload[0] != payload[2] + 2:

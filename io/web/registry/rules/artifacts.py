@@ -56,7 +56,7 @@ class Artifact(NamedTuple):
     """Apicurio's `artifactId`."""
 
     @classmethod
-    def of(cls, subject: str) -> "Artifact":
+    def of(cls, subject: str) -> Artifact:
         group, _, name = subject.partition(":")
         return cls(group, name) if group not in ("", DEFAULT_GROUP) and name else cls(DEFAULT_GROUP, subject)
 

@@ -7,7 +7,7 @@ Invariant: only `apply` changes the state. The highest id of a context never fal
 """
 
 import json
-from typing import Any, TypeVar
+from typing import Any
 
 from odradek.io.web.registry.errors import RegistryError
 from odradek.io.web.registry.jsontext import Document, member
@@ -36,11 +36,9 @@ INHERITED = (
     *("compatibilityPolicy", "compatibilityGroup"),
 )
 
-K = TypeVar("K")
-T = TypeVar("T")
 SubjectVersion = tuple[str, int]
 """A subject and a version number."""
-Index = dict[K, dict[SubjectVersion, None]]
+type Index[K] = dict[K, dict[SubjectVersion, None]]
 
 
 class State:
@@ -135,7 +133,7 @@ class State:
         key = key_of(keytype, **fields)
         return [Entry(spelling) for spelling in (*self._spellings.get(key, ()), key)]
 
-    def _found(self, index: Index[K], key: K) -> list[Stored]:
+    def _found[K](self, index: Index[K], key: K) -> list[Stored]:
         return [self.subjects[subject][version] for subject, version in index.get(key, ())]
 
     # -- records
@@ -156,7 +154,7 @@ class State:
         if spelled != (usual := key_of(keytype, subject=subject, version=key.get("version"))):
             self._spellings.setdefault(usual, {})[spelled] = None
 
-    def _put_setting(self, table: dict[str, T], subject: str, value: T | None) -> None:
+    def _put_setting[T](self, table: dict[str, T], subject: str, value: T | None) -> None:
         """Store or remove a config or a mode, and count its memory."""
         old, new = (
             0 if setting is None else VERSION_BYTES + len(subject) + len(str(setting))
@@ -258,25 +256,25 @@ def size_of(stored: Stored) -> int:
     return VERSION_BYTES + len(source.text) + len(str([source.references, metadata, rules]))
 
 
-def _nearest(table: dict[str, T], subject: str, otherwise: T) -> T:
+def _nearest[T](table: dict[str, T], subject: str, otherwise: T) -> T:
     scopes = (subject, qualified("", context_of(subject)), ALL_CONTEXTS)
     return next((table[scope] for scope in scopes if scope in table), otherwise)
 
 
-def _required(document: Any, name: str, kind: type[T]) -> T:
+def _required[T](document: Any, name: str, kind: type[T]) -> T:
     if (value := member(document, name, kind)) is None:
         raise ValueError(f"it has no field '{name}'")
     return value
 
 
-def _put(table: dict[K, T], key: K, value: T | None) -> None:
+def _put[K, T](table: dict[K, T], key: K, value: T | None) -> None:
     if value is None:
         table.pop(key, None)
     else:
         table[key] = value
 
 
-def _drop(table: dict[K, dict[T, Any]], key: K, inner: T) -> None:
+def _drop[K, T](table: dict[K, dict[T, Any]], key: K, inner: T) -> None:
     del table[key][inner]
     if not table[key]:
         del table[key]

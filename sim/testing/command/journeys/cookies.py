@@ -21,7 +21,7 @@ class _Key(NamedTuple):
 class Cookies:
     """This is a cookie jar. It begins with the cookies of `parent`."""
 
-    def __init__(self, parent: "Cookies | None" = None) -> None:
+    def __init__(self, parent: Cookies | None = None) -> None:
         self._values: dict[_Key, bytes] = dict(parent._values) if parent else {}
         """The cookies in the order in which they were last set."""
 
@@ -41,7 +41,7 @@ class Cookies:
             for deleted in [key] if key in self._values else self._sent_to(url, key.name):
                 del self._values[deleted]
 
-    def update(self, other: "Cookies") -> None:
+    def update(self, other: Cookies) -> None:
         """Take over the cookies of another jar."""
         self._values |= other._values
 

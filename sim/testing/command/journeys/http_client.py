@@ -47,14 +47,14 @@ class Session:
     """A session holds what one client has kept. It begins with what `parent` has, and adds the passwords, cookies and
     tokens that it sees to `secrets`."""
 
-    def __init__(self, secrets: set[str], parent: "Session | None" = None) -> None:
+    def __init__(self, secrets: set[str], parent: Session | None = None) -> None:
         self.cookies_set = 0
         """How many headers Set-Cookie this session has got."""
         self._secrets = secrets
         self._cookies: Cookies = Cookies(parent._cookies if parent else None)
         self._values: dict[str, object] = dict(parent._values) if parent else {}
 
-    def update(self, other: "Session") -> None:
+    def update(self, other: Session) -> None:
         """Take over what another session has kept."""
         self._cookies.update(other._cookies)
         self._values |= other._values
@@ -137,7 +137,7 @@ def _selected(selector: str, received: Received) -> object:
         return found and found[min(1, pattern.groups)]
     try:
         value = json.loads(received.body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         value = received.body.decode(errors="replace").strip() or None
     for name in filter(None, selector.split(".")):
         members = {str(index): item for index, item in enumerate(value)} if isinstance(value, list) else value
@@ -182,6 +182,6 @@ async def exchange(step: Step, reader: asyncio.StreamReader, writer: asyncio.Str
 def _media_type(body: bytes) -> bytes:
     try:
         json.loads(body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return b"text/plain; charset=utf-8"
     return JSON

@@ -163,7 +163,7 @@ def _serialized(option: str, type_name: str, text: bytes | None) -> bytes | None
         return text
     try:
         return struct.pack(NUMBER_FORMATS[type_name], float(text) if type_name in ("float", "double") else int(text))
-    except (ValueError, OverflowError, struct.error):
+    except ValueError, OverflowError, struct.error:
         raise ValueError(f"{option} {type_name} cannot write {text[:80]!r}: it is no such number") from None
 
 

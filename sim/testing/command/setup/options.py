@@ -168,6 +168,6 @@ def _reply(setting: str) -> Reply:
     try:
         json.loads(body)
         media_type = "application/json"
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         media_type = "text/plain; charset=utf-8"
     return Reply(origin, parts.path, int(status[1]) if status else 200, body, media_type)

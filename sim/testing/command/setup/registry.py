@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from odradek.io.web.registry.simulated import SimulatedRegistry
 
 
-def registry_with(schemas: Iterable[Schema]) -> "SimulatedRegistry":
+def registry_with(schemas: Iterable[Schema]) -> SimulatedRegistry:
     """Return a new registry. The same schemas always get the same ids. Raises ValueError."""
     try:
         from odradek.io.web.registry.simulated import SimulatedRegistry  # noqa: PLC0415

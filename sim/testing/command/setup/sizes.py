@@ -21,18 +21,18 @@ class Size(NamedTuple):
     test: ServiceTest
     nodes: int
 
-    def with_services(self, services: list[TestedService]) -> "Size":
+    def with_services(self, services: list[TestedService]) -> Size:
         """Return this size with other services."""
         return self._replace(test=self.test._replace(services=services))
 
-    def with_commands(self, commands: dict[str, str]) -> "Size":
+    def with_commands(self, commands: dict[str, str]) -> Size:
         """Return this size with other commands for the services that have these names."""
         services = self.test.services
         return self.with_services(
             [own._replace(entry_point=commands.get(own.name, own.entry_point)) for own in services]
         )
 
-    def traced(self) -> "Size":
+    def traced(self) -> Size:
         """Return this size with Python commands as traced processes."""
         services = list(map(with_commands, self.test.services))
         return self._replace(test=self.test._replace(traced=True, services=services))

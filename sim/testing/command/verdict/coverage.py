@@ -44,7 +44,7 @@ class Coverage(NamedTuple):
     guesses: dict[Target, Assignment] = {}  # noqa: RUF012 - it is never changed
     """The roles of the targets that the runs with faults have reached, unless the user has named them."""
 
-    def after(self, results: Sequence[TrialResult]) -> "Coverage":
+    def after(self, results: Sequence[TrialResult]) -> Coverage:
         """Return what the runs with these results have really checked."""
         outputs = self.judge.checked_outputs if results else []
         uncompared = [own for own in outputs if not any(run.compared.get(own) for run in results)]

@@ -134,7 +134,7 @@ class Survival:
         texts = []
         for cause, own in rows.items():
             texts += [f"after {cause}:"] * bool(cause)
-            texts += ["  ".join(map(str.ljust, row, widths)).rstrip() for row in own]
+            texts += ["  ".join(map(str.ljust, row, widths, strict=False)).rstrip() for row in own]
         return [f"survived:    {texts[0]}", *(INDENT + text for text in texts[1:])]
 
     def _result(self, moment: str, kind: str) -> str:

@@ -14,13 +14,11 @@ import os
 import traceback
 from collections.abc import Callable
 from functools import cache
-from typing import Any, Final, NoReturn, TypeVar
+from typing import Any, Final, NoReturn
 
 from odradek.sim.testing.network.addresses import Network
 from odradek.sim.testing.network.escapes import USE_REAL_TIME, Escaped
 from odradek.sim.testing.network.scheduler import SimulatedThread, current, scheduler
-
-Function = TypeVar("Function", bound=Callable[..., object])
 
 EX_SOFTWARE: Final = 70
 
@@ -77,7 +75,9 @@ def c_function(function: Callable[..., object], result_type: Any, *argument_type
     return ctypes.CFUNCTYPE(result_type, *argument_types)(called_from_c)
 
 
-def replaces(names: str, result_type: Any, *argument_types: Any) -> Callable[[Function], Function]:
+def replaces[Function: Callable[..., object]](
+    names: str, result_type: Any, *argument_types: Any
+) -> Callable[[Function], Function]:
     """Register the decorated function as the replacement of the C functions with these names and this signature."""
 
     def register(function: Function) -> Function:

@@ -24,7 +24,7 @@ EXTENSION: Final = "confluent_kafka.cimpl"
 CLIENT_CLASSES: Final = ("Producer", "Consumer", "ShareConsumer", "_AdminClientImpl")
 MACHINES: Final = ("x86_64", "aarch64")
 
-_builds: Final[list["Build"]] = []
+_builds: Final[list[Build]] = []
 """The build that was imported before the run, if any."""
 
 

@@ -127,7 +127,7 @@ def open_socket() -> int:
 
 
 @replaces("pipe", c_int, ctypes.POINTER(c_int))
-def pipe(descriptors: "ctypes._Pointer[c_int]") -> int:
+def pipe(descriptors: ctypes._Pointer[c_int]) -> int:
     for index, end in enumerate(SimulatedSocket.pair()):
         end.settimeout(0)  # Non-blocking.
         descriptors[index] = end.fileno()
@@ -212,7 +212,7 @@ def sendmsg(descriptor: int, message: int) -> int:
 
 
 @replaces("poll", c_int, ctypes.POINTER(PollEntry), c_long, c_int)
-def poll(table: "ctypes._Pointer[PollEntry]", count: int, timeout_ms: int) -> int:
+def poll(table: ctypes._Pointer[PollEntry], count: int, timeout_ms: int) -> int:
     """Replace `poll` for librdkafka: wait on simulated time until a socket is ready. Only the library's own threads
     call this, so no signal handler can interrupt it."""
     entries = table[:count]

@@ -82,7 +82,7 @@ class Authority:
         return self._contexts[host]
 
     @property
-    def _issuer(self) -> "Issuer":
+    def _issuer(self) -> Issuer:
         from odradek.sim.testing.network.security.certificates import issuer  # noqa: PLC0415 - start-up time
 
         return issuer(is_simulated=self._is_simulated)

@@ -77,7 +77,7 @@ def nanosleep(thread: Thread, duration: Word, remaining: Word) -> Waiting:
 class Timer:
     """A timer calls `expired` with the number of its intervals that have passed, which exceeds 1 after a pause."""
 
-    def __init__(self, life: "TracedLife", clock: int, expired: Callable[[int], object]) -> None:
+    def __init__(self, life: TracedLife, clock: int, expired: Callable[[int], object]) -> None:
         self._life = life
         self._is_wall = clock in WALL_CLOCKS
         self._expired = expired
@@ -184,7 +184,7 @@ def timer_delete(thread: Thread, timer_id: int) -> int:
 class TimerChannel(Channel):
     """This is a timerfd. It has at most one message: how often the timer has expired since it was last read."""
 
-    def __init__(self, life: "TracedLife", clock: int) -> None:
+    def __init__(self, life: TracedLife, clock: int) -> None:
         super().__init__(life)
         self.timer = Timer(life, clock, self._expired)
 

@@ -8,11 +8,11 @@ import ctypes
 import platform
 import sys
 from collections.abc import Callable, Sequence
-from typing import Final, Protocol, TypeAlias
+from typing import Final, Protocol
 
 from odradek.sim.testing.traced.processors import aarch64, x86_64
 
-Registers: TypeAlias = "ctypes.Array[ctypes.c_int64]"
+type Registers = ctypes.Array[ctypes.c_int64]
 """The general registers of a thread, in the order in which ptrace transfers them."""
 
 

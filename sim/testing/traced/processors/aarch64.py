@@ -65,16 +65,16 @@ _EXCLUSIVE_STORES: Final = {0x3FE00000: 0x08000000, 0xBFE00000: 0x88200000}
 
 
 def _transfer(
-    request: int, tid: int, register_set: int, buffer: "Registers | ctypes.Array[ctypes.c_char] | ctypes.c_int"
+    request: int, tid: int, register_set: int, buffer: Registers | ctypes.Array[ctypes.c_char] | ctypes.c_int
 ) -> None:
     _libc.ptrace(request, tid, register_set, _IoVector(ctypes.addressof(buffer), ctypes.sizeof(buffer)))
 
 
-def load_registers(tid: int, registers: "Registers") -> None:
+def load_registers(tid: int, registers: Registers) -> None:
     _transfer(_PTRACE_GETREGSET, tid, _GENERAL_SET, registers)
 
 
-def store_registers(tid: int, registers: "Registers") -> None:
+def store_registers(tid: int, registers: Registers) -> None:
     _transfer(_PTRACE_SETREGSET, tid, _GENERAL_SET, registers)
 
 
@@ -84,27 +84,27 @@ def vector_registers(tid: int) -> bytes:
     return registers.raw
 
 
-def general_registers(registers: "Registers") -> tuple[int, ...]:
+def general_registers(registers: Registers) -> tuple[int, ...]:
     return tuple(registers[: INSTRUCTION_POINTER + 1])
 
 
-def argument_reader(formats: Sequence[str]) -> Callable[["Registers"], tuple[int, ...]]:
+def argument_reader(formats: Sequence[str]) -> Callable[[Registers], tuple[int, ...]]:
     return struct.Struct("<" + "".join({"i": "i4x", "q": "q"}[form] for form in formats)).unpack_from
 
 
-def replace_call(tid: int, registers: "Registers", number: int) -> None:
+def replace_call(tid: int, registers: Registers, number: int) -> None:
     """Change the number of the system call through its own register set. The kernel has read the number from x8
     already, and the program expects that register to keep its value."""
     if number != registers[CALL_NUMBER]:
         _transfer(_PTRACE_SETREGSET, tid, _CALL_NUMBER_SET, ctypes.c_int(number))
 
 
-def rewind_to_call(registers: "Registers", number: int) -> None:
+def rewind_to_call(registers: Registers, number: int) -> None:
     registers[CALL_NUMBER] = number
     registers[INSTRUCTION_POINTER] -= len(SYSTEM_CALL)
 
 
-def emulate_cycle_counter(registers: "Registers", code: bytes, read_clock: Callable[[], int]) -> bool:
+def emulate_cycle_counter(registers: Registers, code: bytes, read_clock: Callable[[], int]) -> bool:
     """The simulated counter counts nanoseconds. An instruction that reads its frequency traps too."""
     word = int.from_bytes(code, "little")
     instruction = word & ~_TARGET_BITS
@@ -116,7 +116,7 @@ def emulate_cycle_counter(registers: "Registers", code: bytes, read_clock: Calla
     return True
 
 
-def emulate_processor_query(registers: "Registers", code: bytes) -> bool:
+def emulate_processor_query(registers: Registers, code: bytes) -> bool:
     """Return False: the kernel emulates the instructions that read the processor's features, so the tracer sees
     none."""
     return False

@@ -67,7 +67,7 @@ _CPUID_FUNCTION: Final = bytes.fromhex(
 )
 
 
-def argument_reader(formats: Sequence[str]) -> Callable[["Registers"], tuple[int, ...]]:
+def argument_reader(formats: Sequence[str]) -> Callable[[Registers], tuple[int, ...]]:
     used = {index: {"i": "i4x", "q": "q"}[form] for index, form in zip(ARGUMENTS, formats, strict=False)}
     unpack = struct.Struct("<" + "".join(used.get(index, "8x") for index in range(CALL_NUMBER))).unpack_from
     if len(used) < 2:
@@ -76,15 +76,15 @@ def argument_reader(formats: Sequence[str]) -> Callable[["Registers"], tuple[int
     return lambda registers: reorder(unpack(registers))
 
 
-def general_registers(registers: "Registers") -> tuple[int, ...]:
+def general_registers(registers: Registers) -> tuple[int, ...]:
     return (*registers[: INSTRUCTION_POINTER + 1], registers[STACK_POINTER])
 
 
-def load_registers(tid: int, registers: "Registers") -> None:
+def load_registers(tid: int, registers: Registers) -> None:
     _libc.ptrace(_PTRACE_GETREGS, tid, None, registers)
 
 
-def store_registers(tid: int, registers: "Registers") -> None:
+def store_registers(tid: int, registers: Registers) -> None:
     _libc.ptrace(_PTRACE_SETREGS, tid, None, registers)
 
 
@@ -94,16 +94,16 @@ def vector_registers(tid: int) -> bytes:
     return registers.raw
 
 
-def replace_call(tid: int, registers: "Registers", number: int) -> None:
+def replace_call(tid: int, registers: Registers, number: int) -> None:
     registers[CALL_NUMBER] = number
 
 
-def rewind_to_call(registers: "Registers", number: int) -> None:
+def rewind_to_call(registers: Registers, number: int) -> None:
     registers[RESULT] = registers[CALL_NUMBER] = number
     registers[INSTRUCTION_POINTER] -= len(SYSTEM_CALL)
 
 
-def emulate_cycle_counter(registers: "Registers", code: bytes, read_clock: Callable[[], int]) -> bool:
+def emulate_cycle_counter(registers: Registers, code: bytes, read_clock: Callable[[], int]) -> bool:
     if code.startswith(_RDTSCP):
         registers[_RCX] = 0
         registers[INSTRUCTION_POINTER] += len(_RDTSCP)
@@ -119,7 +119,7 @@ def fails_when_stepped(code: bytes) -> bool:
     return False
 
 
-def emulate_processor_query(registers: "Registers", code: bytes) -> bool:
+def emulate_processor_query(registers: Registers, code: bytes) -> bool:
     if not code.startswith(_CPUID):
         return False
     values = (ctypes.c_uint32 * 4)(registers[RESULT], 0, registers[_RCX], 0)

@@ -30,7 +30,7 @@ def charge(order):
         try:
             response = payments.post("http://localhost:7000/charges", json=order, headers=headers, timeout=1)
             return response.raise_for_status()
-        except (requests.Timeout, requests.ConnectionError):
+        except requests.Timeout, requests.ConnectionError:
             pass
 
 

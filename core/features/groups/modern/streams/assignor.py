@@ -14,7 +14,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from heapq import heapify, heappop, heappush, heapreplace
 from itertools import islice
 from operator import itemgetter
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from odradek.core.base.work import Sliced
 from odradek.core.features.groups.stored.streams_schema import ACTIVE, STANDBY, RoleTask, Task
@@ -22,8 +22,6 @@ from odradek.core.features.groups.stored.streams_schema import ACTIVE, STANDBY, 
 NAME: Final = "sticky"
 
 SLICE_TASKS: Final = 250
-
-T = TypeVar("T")
 
 
 class TaskCandidate(NamedTuple):
@@ -177,7 +175,7 @@ class TaskPlacement:
             yield 1 + len(seen)
 
 
-def slices(items: Iterable[T]) -> Iterator[list[T]]:
+def slices[T](items: Iterable[T]) -> Iterator[list[T]]:
     """Yield the items in order, in lists of at most `SLICE_TASKS`."""
     rest = iter(items)
     while some := list(islice(rest, SLICE_TASKS)):

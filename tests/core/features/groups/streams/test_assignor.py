@@ -44,7 +44,7 @@ def test_tasks_are_balanced_and_no_process_has_one_twice():
 def test_a_new_member_takes_only_its_share():
     before = assign([TaskCandidate("a"), TaskCandidate("b")], tasks("s", 12), [], 0)
 
-    after = assign([*map(TaskCandidate, "ab", before), TaskCandidate("c")], tasks("s", 12), [], 0)
+    after = assign([*map(TaskCandidate, "ab", before, strict=False), TaskCandidate("c")], tasks("s", 12), [], 0)
 
     assert [len(set(old) & set(new)) for old, new in zip(before, after, strict=False)] == [4, 4]
 
