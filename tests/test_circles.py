@@ -96,7 +96,7 @@ def allowed_in_the_log() -> set[Import]:
     """Return the imports of types that the check of layers lets point upward."""
     contracts = ConfigParser()
     contracts.read(ROOT / ".importlinter")
-    lines = contracts["importlinter:contract:log"]["ignore_imports"].strip().splitlines()
+    lines = contracts["importlinter:contract:log"]["ignored_imports"].strip().splitlines()
     return {Import(*line.split(" -> "), is_for_types=True) for line in lines}
 
 

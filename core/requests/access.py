@@ -24,7 +24,6 @@ from odradek.core.security.acl import ENTRY, FILTER, AclFilter, as_fields, of_fi
 from odradek.core.types import Now
 from odradek.core.wire.acls import AclDescription, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse
 from odradek.core.wire.refusal import refusal
-from odradek.core.wire.schema import Body
 
 if TYPE_CHECKING:
     from odradek.core.wire.quotas import DescribeClientQuotasRequest
