@@ -36,7 +36,7 @@ VALUE_COST: Final = {
     "records": 0,
     "array": 56,
 }
-"""Maps each field kind to the memory, in bytes, of one decoded value on CPython 3.11, not counting the text of a
+"""Maps each field kind to the memory, in bytes, of one decoded value on CPython 3.14, not counting the text of a
 string.
 
 The sizes are upper bounds, because small ints are shared. The memoryview of a records field is charged when it is

@@ -102,14 +102,6 @@ class Options(argparse.ArgumentParser):
             self.error(f"{given} is ambiguous: it could be {', '.join(names)}")
         self.error(f"{shown(given.lstrip('-'))[:80]} is not a recognized option")
 
-    def _get_values(self, action: argparse.Action, arg_strings: list[str]) -> Any:
-        """Keep `--` as the value of an option. It is a usual separator, and Python 3.11's argparse drops it."""
-        if action.option_strings and arg_strings == ["--"]:
-            value = self._get_value(action, "--")
-            self._check_value(action, value)
-            return value
-        return super()._get_values(action, arg_strings)
-
     def verbs(self, names: Collection[str]) -> None:
         """Add a required positional argument `verb`, which is one of these names or an abbreviation of one."""
 

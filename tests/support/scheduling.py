@@ -115,7 +115,7 @@ def pytest_cmdline_main(config: pytest.Config) -> None:
     if hasattr(config, "workerinput") or not config.pluginmanager.has_plugin("xdist"):
         return
     if config.option.numprocesses is None and not wants_one_process(config):
-        cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+        cores = os.process_cpu_count() or 1
         config.stash[_background_to_start] = BACKGROUND_WORKERS if runs_a_whole_tier(config) else 0
         config.option.numprocesses = min(cores, FOREGROUND_WORKERS_MAX) + config.stash[_background_to_start]
     if config.option.numprocesses and config.option.dist == "no":

@@ -6,6 +6,7 @@ The resource of a change is the group.  Its values map a partition, such as `ord
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from itertools import batched
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.errors import Refused
@@ -14,7 +15,6 @@ from odradek.core.features.audit.lines import ITEMS_MAX
 from odradek.core.features.audit.ports import AuditServices
 from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.groups.stored.schema import OffsetCommitValue
-from odradek.core.types import batched
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.membership import LeaveGroupRequest, LeaveGroupResponse
 

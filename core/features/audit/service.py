@@ -10,7 +10,7 @@ response, because its connection has closed or the node stops, gets lines with t
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from itertools import islice
+from itertools import batched, islice
 from typing import TYPE_CHECKING, Any, Final
 
 from odradek.core.base.machine import Out
@@ -35,7 +35,7 @@ from odradek.core.features.audit.lines import (
 from odradek.core.features.audit.ports import AuditServices
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.security.authorizer import NOT_LOADED, AuthorizedRequest, right
-from odradek.core.types import MS, ConnId, Instant, Now, batched
+from odradek.core.types import MS, ConnId, Instant, Now
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.topics import CreateTopicsRequest, CreateTopicsResponse

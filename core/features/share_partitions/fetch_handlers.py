@@ -22,6 +22,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Sequence
 from enum import Enum, auto
+from itertools import batched
 from typing import Any, Final
 
 from odradek.core.base.machine import Out
@@ -40,7 +41,7 @@ from odradek.core.kernel.broker import Broker
 from odradek.core.log.partition.log import Slice
 from odradek.core.requests.new_leaders import name_leaders
 from odradek.core.security.acl import Operation, ResourceType
-from odradek.core.types import MS, Instant, Now, Offset, TopicId, TopicPartition, batched, made
+from odradek.core.types import MS, Instant, Now, Offset, TopicId, TopicPartition, made
 from odradek.core.wire import share as wire
 from odradek.core.wire.schema import maker
 

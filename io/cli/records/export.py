@@ -42,8 +42,7 @@ def export(argv: list[str]) -> int:
         EXAMPLES,
     )
     parser.add_argument("topic", metavar="TOPIC", help="the topic")
-    home = parser.add_argument("home", type=Path, metavar="DIR", help="the directory for this topic's files")
-    home.required = False  # With nargs="?", argparse before Python 3.12 would not find DIR after an option.
+    parser.add_argument("home", nargs="?", type=Path, metavar="DIR", help="the directory for this topic's files")
     text = "append to this Iceberg table instead of a directory; it is created if necessary"
     parser.add_argument("--iceberg", metavar="NAMESPACE.TABLE", type=_table_name, help=text)
     text = "with --iceberg: the catalog's name in pyiceberg's configuration (its default catalog)"

@@ -80,7 +80,7 @@ def _parser() -> Parser:
 def _usual_count(root: str) -> int:
     if stored := further_nodes(root):
         return min(NODES_MAX, max(stored) // ID_STEP + 1)
-    return min(NODES_MAX, len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1)
+    return min(NODES_MAX, os.process_cpu_count() or 1)
 
 
 def _run(nodes: list[NodeSettings], cluster_id: str, args: argparse.Namespace, address_warnings: list[str]) -> None:

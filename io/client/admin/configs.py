@@ -5,9 +5,9 @@ Invariant: a request about one broker goes to that broker, as Apache Kafka requi
 """
 
 from collections.abc import Iterable, Mapping, Sequence
+from itertools import batched
 from typing import NamedTuple
 
-from odradek.core.types import batched
 from odradek.core.wire.configs import (
     DescribeConfigsRequest,
     DescribeConfigsResource,

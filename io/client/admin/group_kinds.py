@@ -7,10 +7,10 @@ of a newer API are imported only if a group needs them.
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
+from itertools import batched
 from typing import NamedTuple, Protocol
 
 from odradek.core.errors import ErrorCode
-from odradek.core.types import batched
 from odradek.core.wire.embedded import ConsumerProtocolAssignment, ConsumerProtocolSubscription
 from odradek.core.wire.groups import DescribedGroup, DescribeGroupsRequest
 from odradek.core.wire.primitives import WireError

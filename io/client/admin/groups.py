@@ -6,11 +6,11 @@ Invariant: an unknown group is an error or empty, never a guess.
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
+from itertools import batched
 from typing import NamedTuple
 
 from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.errors import ErrorCode
-from odradek.core.types import batched
 from odradek.core.wire.commits import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,

@@ -5,10 +5,10 @@ Invariant: every request may be repeated without harm, so each is simply retried
 """
 
 from collections.abc import Iterable, Mapping
+from itertools import batched
 from typing import NamedTuple
 
 from odradek.core.errors import ErrorCode
-from odradek.core.types import batched
 from odradek.core.wire.mirrors import (
     ANY,
     PARTITIONS_MAX,

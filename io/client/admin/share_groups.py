@@ -4,9 +4,9 @@ Invariant: a number that the broker does not know is None, never -1.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
+from itertools import batched
 from typing import NamedTuple
 
-from odradek.core.types import batched
 from odradek.core.wire import share_offsets as wire
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.group_kinds import GROUPS_AT_ONCE

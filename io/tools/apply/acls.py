@@ -6,9 +6,9 @@ belong to another file.
 """
 
 from functools import partial
+from itertools import batched
 
 from odradek.core.security.acl import WILDCARD, Acl, AclFilter, Operation, PatternType, Permission, ResourceType
-from odradek.core.types import batched
 from odradek.io.client.admin.acls import create_acls, delete_acls
 from odradek.io.tools.apply.declarations import Declared, Scope
 from odradek.io.tools.apply.plan import Change, Difference, Plan, Step

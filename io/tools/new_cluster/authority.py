@@ -87,7 +87,7 @@ def _builder(
     *,
     is_authority: bool,
 ) -> x509.CertificateBuilder:
-    """Begin a certificate, with the extensions that strict clients require, such as Python from 3.13 on."""
+    """Begin a certificate, with the extensions that strict clients require, such as Python's `ssl`."""
     usage = x509.KeyUsage(
         digital_signature=not is_authority,
         content_commitment=False,

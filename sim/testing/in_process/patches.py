@@ -53,9 +53,8 @@ def before_imports() -> None:
     for module in (asyncio, asyncio.events):
         _replace(module, new_event_loop=SimulatedLoop)
     _replace(asyncio, SelectorEventLoop=SimulatedLoop)
-    for policy in ("DefaultEventLoopPolicy", "_DefaultEventLoopPolicy"):  # It has the second name from Python 3.14 on.
-        if policy in vars(asyncio.unix_events):
-            _replace(vars(asyncio.unix_events)[policy], _loop_factory=SimulatedLoop)
+    if policy := vars(asyncio.unix_events).get("_DefaultEventLoopPolicy"):  # Python 3.16 removes policies.
+        _replace(policy, _loop_factory=SimulatedLoop)
     for part in (randomness, signals, files, tls, process_globals, imports):
         part.install()
     drivers.install()

@@ -193,7 +193,7 @@ def _statuses(home: Path) -> list[str]:
 def _without_address_randomization() -> Iterator[None]:
     """Let the processes that this thread starts have the same addresses each time, if the system allows it.
 
-    Python hashes classes and functions by their addresses, and before 3.12 also None.
+    Python hashes classes and functions by their addresses.
     """
     if sys.platform != "linux":
         yield

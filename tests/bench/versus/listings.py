@@ -9,12 +9,12 @@ import socket
 import time
 from argparse import Namespace
 from collections.abc import Callable, Iterator, Mapping
+from itertools import batched
 from statistics import median
 from typing import Any, NamedTuple
 
 from odradek.core.controller.state.image import TOPIC_RESOURCE
 from odradek.core.requests.offsets import LATEST
-from odradek.core.types import batched
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource
 from odradek.core.wire.frames import decode_response, encode_request
 from odradek.core.wire.keys import ApiKey

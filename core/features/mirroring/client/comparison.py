@@ -8,6 +8,7 @@ so that a source that still grows makes a copy look behind, never ahead.
 
 from collections.abc import Iterator, Mapping
 from enum import Enum
+from itertools import batched
 from typing import NamedTuple
 
 from odradek.core.features.mirroring.client import settings
@@ -19,7 +20,7 @@ from odradek.core.features.mirroring.client.last_batches import compare_ends
 from odradek.core.features.mirroring.client.positions import SourceLog, read_logs
 from odradek.core.features.mirroring.client.state import NameFilter
 from odradek.core.features.mirroring.client.topics import describe_at, is_internal, mismatch
-from odradek.core.types import MS, Offset, batched
+from odradek.core.types import MS, Offset
 from odradek.core.wire import mirrors as wire
 
 LANE = "promotion"

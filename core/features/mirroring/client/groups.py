@@ -10,6 +10,7 @@ skips none.
 """
 
 from collections.abc import Callable, Mapping, Sequence
+from itertools import batched
 from typing import Any, NamedTuple
 
 from odradek.core.errors import ErrorCode
@@ -24,7 +25,7 @@ from odradek.core.features.mirroring.client.interface import (
     send_request,
     send_requests,
 )
-from odradek.core.types import NO_EPOCH, Offset, batched
+from odradek.core.types import NO_EPOCH, Offset
 from odradek.core.wire import commits, share_offsets
 from odradek.core.wire.groups import ListedGroup, ListGroupsRequest
 from odradek.core.wire.membership import FindCoordinatorRequest

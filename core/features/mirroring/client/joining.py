@@ -8,6 +8,7 @@ necessary. A range that the source no longer has is never bridged.
 """
 
 from collections.abc import Mapping, Sequence
+from itertools import batched
 
 from odradek.core.features.mirroring.client.clusters import NO_LEADER, NamedPartition, per_topic
 from odradek.core.features.mirroring.client.copies import PartitionCopy
@@ -23,7 +24,7 @@ from odradek.core.features.mirroring.client.last_batches import ComparedEnds, co
 from odradek.core.features.mirroring.client.positions import SourceLog, read_logs
 from odradek.core.features.mirroring.client.state import BACKOFF, MirrorNotice, MirrorState
 from odradek.core.features.mirroring.client.topics import TOPICS_AT_ONCE
-from odradek.core.types import NO_OFFSET, NO_TOPIC_ID, batched
+from odradek.core.types import NO_OFFSET, NO_TOPIC_ID
 from odradek.core.wire.mirrors import PARTITIONS_MAX, RESET, AlterMirrorsRequest, MirrorChange, MirrorStart
 
 LANE = "join"

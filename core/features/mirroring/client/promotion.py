@@ -16,6 +16,7 @@ records itself: that remains the job of the running mirror.
 
 from collections.abc import Mapping
 from contextlib import suppress
+from itertools import batched
 from typing import NamedTuple
 
 from odradek.core.features.mirroring.client import settings
@@ -34,7 +35,7 @@ from odradek.core.features.mirroring.client.interface import RetriableMirrorErro
 from odradek.core.features.mirroring.client.machine import report_interval_ms
 from odradek.core.features.mirroring.client.state import NameFilter
 from odradek.core.features.mirroring.client.topics import TOPICS_AT_ONCE, describe_at
-from odradek.core.types import MS, NO_EPOCH, Instant, Offset, batched
+from odradek.core.types import MS, NO_EPOCH, Instant, Offset
 from odradek.core.wire import mirrors as wire
 
 QUIET = "the source must stay as it is for a moment"

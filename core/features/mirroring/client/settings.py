@@ -5,6 +5,7 @@ if the source inherits it from its broker.
 """
 
 from collections.abc import Mapping, Sequence
+from itertools import batched
 from typing import NamedTuple
 
 from odradek.core.config.setting import CopyRule
@@ -13,7 +14,6 @@ from odradek.core.config.topic import ACCEPTED
 from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.client.clusters import ClusterMetadata
 from odradek.core.features.mirroring.client.interface import Script, error_text, response_error, send_requests
-from odradek.core.types import batched
 from odradek.core.wire import configs as wire
 
 TOPIC_RESOURCE, DYNAMIC_TOPIC_CONFIG, SET = 2, 1, 0

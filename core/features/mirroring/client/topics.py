@@ -7,6 +7,7 @@ Invariant: a topic of the target that is not a copy of this source is never chan
 """
 
 from collections.abc import Mapping, Sequence
+from itertools import batched
 
 from odradek.core.controller.state.names import INTERNAL_TOPICS
 from odradek.core.errors import ErrorCode
@@ -29,7 +30,7 @@ from odradek.core.features.mirroring.client.state import (
     MirrorState,
     NameFilter,
 )
-from odradek.core.types import MS, NO_TOPIC_ID, TopicId, batched
+from odradek.core.types import MS, NO_TOPIC_ID, TopicId
 from odradek.core.wire import mirrors as wire
 from odradek.core.wire.cluster import DescribeClusterRequest
 from odradek.core.wire.topics import CreatePartitionsRequest, CreatePartitionsTopic

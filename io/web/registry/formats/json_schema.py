@@ -5,6 +5,7 @@ It supports the drafts 4, 6, 7 (the default), 2019-09 and 2020-12.
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import cached_property
 
 from odradek.io.web.registry.errors import InvalidSchema, brief
 from odradek.io.web.registry.formats.comparison import Finding, Sides
@@ -13,7 +14,6 @@ from odradek.io.web.registry.formats.json_keywords import check_keywords
 from odradek.io.web.registry.formats.json_references import Documents
 from odradek.io.web.registry.formats.json_rules import JsonRules
 from odradek.io.web.registry.formats.json_shapes import Shape, Shapes
-from odradek.io.web.registry.formats.once import once
 from odradek.io.web.registry.formats.words import words_in
 from odradek.io.web.registry.jsontext import read_json, write_json
 from odradek.io.web.registry.source import Imports, tags_in
@@ -76,7 +76,7 @@ class JsonSchema:
     def _shape(self) -> Shape:
         return Shapes(self._documents).of(self._json)
 
-    @once
+    @cached_property
     def _documents(self) -> Documents:
         return Documents(self._json, self._imports)
 

@@ -8,6 +8,7 @@ import re
 from base64 import b64decode, b64encode
 from bisect import bisect_left
 from copy import deepcopy
+from functools import cached_property
 from typing import Any
 
 from google.protobuf import message_factory
@@ -24,7 +25,6 @@ from google.protobuf.message import DecodeError
 from odradek.io.web.registry.budget import spend
 from odradek.io.web.registry.errors import InvalidSchema
 from odradek.io.web.registry.formats.comparison import Finding, Sides
-from odradek.io.web.registry.formats.once import once
 from odradek.io.web.registry.formats.proto_builtin import META, META_OPTION, builtin
 from odradek.io.web.registry.formats.proto_normalizing import drop_default_json_names, normal_form
 from odradek.io.web.registry.formats.proto_option_values import as_list, read_value
@@ -195,12 +195,12 @@ class ProtoSchema:
             name, messages = f"{name}.{messages[index].name}", messages[index].nested_type
         return message_factory.GetMessageClass(self.pool.FindMessageTypeByName(name.lstrip(".")))
 
-    @once
+    @cached_property
     def top_level_positions(self) -> dict[str, int]:
         """The position of each top-level message, by its name without the package."""
         return {message.name: position for position, message in enumerate(self._file.message_type)}
 
-    @once
+    @cached_property
     def pool(self) -> Any:
         """The runtime's descriptors of all files.  Raises `InvalidSchema`."""
         return self._pool_with(self._file)
@@ -230,7 +230,7 @@ class ProtoSchema:
             copy.ClearField("weak_dependency")
         return copy
 
-    @once
+    @cached_property
     def _options_pool(self) -> Any:
         try:
             return self.pool
@@ -243,7 +243,7 @@ class ProtoSchema:
         set_options(file, self._options_pool)
         return file
 
-    @once
+    @cached_property
     def _uniform(self) -> FileDescriptorProto:
         """The descriptor with full names, and with options written in one way. It is the same for a .proto file and for
         its descriptor."""

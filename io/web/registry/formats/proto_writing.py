@@ -7,6 +7,7 @@ import math
 import re
 from collections.abc import Iterator
 from decimal import Decimal
+from functools import cached_property
 from itertools import count
 from typing import Any
 
@@ -17,7 +18,6 @@ from odradek.io.tools.values.model import Loss
 from odradek.io.tools.values.scalars import FRACTION
 from odradek.io.web.registry.budget import spend
 from odradek.io.web.registry.formats.misfit import Misfit, quoted
-from odradek.io.web.registry.formats.once import once
 from odradek.io.web.registry.formats.proto_any import ANY, STAND_IN, StandInPool, unwrap_unknown
 from odradek.io.web.registry.formats.proto_json import JsonWalk, Path, has_own_json
 from odradek.io.web.registry.formats.proto_packing import MessageBuilder
@@ -41,12 +41,12 @@ class MessageTypes:
     def __init__(self, schema: ProtoSchema) -> None:
         self._schema = schema
 
-    @once
+    @cached_property
     def classes(self) -> dict[Positions, Any]:
         """The Python class of each message type by its position in the schema, top-level types before nested ones."""
         return {tuple(positions): kind for positions, kind in _messages(self._schema)}
 
-    @once
+    @cached_property
     def _field_names(self) -> dict[Positions, set[str]]:
         return {
             positions: {name for field in kind.DESCRIPTOR.fields for name in (field.name, field.json_name)}
