@@ -8,7 +8,7 @@ struct passwd *getpwuid(uid_t user) {
     return &account;
 }
 
-int getpwuid_r(uid_t user, struct passwd *account, char *buffer, size_t size, struct passwd **result) {
+int getpwuid_r(uid_t user, struct passwd *account, char *, size_t, struct passwd **result) {
     *account = *getpwuid(user);
     *result = account;
     return 0;

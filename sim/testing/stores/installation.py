@@ -21,6 +21,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
+from odradek.sim.testing.traced.building import C_STANDARD
 from odradek.sim.testing.traced.probe import IN_CONTAINER
 
 UNPRIVILEGED_USER: Final = "nobody"
@@ -81,7 +82,7 @@ def _compile_library(source_name: str, target: Path) -> None:
     advice = f"it compiles {source_name}, which the server needs. Install one (`apt install gcc libc6-dev`)"
     compiler = find_program(["cc", "gcc", "clang"], "a C compiler", advice, [])
     source = Path(__file__).with_name(source_name)
-    command = [str(compiler), "-shared", "-fPIC", "-o", str(target), str(source), "-ldl"]
+    command = [str(compiler), C_STANDARD, "-shared", "-fPIC", "-o", str(target), str(source), "-ldl"]
     log = target.with_suffix(".log")
     with log.open("wb") as output:
         environment = {**os.environ, "TMPDIR": str(target.parent)}

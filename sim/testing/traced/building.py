@@ -16,6 +16,8 @@ from typing import Final, NamedTuple
 from zlib import crc32
 
 SOURCES: Final = Path(__file__).parent
+C_STANDARD: Final = "-std=gnu2x"
+"""C23, by the name that Debian 12's GCC 12 knows too. That compiler lacks `nullptr`, `constexpr` and `bool`."""
 LAUNCHER: Final = "launch"
 CLOCK_LIBRARY: Final = "vdso"
 SHARED_ADDRESS: Final = 0x6F00_0000_0000
@@ -63,7 +65,7 @@ def build(parent: Path, target: Target) -> Path:
         versions.write_text(f"{target.vdso_version} {{ global: __*; local: *; }};")
         library_flags = (*LIBRARY_FLAGS, *target.definitions, "-Xlinker", f"--version-script={versions}")
         for name, flags in ((LAUNCHER, ()), (CLOCK_LIBRARY, library_flags)):
-            command = [*compiler, "-O2", "-s", *flags, "-o", str(unfinished / name), f"{name}.c"]
+            command = [*compiler, C_STANDARD, "-O2", "-s", *flags, "-o", str(unfinished / name), f"{name}.c"]
             done = subprocess.run(command, cwd=SOURCES, stderr=subprocess.PIPE, check=False)
             if done.returncode:
                 raise OSError(f"{compiler[0]} could not compile {name}.c: {os.fsdecode(done.stderr)[-500:].strip()}")

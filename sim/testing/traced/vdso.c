@@ -4,9 +4,9 @@
 #include <sys/syscall.h>
 #include <time.h>
 
-#define SECOND 1000000000L
-#define READ_NS 1000 /* This and the next are the same as in memory.py. */
-#define PROCESSOR_READ_NS 100000
+#define SECOND 1'000'000'000L
+#define READ_NS 1'000 /* This and the next are the same as in memory.py. */
+#define PROCESSOR_READ_NS 100'000
 
 struct clock { long now_ns, wall_offset_ns, reads_left, processor_ns; };
 #define CLOCK ((volatile struct clock *)CLOCK_ADDRESS)

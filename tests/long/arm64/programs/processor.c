@@ -9,7 +9,7 @@
 
 static int pipe_ends[2];
 
-static void write_to_pipe(int signal_number) { write(pipe_ends[1], "x", 1); }
+static void write_to_pipe(int) { write(pipe_ends[1], "x", 1); }
 
 /* After the signal, the kernel must repeat the read with its own descriptor. */
 static void restart(void) {
@@ -42,7 +42,7 @@ static void exclusive(void) {
     printf("exclusive: counted %ld\n", sum);
 }
 
-int main(int count, char **words) {
+int main(int, char **words) {
     if (!strcmp(words[1], "restart")) restart();
     if (!strcmp(words[1], "addresses")) addresses();
     if (!strcmp(words[1], "counter")) counter();
