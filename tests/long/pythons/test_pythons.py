@@ -17,7 +17,7 @@ from tests.shipping.programs import PACKAGES, ROOT, copy_of_sources, output_of
 from tests.support.peers import need
 
 NAMED = re.findall(r"Python :: (3\.\d+)", (ROOT / "pyproject.toml").read_text("utf-8"))
-OLDEST, *MIDDLE, NEWEST = NAMED
+OLDEST, NEWEST = NAMED
 UV = next(package for package in PACKAGES.read_text().split() if package.startswith("uv="))
 README_TEST = "tests/docs/test_examples.py::test_the_examples_of_a_page_work[README.md]"
 TIMEOUT_S = 1500
@@ -55,12 +55,7 @@ class Installation:
 
 
 def test_the_image_has_a_python_that_the_package_names():
-    assert re.search(r"BASE=python:(3\.\d+)", DOCKERFILE.read_text())[1] in MIDDLE
-
-
-@pytest.mark.parametrize("version", MIDDLE)
-def test_a_python_that_the_package_names(tmp_path, version):
-    Installation(tmp_path, f"python={version}").check()
+    assert re.search(r"BASE=python:(3\.\d+)", DOCKERFILE.read_text())[1] in NAMED
 
 
 def test_the_newest_python(tmp_path):
