@@ -18,7 +18,7 @@ jobs:
       fail-fast: false
       matrix:
         os: [ubuntu-latest, macos-latest]
-        python: ["3.11", "3.14"]
+        python: ["3.14", "3.15"]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 30
     steps:
@@ -31,7 +31,7 @@ jobs:
       - run: pytest
       - run: pip install '.[test]'
       - run: .ci/check
-        if: matrix.os == 'ubuntu-latest' && matrix.python == '3.11'
+        if: matrix.os == 'ubuntu-latest' && matrix.python == '3.14'
       - name: Real brokers on this system
         run: pytest tests/io/test_testing.py tests/io/cli/test_produce_consume.py tests/io/broker/test_disk.py
 
@@ -39,8 +39,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        python: ["3.11", "3.14"]
-    runs-on: windows-latest # It has Go, Node and Java.
+        python: ["3.14", "3.15"]
+    runs-on: windows-latest
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v7
@@ -48,6 +48,17 @@ jobs:
         with:
           python-version: ${{ matrix.python }}
           cache: pip
+      - uses: actions/setup-java@v6
+        with:
+          distribution: temurin
+          java-version: "25"
+      - uses: actions/setup-go@v7
+        with:
+          go-version: "1.27"
+          cache: false # The library for Go has no dependencies.
+      - uses: actions/setup-node@v7
+        with:
+          node-version: "26"
       - run: pip install '.[console]' confluent-kafka hypothesis pytest pytest-timeout
       - run: python -m pytest --noconftest -p no:cacheprovider -ra tests/test_disk_contract.py tests/long/windows/native
 
@@ -76,7 +87,7 @@ jobs:
       options: --init --privileged --volume /tmp # The tests create namespaces, and mount file systems in /tmp.
     timeout-minutes: 90
     steps:
-      - run: apt-get update -qq && apt-get install -y -qq --no-install-recommends ca-certificates git python3
+      - run: apt-get update -qq && apt-get install -y -qq --no-install-recommends ca-certificates git
       - uses: actions/checkout@v7
         with:
           fetch-depth: 2 # A fresh seed that fails is run again on the parent commit.

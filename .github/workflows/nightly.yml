@@ -37,7 +37,7 @@ jobs:
       options: --init --privileged --volume /tmp # The tests create namespaces, loop devices, and overlays in /tmp.
     timeout-minutes: ${{ matrix.part == 'branches' && 120 || 60 }} # That part runs the first two tiers.
     steps:
-      - run: apt-get update -qq && apt-get install -y -qq --no-install-recommends ca-certificates git python3
+      - run: apt-get update -qq && apt-get install -y -qq --no-install-recommends ca-certificates git
       - uses: actions/checkout@v7
         with:
           fetch-depth: 2 # A fresh seed that fails is run again on the parent commit.

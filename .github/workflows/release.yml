@@ -52,7 +52,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - run: pip install build twine kafka-python
       - id: page
         run: python .github/package_page.py
@@ -78,7 +78,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
         with:
-          python-version: "3.13"
+          python-version-file: .python-version
       - run: pip install cibuildwheel==4.4.0
       - run: python .github/package_page.py
       - run: cibuildwheel --config-file .github/cibuildwheel.toml --output-dir dist

@@ -5,9 +5,8 @@
     python -m tests.branches report FILE    print the branches that have not run so far, also during the tests
     python -m tests.branches restore        write the ordinary bytecode again
 
-coverage.py does not suit these tests.  On Python 3.11 it makes a node more than three times as slow, which endangers
-the tests in real time.  It also adds to the start of each of thousands of processes, and loses the data of the nodes
-that tests kill with SIGKILL.
+coverage.py does not suit these tests.  It adds to the start of each of thousands of processes, and loses the data of
+the nodes that tests kill with SIGKILL.
 
 Only code that Python loads from its usual cache is measured.  That leaves out the compiled record kernel, the services
 that the simulator traces, and a module while a canary has replaced its functions.

@@ -49,7 +49,7 @@ runs:
       run: bash "$GITHUB_ACTION_PATH/install.sh"
       env:
         UV: ${{ steps.uv.outputs.uv-path }}
-        PYTHON: "3.13"
+        PYTHON: "3.14" # lz4 has no wheel for 3.15.
         INPUT_NODES: ${{ inputs.nodes }}
         INPUT_PORT: ${{ inputs.port }}
         INPUT_REGISTRY_PORT: ${{ inputs.registry-port }}
