@@ -41,10 +41,17 @@ def program(name: str) -> Path:
     return cached("shipping", [PACKAGES], _install) / name
 
 
-def _install(into: Path) -> None:
+def install_from_conda_forge(prefix: Path, *arguments: str) -> None:
+    """Create an environment in `prefix`.  `arguments` are its packages, and further options of `micromamba create`."""
     need("micromamba")
+    with tempfile.TemporaryDirectory() as root:
+        output_of(
+            "micromamba", "create", "-qy", "--root-prefix", root, "--prefix", prefix, "-c", "conda-forge", *arguments
+        )
+
+
+def _install(into: Path) -> None:
     with tempfile.TemporaryDirectory() as home:
-        prefixes = ("--root-prefix", f"{home}/root", "--prefix", f"{home}/programs")
-        output_of("micromamba", "create", "-qy", *prefixes, "-c", "conda-forge", *PACKAGES.read_text().split())
+        install_from_conda_forge(Path(home, "programs"), *PACKAGES.read_text().split())
         for name in PROGRAMS:
             shutil.move(f"{home}/programs/bin/{name}", into)

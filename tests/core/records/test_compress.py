@@ -7,7 +7,6 @@ import zlib
 from collections.abc import Callable
 
 import cramjam
-import lz4.frame
 import pytest
 import zstandard
 from hypothesis import given, settings
@@ -86,10 +85,9 @@ def test_the_gzip_header_is_the_same_on_every_system() -> None:
 
 def test_lz4_frames_are_those_that_java_reads() -> None:
     frame = bytes(pack(bytes(200_000), LZ4))
-    about = lz4.frame.get_frame_info(frame)
-    assert about["block_size"] == 64 * KIB
-    assert not about["linker"] if "linker" in about else not about["block_linked"]
-    assert about["content_size"] == 0, "no content size in the header"
+    flags, block_size = frame[4:6]
+    assert flags == 0x60, "version 1 and independent blocks, with no content size in the header"
+    assert block_size == 0x40, "blocks of 64 KiB"
 
 
 def test_snappy_is_written_in_the_framing_of_snappy_java() -> None:
@@ -176,7 +174,7 @@ BOMBS: dict[str, tuple[int, Callable[[], bytes]]] = {
     "raw snappy": (SNAPPY, lambda: raw_snappy(bytes(ZEROS))),
     "xerial of one block": (SNAPPY, lambda: xerial(raw_snappy(bytes(ZEROS)))),
     "xerial of many blocks": (SNAPPY, lambda: xerial(*[raw_snappy(bytes(MIB))] * 48)),
-    "lz4": (LZ4, lambda: bytes(lz4.frame.compress(bytes(ZEROS), block_size=lz4.frame.BLOCKSIZE_MAX64KB))),
+    "lz4": (LZ4, lambda: bytes(cramjam.lz4.compress(bytes(ZEROS)))),
     "zstd": (ZSTD, lambda: bytes(zstandard.ZstdCompressor(level=19).compress(bytes(ZEROS)))),
     "zstd streamed": (ZSTD, zstd_streamed_bomb),
     "zstd of many frames": (ZSTD, lambda: bytes(zstandard.ZstdCompressor().compress(bytes(MIB))) * 48),

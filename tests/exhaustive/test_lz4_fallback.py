@@ -1,4 +1,7 @@
-"""Without the package lz4, frames are read and written as that package does it."""
+"""Without the package lz4, frames are read and written as that package does it.
+
+These tests need that package, which has no wheel for Python 3.15, so they cannot be in the first tier.
+"""
 
 from random import Random
 
