@@ -90,12 +90,13 @@ def _install_odradek(target: Path) -> None:
 
 def _compiled_parts() -> Path:
     """Return the record kernel and the C parts of tracing, as `setup.py` builds them with a cross compiler."""
-    headers = system.debian() / "usr/include"
+    headers = system.python() / f"include/python{system.PYTHON_VERSION}"
+    suffix = f".{sys.implementation.cache_tag}-aarch64-linux-gnu.so"
     variables = (
         f"CC={COMPILER}",
         f"LDSHARED={COMPILER} -shared",
-        f"CFLAGS=-I{headers}/python3.11 -idirafter {headers}",
-        "SETUPTOOLS_EXT_SUFFIX=.cpython-311-aarch64-linux-gnu.so",
+        f"CFLAGS=-I{headers}",
+        f"SETUPTOOLS_EXT_SUFFIX={suffix}",
         "_PYTHON_HOST_PLATFORM=linux-aarch64",
         "ODRADEK_BUILD=kernel",
     )
@@ -107,4 +108,4 @@ def _compiled_parts() -> Path:
     tracing = ("launch.c", "vdso.c", "vdso.lds", "building.py", "processors/aarch64.py")
     sources = ["setup.py", "core/records/fields.py", "core/records/fields.pxd"]
     sources += [f"sim/testing/traced/{name}" for name in tracing]
-    return cached("arm64-parts", [ROOT / source for source in sources], build) / "lib"
+    return cached(f"arm64-parts-{system.PYTHON_VERSION}", [ROOT / source for source in sources], build) / "lib"

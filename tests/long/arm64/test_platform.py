@@ -1,7 +1,6 @@
 """The traced cases, the runtimes, the stores, a node and `sim run` work in the Arm64 guest of `guest.py`."""
 
 import json
-import os
 import re
 import shutil
 from pathlib import Path
@@ -11,11 +10,12 @@ import pytest
 from odradek.sim.testing.traced.life import REAL_COUNTER
 from odradek.sim.testing.traced.processors import x86_64
 from tests.long.arm64.guest import PROGRAMS, RUN_S_MAX, Guest, on_host
-from tests.long.arm64.system import OLD_KERNEL
+from tests.long.arm64.system import JAVA_VERSION, OLD_KERNEL
 from tests.sim.testing.traced import probes, program
 from tests.sim.testing.traced.test_calls import parsed, with_users_files
 from tests.sim.testing.traced.test_machine import SPINNING
 from tests.support import jvm
+from tests.support.peers import run
 
 pytestmark = pytest.mark.timeout(RUN_S_MAX + 600)
 
@@ -57,8 +57,9 @@ def scenarios(request, tmp_path_factory):
     if "mariadb" in names:
         on_host(guest.work, "scenarios.py", "mariadb")
     if "java" in names:
-        classes, jars = jvm.compiled(PROGRAMS / "Greeting.java").split(os.pathsep)
-        shutil.copytree(classes, guest.work / "java")
+        jars = jvm.jars()
+        options = (f"--release={JAVA_VERSION}", "-proc:none", "-cp", jars, "-d", guest.work / "java")
+        run(["javac", *options, PROGRAMS / "Greeting.java"], jvm.COMPILE_TIMEOUT_S)
         for library in ("kafka-clients", "slf4j-api"):
             shutil.copy(next(Path(jars).parent.glob(f"{library}-*.jar")), guest.work / "java")
     return guest.run(f"python3 scenarios.py {' '.join(names)}")
