@@ -1,6 +1,6 @@
 # From the root of the source: docker build -f io/deploy/Dockerfile -t odradek .
 # The image with every extra:   docker build -f io/deploy/Dockerfile -t odradek:full --build-arg EXTRAS=all .
-ARG BASE=python:3.13-slim
+ARG BASE=python:3.14-slim
 
 FROM $BASE AS build
 RUN command -v gcc || { apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev; }
