@@ -1,4 +1,4 @@
-"""`@EmbeddedOdradek` in the project in `embedded_odradek/`, with the newest and the oldest supported Spring Boot."""
+"""`@EmbeddedOdradek` in the project in `embedded_odradek/`, which uses Spring Boot."""
 
 from pathlib import Path
 
@@ -8,11 +8,10 @@ from tests.libraries.projects import BAD_COMMANDS, HERE, MAVEN_FLAGS, Project, w
 from tests.support.peers import need
 
 
-@pytest.mark.parametrize("profile", ["", "-Poldest"], ids=["newest", "oldest"])
-def test_only_the_tests_that_should_fail_do_and_they_show_their_warnings(profile, tmp_path):
+def test_only_the_tests_that_should_fail_do_and_they_show_their_warnings(tmp_path):
     project = with_maven(Path(__file__).with_name("embedded_odradek"), tmp_path, spring=True)
 
-    output = project.output_of(f"mvn {MAVEN_FLAGS} {profile} test", fails=True)
+    output = project.output_of(f"mvn {MAVEN_FLAGS} test", fails=True)
 
     assert "Tests run: 8, Failures: 2, Errors: 0, Skipped: 0\n" in output, output
     assert "name=of.failed.test.with.context" in output

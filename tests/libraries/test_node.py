@@ -1,13 +1,14 @@
 """The library for Node, in the project in `node/`."""
 
 import re
+import shutil
 
 import pytest
 
 from tests.libraries.projects import BAD_COMMANDS, readme_installation, with_node
 
 RUN = "node --test-reporter=tap"
-TYPE_CHECK = "node node_modules/typescript/bin/tsc --noEmit --strict --checkJs --skipLibCheck --module node16"
+TYPE_CHECK = "node node_modules/typescript/bin/tsc --noEmit --strict --checkJs --skipLibCheck --module nodenext --types node"
 
 
 @pytest.fixture(scope="module")
@@ -40,9 +41,11 @@ def test_only_the_test_that_should_fail_does_and_it_shows_its_warnings(project):
     project.wait_until_no_broker_has_files()
 
 
-def test_a_missing_odradek_gives_the_command_that_installs_it(project):
+def test_a_missing_odradek_gives_the_command_that_installs_it(project, tmp_path):
+    (tmp_path / "node").symlink_to(shutil.which("node"))
+
     with project.pinning(None):
-        output = project.output_of(f"PATH={project.home}/bin {RUN} orders.test.mjs", fails=True)
+        output = project.output_of(f"PATH={tmp_path} {RUN} orders.test.mjs", fails=True)
 
     assert readme_installation() in output
 

@@ -15,7 +15,7 @@ QUICK_START = (
 )
 """The flags with which a JVM starts fastest. Never measure speed with them."""
 
-COPY_DEPENDENCIES = "org.apache.maven.plugins:maven-dependency-plugin:2.8:copy-dependencies"
+COPY_DEPENDENCIES = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies"
 DOWNLOAD_TIMEOUT_S = 900
 COMPILE_TIMEOUT_S = 300
 

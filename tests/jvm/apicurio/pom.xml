@@ -1,4 +1,4 @@
-<!-- Apicurio's Kafka serdes for Avro, Protobuf and JSON Schema, in the version that Quarkus 3.33 has. -->
+<!-- Apicurio's Kafka serdes for Avro, Protobuf and JSON Schema. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>odradek.tests</groupId>
@@ -27,7 +27,7 @@
     <dependency>
       <groupId>org.jetbrains.kotlin</groupId>
       <artifactId>kotlin-stdlib</artifactId>
-      <version>2.2.21</version>
+      <version>2.5.0</version>
     </dependency>
   </dependencies>
 </project>

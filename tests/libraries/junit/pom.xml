@@ -1,11 +1,11 @@
-<!-- A project that uses the library for Java with the oldest JUnit that it supports, and without Spring. -->
+<!-- A project that uses the library for Java with JUnit, and without Spring. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>odradek.tests</groupId>
   <artifactId>junit</artifactId>
   <version>0</version>
   <properties>
-    <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <argLine>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC</argLine>
   </properties>
@@ -13,7 +13,7 @@
     <dependency>
       <groupId>org.junit.jupiter</groupId>
       <artifactId>junit-jupiter-engine</artifactId>
-      <version>5.10.5</version>
+      <version>6.1.3</version>
     </dependency>
     <dependency>
       <groupId>org.apache.kafka</groupId>
@@ -33,7 +33,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.6.1</version>
+        <version>3.7.0</version>
       </plugin>
     </plugins>
   </build>

@@ -78,7 +78,8 @@ public final class EmbeddedOdradekBroker implements EmbeddedKafkaBroker {
         return this;
     }
 
-    /** Sets the time that {@code addTopics} may take. The interface of spring-kafka-test 3.1 lacks this method. */
+    /** Sets the time that {@code addTopics} may take. */
+    @Override
     public EmbeddedOdradekBroker adminTimeout(int seconds) {
         adminTimeoutSeconds = seconds;
         return this;
