@@ -14,9 +14,9 @@ PARTITIONS = 12
 PRODUCERS = 50
 ROUNDS = 6
 
-BYTECODES_MAX = {"alone": 1_245, "offered": 955, "general": 1_375}
+BYTECODES_MAX = {"alone": 1_200, "offered": 925, "general": 1_335}
 """The bound for requests that arrive one by one, for those that are offered together, and for the general path. Each is
-3 % above the count with CPython 3.11. Later versions of Python need fewer bytecodes."""
+3 % above the count with CPython 3.14."""
 
 KERNEL = ("records/fields.py", "records/strided.py")
 """These files are not counted, because they run no bytecodes where the kernel is compiled."""

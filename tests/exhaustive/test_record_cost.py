@@ -2,8 +2,8 @@
 
 from tests.exhaustive.record_cost import bytecodes_for_a_record
 
-BYTECODES_MAX = 28_000
-"""This is 3 % above the count with CPython 3.11. Later versions of Python need fewer bytecodes."""
+BYTECODES_MAX = 27_800
+"""This is 3 % above the count with CPython 3.14."""
 
 
 def test_a_record_of_the_load_fixed_costs_a_bounded_number_of_bytecodes():
