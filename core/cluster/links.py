@@ -242,9 +242,9 @@ class Link:
 class LinkLogin(NamedTuple):
     """This `Requester` receives the responses to the SASL requests of one login."""
 
-    links: Links
+    links: "Links"  # noqa: UP037 - mypyc evaluates these annotations at once
     link: Link
-    attempt: LoginAttempt
+    attempt: "LoginAttempt"  # noqa: UP037
 
     def on_response(self, body: SaslHandshakeResponse | SaslAuthenticateResponse, now: Now, out: Out) -> None:
         self.links.on_login_response(self, body, now, out)
