@@ -269,7 +269,7 @@ def dangling_references(source: Source) -> Iterator[str]:
         if name == "NAME" or module.partition(".")[0] in sys.stdlib_module_names:
             continue  # The pattern of a setting, such as `group.NAME`, or a class of Python.
         paths = modules.get(module.replace(".", "/").removesuffix("/") + ".py", [])
-        definition = re.compile(rf"(?m)^(class |(\w+, )*){name}\b")
+        definition = re.compile(rf"(?m)^(class |type |(\w+, )*){name}\b")
         if not any(definition.search(path.read_text("utf-8")) for path in paths):
             yield f"{source.at(source.tree)}: there is no {module}{name}"
 
