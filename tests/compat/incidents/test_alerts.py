@@ -28,6 +28,8 @@ READING_S = 10
 ALERTS_WITHIN = 15 * 60 // READING_S
 """In readings."""
 RUNS_MINUTES = 2 * LONGEST_INTERVAL_MINUTES + 10
+RUNS_MINUTES_MAX = 6 * LONGEST_INTERVAL_MINUTES
+"""The run goes on until each innocent group has been judged. A consumer without membership needs three commits."""
 RECORD_EVERY_S = 0.5
 
 SETTINGS = WITH_ACLS | {"group.initial.rebalance.delay.ms": "0"}
@@ -77,17 +79,23 @@ def sampled():
             application.script(stages[application.name], lambda: onsets.update({application.name: len(pages)}))
 
         scripts = [pool.submit(begin, application) for application in APPLICATIONS]
-        until = time.monotonic() + RUNS_MINUTES * MINUTE_S
+        began = time.monotonic()
+        unjudged = [application.name for application in APPLICATIONS if not application.alert]
         while (
-            time.monotonic() < until
+            time.monotonic() < began + (RUNS_MINUTES_MAX if unjudged else RUNS_MINUTES) * MINUTE_S
             or not all(script.done() for script in scripts)
             or len(pages) <= max(onsets.values(), default=0) + ALERTS_WITHIN + 1
         ):
             pages.append(next_page(port, pages[-1]))
+            unjudged = [group for group in unjudged if not is_ok(group, pages[-1])]
         for script in scripts:
             script.result()
         assert [error for stage in (traffic, *stages.values()) for error in stage.errors] == []
     return Sampled(pages, onsets)
+
+
+def is_ok(group: str, page: str) -> bool:
+    return f'odradek_group_status{{consumergroup="{group}"}} 1' in page
 
 
 def write_to_all(producer) -> None:
@@ -123,5 +131,5 @@ def test_an_alert_fires_within_15_minutes_and_only_with_a_cause(sampled, applica
         checks += [fires | {"eval_time": due}, fires | {"eval_time": end}]
 
     # An innocent group must have been judged: a monitor that says nothing would raise no alert either.
-    assert alert or any(f'odradek_group_status{{consumergroup="{name}"}} 1' in page for page in sampled.pages)
+    assert alert or any(is_ok(name, page) for page in sampled.pages)
     run_rule_tests(tmp_path, [{"interval": f"{READING_S}s", "input_series": series, "promql_expr_test": checks}])

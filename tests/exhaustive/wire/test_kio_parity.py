@@ -26,11 +26,8 @@ from odradek.core.wire.registry import OWN_KEYS
 from odradek.core.wire.schema import shape
 from tests.exhaustive.wire.own_fields import clear_own_fields, is_own
 
-NOT_IN_KIO = {(2, 0), (18, 5), (28, 6), (42, 3), (88, 1), (89, 1), (94, 0)}
+NOT_IN_KIO = {(2, 0)}
 """Keys and versions that are too old or too new; tests/jvm holds the new ones to Kafka's own definitions."""
-
-RENAMED = {"acceptable_recovery_lag": "acceptable_recovery_lag_legacy"}
-"""Fields of kio that have another name in Kafka 4.4."""
 
 EXAMPLES = 6
 EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
@@ -56,8 +53,8 @@ def kio_class(cls: type, version: int) -> Any:
 
 
 def plain(name: str) -> str:
-    """kio drops the unit of durations, and puts a line behind names that Python uses."""
-    return name.rstrip("_").removesuffix("_ms")
+    """kio drops the unit of durations, ends names that Python uses with `_`, and has one name for a generation."""
+    return name.rstrip("_").removesuffix("_ms").removesuffix("_or_member_epoch")
 
 
 @cache
@@ -72,7 +69,7 @@ def kio_fields(theirs: Any) -> dict[str, tuple[str, Any, str]]:
         if typing.get_origin(hint) is tuple:
             hint = typing.get_args(hint)[0]
         nested = hint if dataclasses.is_dataclass(hint) else None
-        found[RENAMED.get(field.name) or plain(field.name)] = (field.name, nested, field.metadata.get("kafka_type", ""))
+        found[plain(field.name)] = (field.name, nested, field.metadata.get("kafka_type", ""))
     return found
 
 
