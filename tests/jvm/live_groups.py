@@ -25,9 +25,9 @@ def live_groups(kafka, topic, home):
 
     def settled():
         groups = Monitor(seconds=False).poll(client).groups
-        return names <= {
-            name for name, group in groups.items() if group.partitions and group.worst.owner and not group.lag
-        }
+        worst = {name: group.worst for name, group in groups.items() if group.partitions}
+        # Until a group's first commit, the monitor counts its lag from the offset that its member fetches.
+        return names <= {name for name, it in worst.items() if it.owner and it.committed and not it.lag}
 
     with Client(kafka.bootstrap_servers) as client:
         scene.topic(client, topic, [scene.record(b"value", b"key", [(b"h", b"1")])] * 3)
