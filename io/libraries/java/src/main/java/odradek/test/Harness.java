@@ -41,9 +41,7 @@ final class Harness {
     static synchronized Harness shared() {
         if (shared == null || shared.hasEnded) {
             shared = new Harness(OdradekCommand.start("harness", "--protocol", "1"));
-            Thread reader = new Thread(shared::readResponses, "odradek-harness");
-            reader.setDaemon(true);
-            reader.start();
+            Thread.ofPlatform().daemon().name("odradek-harness").start(shared::readResponses);
         }
         return shared;
     }
