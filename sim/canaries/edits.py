@@ -70,11 +70,13 @@ def _codes(outer: CodeType) -> Iterator[CodeType]:
     """Yield the code objects of a module's functions and methods. Nested functions are not yielded, because they are
     replaced with their enclosing function."""
     for code in outer.co_consts:
-        if isinstance(code, CodeType) and not code.co_name.startswith("<"):
-            if code.co_flags & inspect.CO_OPTIMIZED:
-                yield code
-            else:
-                yield from _codes(code)
+        if not isinstance(code, CodeType):
+            continue
+        is_class = not code.co_flags & inspect.CO_OPTIMIZED
+        if is_class or code.co_name.startswith("<generic parameters"):  # Such a scope wraps a generic definition.
+            yield from _codes(code)
+        elif not code.co_name.startswith("<"):
+            yield code
 
 
 def _functions(owner: ModuleType | type) -> Iterator[FunctionType]:
