@@ -116,18 +116,18 @@ def _batches(data):
     return found
 
 
-def shift_epochs(value, first_epochs, sign, first=0):
+def shift_epochs(value, first_epochs, sign, no_epoch=-1, first=0):
     """Add (`sign` +1) or subtract (-1) each topic's first leader epoch, in all leader epochs of a message."""
     if isinstance(value, list):
-        return [shift_epochs(element, first_epochs, sign, first) for element in value]
+        return [shift_epochs(element, first_epochs, sign, no_epoch, first) for element in value]
     if not isinstance(value, dict):
         return value
     for name in ("name", "topic", "topic_name", "topic_id"):
         first = first_epochs.get(value.get(name), first)
     return {
         name: field + sign * first
-        if name in ("leader_epoch", "current_leader_epoch") and field >= 0  # -1 means no epoch.
-        else shift_epochs(field, first_epochs, sign, first)
+        if name in ("leader_epoch", "current_leader_epoch") and field > no_epoch
+        else shift_epochs(field, first_epochs, sign, no_epoch, first)
         for name, field in value.items()
     }
 

@@ -76,7 +76,9 @@ class Side:
             self._connections.pop(connection).close()
             return {"connection": "closed"}
         answer = as_values(decode_response(NAMES[api].key, version, memoryview(frame))[1], version)
-        return shift_epochs(answer, self._first_epochs, -1)
+        # Like Kafka, Odradek shows the epoch 0 for a share partition that no leader has read yet.
+        no_epoch = 0 if api == "DescribeShareGroupOffsets" else -1
+        return shift_epochs(answer, self._first_epochs, -1, no_epoch)
 
     def count_epochs_from_now(self, name):
         """From now on, show the present leader epoch of a new topic as 0, in requests and in answers.
