@@ -28,12 +28,6 @@
 {{- fail "users and ACLs need sasl.existingSecret, a secret with the password of each user" }}
 {{- end }}
 
-{{- range $name, $server := pick .Values "registry" "console" }}
-{{- if and $server.enabled $.Values.sasl.existingSecret (not (or $.Values.tls.existingSecret $server.users $server.plainHttp)) }}
-{{- fail (printf "visitors would send the cluster's passwords to the %s in plain text: set tls.existingSecret, or %s.plainHttp=true if a proxy encrypts them" $name $name) }}
-{{- end }}
-{{- end }}
-
 {{- range .Values.sasl.users }}
 {{- if and (or .produce .consume .groups) (not $.Values.sasl.acls) }}
 {{- fail (printf "the rights of the user %s have no effect without sasl.acls=true" .name) }}
@@ -112,5 +106,12 @@
 {{- if and (ne $size $wanted) (eq (regexFind "[^0-9].*" $size) (regexFind "[^0-9].*" $wanted)) }}
 {{- fail (printf "persistence.size is %s in the StatefulSet, which cannot change it: raise the size in each claim, run `kubectl -n %s delete statefulset %s --cascade=orphan`, and upgrade again" $size $.Release.Namespace (include "odradek.fullname" $)) }}
 {{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* This comes last, so that it suggests no `plainHttp` to a cluster that cannot drop TLS at all. */}}
+{{- range $name, $server := pick .Values "registry" "console" }}
+{{- if and $server.enabled $.Values.sasl.existingSecret (not (or $.Values.tls.existingSecret $server.users $server.plainHttp)) }}
+{{- fail (printf "visitors would send the cluster's passwords to the %s in plain text: set tls.existingSecret, or %s.plainHttp=true if a proxy encrypts them" $name $name) }}
 {{- end }}
 {{- end }}
