@@ -109,7 +109,7 @@ def test_a_leader_that_stalls_between_deciding_and_writing_is_fenced(instance, t
     append, decided, resume = Writer._append, threading.Event(), threading.Event()
 
     def stalling(self, producer, entries):
-        if b"f1" in (entries[0].value or b""):
+        if b"SCHEMA" in entries[0].key and b"f1" in entries[0].value:  # An announcement has a random member id.
             decided.set()
             assert resume.wait(60)
         append(self, producer, entries)
