@@ -2,8 +2,6 @@
 
 from pathlib import Path
 
-import pytest
-
 from tests.libraries.projects import BAD_COMMANDS, HERE, MAVEN_FLAGS, Project, with_maven
 from tests.support.peers import need
 

@@ -19,7 +19,9 @@ def variables(tmp_path):
     output_of(sys.executable, "-m", "venv", tmp_path / "venv")
     of_this_run = ("PYTHON", "PYTEST", "ODRADEK", "VIRTUAL_ENV")
     own = {name: value for name, value in os.environ.items() if not name.startswith(of_this_run)}
-    own |= {"PATH": f"{tmp_path}/venv/bin:/usr/bin:/bin", "ODRADEK_BUILD": "pure", "PIP_COMPILE": "0"}
+    # For a tool, uvx takes no Python of a virtual environment, and that in /usr/bin may be too old.
+    path = f"{tmp_path}/venv/bin:{sys.base_prefix}/bin:/usr/bin:/bin"
+    own |= {"PATH": path, "ODRADEK_BUILD": "pure", "PIP_COMPILE": "0"}
     own |= {"UV_CACHE_DIR": str(tmp_path / "uv"), "UV_HTTP_TIMEOUT": "180", "UV_PYTHON_DOWNLOADS": "never"}
     if trusted := ssl.get_default_verify_paths().cafile:  # uv may reach its index through a proxy of this network.
         own["SSL_CERT_FILE"] = trusted

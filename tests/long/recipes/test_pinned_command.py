@@ -2,6 +2,7 @@
 
 import json
 import shlex
+import shutil
 import subprocess
 import sys
 
@@ -9,6 +10,7 @@ import pytest
 
 from tests.libraries.projects import GIT, steps
 from tests.shipping.programs import ROOT
+from tests.support.peers import need
 from tests.support.processes import descendants, survivors
 
 PROGRAM = """
@@ -28,12 +30,14 @@ pytestmark = pytest.mark.timeout(1200)
 
 
 def test_a_library_runs_the_pinned_commit_and_a_broker_behind_uvx_ends_with_its_starter(shell, source, variables):
+    need("node")
     shell("pip install --quiet uv")
     shell(f"cd {source} && {GIT} init -q && {GIT} add . && {GIT} commit -qm Odradek")
 
     shell(f"CLONE={source} REPOSITORY={source.as_uri()}\n{steps('commit=')}")
 
-    assert json.loads(shell(shlex.join(["node", "-e", PROGRAM, str(ROOT / "io/libraries/node")]))) == []
+    program = [shutil.which("node"), "-e", PROGRAM, str(ROOT / "io/libraries/node")]
+    assert json.loads(shell(shlex.join(program))) == []
 
     command = shlex.split(f"{shell('cat .odradek-command')} {SERVE}")
     offline = variables | {"UV_OFFLINE": "1"}
