@@ -8,9 +8,7 @@ import pytest
 from tests.libraries.projects import BAD_COMMANDS, readme_installation, with_node
 
 RUN = "node --test-reporter=tap"
-TYPE_CHECK = (
-    "node node_modules/typescript/bin/tsc --noEmit --strict --checkJs --skipLibCheck --module nodenext --types node"
-)
+TYPE_CHECK = "node_modules/.bin/tsc --noEmit --strict --checkJs --skipLibCheck --module nodenext --types node"
 
 
 @pytest.fixture(scope="module")
