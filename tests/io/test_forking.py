@@ -403,6 +403,7 @@ def test_an_idle_server_ends():
 def test_the_imports_of_the_server_keep_nothing_that_belongs_to_one_process():
     program = """
 import json, os, sys, time
+import sysconfig  # ctypes imports it. It reads HOME for the paths of `pip install --user`, which no node uses.
 variables, calls = set(), set()
 def read(environment, name, original=type(os.environ).__getitem__):
     variables.add(name)

@@ -106,7 +106,7 @@ def leading(epoch, applied=7, end=9):
     leader = Leader.__new__(Leader)
     leader.name, leader.partition, leader.epoch = "t", SimpleNamespace(partition=0), epoch
     leader.replicas, leader.log = (1, 2), SimpleNamespace(name="t-0", end=end, quarantined="")
-    leader.isr, leader.chosen_min_isr = (1, 2), 2
+    leader.isr, leader.adding, leader.chosen_min_isr = (1, 2), (), 2
     replicas, metadata = SimpleNamespace(by_log={"t-0": leader}), SimpleNamespace(applied=applied, controller=None)
     return SimpleNamespace(broker=SimpleNamespace(ready=True, replicas=replicas, metadata=metadata))
 

@@ -38,13 +38,14 @@ NEED_NO_RECOUNT = {
         features/groups/shard/commits.bytes requests/visible_notes._group_checks_left
         log/recovery/dropped_tails.tail_bytes_left metadata/snapshots._received records/fields.headers_left
         requests/offsets.budget requests/produce/general.work wire/otlp._left wire/reading.tag_bytes
+        features/transactions/listing._partitions_left
     """,
     "it counts the completions that one piece of work waits for, and other checks find work that never ends": """
         features/mirroring/client/flow.in_flight features/mirroring/client/interface.missing
         features/share_partitions/offset_handlers.awaited features/transactions/marker_sender.awaited
         features/transactions/marker_waits._in_flight log/commit/commit.waiting log/journal/checkpoint._waiting
         log/store._missing requests/fetch/general.confirmations requests/fetch/general.reading
-        requests/gathering.missing requests/produce/runs.batches_awaited
+        requests/gathering.missing requests/produce/runs.batches_awaited metadata/older_nodes._in_flight
     """,
     "it is a set": "metadata/controller_tasks.stopping_brokers metadata/elections.withdrawn_brokers",
 }
