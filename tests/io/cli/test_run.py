@@ -57,7 +57,8 @@ def test_the_command_finds_what_is_declared_and_its_exit_code_is_passed_on(tmp_p
 
 
 def test_a_signal_reaches_the_command(scratch):
-    script = "import signal, sys; signal.signal(15, lambda *_: sys.exit(9)); print(flush=True); signal.pause()"
+    # A signal that is blocked cannot get lost between the print and the wait.
+    script = "from signal import *; pthread_sigmask(SIG_BLOCK, [15]); print(flush=True); sigwait([15]); exit(9)"
     with started(*ODRADEK, "run", "--", sys.executable, "-c", script) as process:
         process.stdout.readline()
         process.send_signal(signal.SIGTERM)
