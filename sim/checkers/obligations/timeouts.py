@@ -15,9 +15,10 @@ OBLIGED: Final[dict[str, str]] = {
     "ParkedCallEnds": """ProduceCall ProduceRun FetchCall SessionlessFetch TailFetch NextReads DeleteRecordsCall
         ListOffsetsCall CommitWait StableOffsetWait ForwardedCall LeaderlessCall MarkersCall MarkerWait TxnListings
         CommitByName OffsetFetchCall ShareCall LateRefusal WaitsCall MirrorAppendCall RequestCheck Lookups
-        MultiPartitionProduce""",
+        MultiPartitionProduce _HeldCommit""",
     "RequestAnswered": "ClockWait CommitPriority Scheduler",
     "WaitsEnd": "Leadership",
+    "LoginEndsWithUser": "CredentialSessions",
     # Storage
     "RetentionKept": "Retention",
     "FilesRemoved": "Store",

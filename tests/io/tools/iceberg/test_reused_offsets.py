@@ -25,7 +25,7 @@ def history(lake, odradek, monkeypatch):
     def replace(*groups):
         odradek.ok("topic", "delete", lake.topic)
         lake.client.forget()
-        topic(lake.client, lake.topic)
+        topic(lake.client, lake.topic, retention_ms=-1)  # `TIME_MS` is long past.
         for group in groups:
             write(lake, group)
 
@@ -57,7 +57,7 @@ def write(lake, group):
 )
 def test_other_records_around_the_last_offset_stop_the_export(lake, history, before, after):
     history(*before)
-    lake.export()
+    assert lake.export() == [2]
     history(*after)
 
     with pytest.raises(Failed, match="has lost records"):
