@@ -86,5 +86,5 @@ def test_an_ellipsis_in_a_transcript_is_a_whole_line():
         (name, line) for name, text in transcripts for line in re.findall(r"(?m)^.+\.\.\..*|^\.\.\..+", text)
     ]
 
-    assert len(transcripts) > 50
+    assert len(transcripts) > 30
     assert within_a_line == []

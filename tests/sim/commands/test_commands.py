@@ -32,6 +32,9 @@ def test_a_disturbed_command_ends_like_an_undisturbed_one(name):
     ],
 )
 def test_a_fault_that_is_put_back_is_caught(name, relapse, fact):
-    (outcome,) = run_seeds(ROWS[name], SEEDS[:1], f"tests.sim.commands.relapses:{relapse}")
+    for seed in SEEDS[:8]:  # A backup's cut meets a commit in about half of the seeds.
+        (outcome,) = run_seeds(ROWS[name], [seed], f"tests.sim.commands.relapses:{relapse}")
+        if outcome.problem:
+            break
 
-    assert (outcome.seed, fact in outcome.problem) == (SEEDS[0], True), str(outcome)
+    assert (outcome.seed, fact in outcome.problem) == (seed, True), str(outcome)
