@@ -29,7 +29,7 @@ def audit(page, name):
     if page.evaluate("typeof axe") == "undefined":
         page.evaluate(axe())
     has_checked, serious = page.evaluate(AUDIT)
-    assert (has_checked, serious) == (True, []), name
+    assert (has_checked, serious) == (True, []), f"{name}: {serious}"
 
 
 def look(page, name, *texts):
