@@ -4,6 +4,7 @@ is not."""
 import json
 from datetime import UTC, datetime
 from functools import partial
+from time import sleep
 from types import SimpleNamespace
 
 import pytest
@@ -14,6 +15,7 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.offsets import LATEST
 from odradek.io.client.errors import check
 from odradek.io.testing import Broker
+from odradek.io.tools.lag import reading
 from odradek.io.web.console import history, search, watch
 from odradek.io.web.console.app import console
 from odradek.io.web.console.options import Options
@@ -42,7 +44,7 @@ def world():
         with connect() as client, console(connect, Site(bound("127.0.0.1:0")), options) as server:
             times = [record(name.encode(), ms=MIDNIGHT_MS + 60_000 * at) for name, at in MINUTES.items()]
             topic(client, "unordered", times)
-            yield SimpleNamespace(client=client, url=server.url)
+            yield SimpleNamespace(client=client, connect=connect, url=server.url)
 
 
 @pytest.fixture(scope="module")
@@ -255,6 +257,20 @@ def test_a_tail_that_began_empty_offers_a_download(page, world):
     assert [json.loads(line)["offset"] for line in download.value.path().read_text().splitlines()] == [1, 0]
 
 
+def test_a_new_row_of_the_tail_is_readable_in_the_first_frame_of_its_animation(page, world):
+    topic(world.client, "arrivals")
+    page.goto("messages?topic=arrivals")
+    page.emulate_media(reduced_motion="no-preference")
+    page.evaluate("document.styleSheets[0].insertRule('* { animation-play-state: paused !important }')")
+    page.click("text=Live tail")
+    write(world.client, "arrivals", numbered(1))
+    try:
+        look(page, "arrived", "Live: 1 new")
+        assert page.evaluate("document.getAnimations().length") == 1
+    finally:
+        page.emulate_media(reduced_motion="reduce")
+
+
 # Pages that refresh ---------------------------------------------------------------------------------------------------
 
 
@@ -294,3 +310,23 @@ def test_a_reset_is_not_charted_as_consumption_and_a_commit_is(page, world, monk
     wait_until(lambda: len(readings) > seen + 1, "two more readings")
     world.client.commit("skipper", {partition: 300})
     assert rate_at(300) > 0
+
+
+def test_a_reset_in_the_middle_of_a_reading_is_not_charted_as_consumption(world, monkeypatch):
+    partition, read_logs = TopicPartition("overtaken", 0), reading._read_logs
+    topic(world.client, "overtaken", numbered(300))
+    world.client.commit("overtaker", {partition: 0})
+
+    def reset_and_read_logs(client, *more):
+        """A reading has its groups' offsets by the time that it reads the logs."""
+        if client is own:
+            tool.commit("overtaker", {partition: 200})
+            sleep(0.05)  # The age of a note is in whole milliseconds.
+        return read_logs(client, *more)
+
+    monkeypatch.setattr(reading, "_read_logs", reset_and_read_logs)
+    with world.connect() as own, world.connect() as tool:
+        watching = watch.Watch(own, interval_s=1)
+        snapshots = [watching._taken(regular=True) for _ in range(2)]
+    assert [snapshot.failure for snapshot in snapshots] == ["", ""]
+    assert watching.history.consumed.last == 0
