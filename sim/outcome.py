@@ -1,5 +1,8 @@
 """The result of one simulated run, and the exit codes of `sim`."""
 
+from enum import StrEnum
+from typing import NamedTuple
+
 import attrs
 
 from odradek.sim.clients.history import Entry
@@ -12,6 +15,24 @@ WITHOUT_TOPICS = "runs without topics until the faults ended"
 GIVEN_UP = "runs given up beyond the budget"
 BEYOND_FROM = "ms within the budget, in runs that exceed it"
 """The name of the counter that has the time of the first fault beyond the budget."""
+
+
+class Phase(StrEnum):
+    """What a run is doing, in words for its user."""
+
+    CREATING_TOPICS = "creating the topics"
+    FAULTS = "injecting faults"
+    CALM_STRETCH = "judging innocent clients in a calm stretch"
+    ONE_MACHINE_BROKEN = "serving while one machine is broken"
+    RECOVERING = "recovering from the faults"
+    READING_BACK = "reading the records back"
+
+
+class Spent(NamedTuple):
+    """The steps and the faults of a phase."""
+
+    steps: int = 0
+    faults: int = 0
 
 
 @attrs.define(kw_only=True)
@@ -38,6 +59,7 @@ class Outcome:
     """The simulated time at which the run ended, as text."""
     traceback_text: str
     """The traceback of a crash."""
+    phases: dict[Phase, Spent] = attrs.field(factory=dict)
     tied_ns: int = 0
     """Processor time that the comparison with the specifications took."""
     losses: dict[str, int] = attrs.field(factory=dict)

@@ -79,8 +79,8 @@ def beside_waiting_produces(plan: Plan) -> Plan:
             if name != spared:
                 scene.fault(at_ms, "pause", name, ms=4500)
     drawn = extended(scene.plan, [innocent.NAME])
-    clients = tuple(client for client in drawn.clients if client.kind != innocent.NEIGHBOUR)
-    return attrs.evolve(drawn, nodes=scene.plan.nodes, clients=clients)
+    innocents = [client for client in drawn.clients if client.kind in (innocent.PRODUCER, innocent.CONSUMER)]
+    return attrs.evolve(drawn, nodes=scene.plan.nodes, clients=(*scene.plan.clients, *innocents))
 
 
 def _bound_stops_every_client() -> list[Patch]:

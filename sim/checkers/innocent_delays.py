@@ -13,6 +13,7 @@ waits at most `DELAY_MS`. Two rules check that. Each allows the usual delays of 
 Invariant: only `World.disturbances`, damage and the committed metadata excuse a delay. Load never does.
 """
 
+from collections import Counter
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any, Final, NamedTuple
@@ -40,6 +41,7 @@ PARTS: Final = tuple(part for part in ALL_PARTS if part not in (Part.WORKER, Par
 """The parts of a machine that a topic without compaction and tiering needs."""
 
 IN_TIME: Final = "innocent operations in time"
+"""The counter of the operations for which the rule would have fired, had they not ended."""
 EXCUSED: Final = "innocent operations after a fault or a change of their partition"
 RESPONDED: Final = "innocent fetches with a response in time"
 
@@ -61,6 +63,8 @@ class Wait:
     allowed_ms: int
     state: PartitionImage
     """The committed state of the partition at the beginning."""
+    success: Success | None = None
+    """The client's latest success before the beginning."""
     has_ended: bool = False
     is_late: bool = False
     """Whether the allowed time has passed without any fault."""
@@ -86,18 +90,28 @@ class InnocentDelays:
         self._partition = partition
         self._successes: dict[str, Success] = {}
         """The latest success of each client."""
+        self.judged: Counter[str] = Counter()
+        """The operations that were `IN_TIME`, by client."""
 
     # Operations --------------------------------------------------------------------------------------------------
 
     def operation_began(self, client: str, own_wait_ms: int) -> Wait:
         """Begin to time an operation. `own_wait_ms` is the time for which the client asks the node to wait."""
         usual_ms = self._network_ms(MESSAGES_MAX) + sum(map(disk_ms, self._hosts.values()))
-        wait = Wait(client, self._world.now, own_wait_ms + DELAY_MS + usual_ms, self._state())
+        allowed_ms = own_wait_ms + DELAY_MS + usual_ms
+        wait = Wait(client, self._world.now, allowed_ms, self._state(), self._successes.get(client))
         self._world.after(wait.allowed_ms * MS, client, partial(self._on_operation_due, wait))
         return wait
 
     def _on_operation_due(self, wait: Wait) -> None:
-        wait.is_late = not wait.has_ended and self._must_be_in_time(wait)
+        """Count an operation only now: a fault between its end and this moment would have excused a delay."""
+        must_be_in_time = self._must_be_in_time(wait)
+        wait.is_late = must_be_in_time and not wait.has_ended
+        if must_be_in_time and wait.has_ended and self._state() == wait.state:
+            self._world.count(IN_TIME)
+            self.judged[wait.client] += 1
+        else:
+            self._world.count(EXCUSED)
 
     def operation_ended(self, wait: Wait, served_by: str) -> None:
         """Judge an operation. `served_by` is the node that has stored or returned a record in it, if any has.
@@ -108,16 +122,14 @@ class InnocentDelays:
         if wait.is_late and state == wait.state:
             what = f"{wait.client} has waited for {waited_ms} ms without any fault, of {wait.allowed_ms} ms allowed"
             raise Violation("InnocentIsServed", what)
-        self._world.count(IN_TIME if state == wait.state and self._must_be_in_time(wait) else EXCUSED)
         if served_by and state == wait.state and self._hosts[served_by].plan.node_id == state.leader:
             self._successes[wait.client] = Success(wait.began, state)
 
     def _must_be_in_time(self, wait: Wait) -> bool:
         """Return whether nothing has happened to the cluster or the partition since the client's last success."""
-        success = self._successes.get(wait.client)
-        if success is None or success.state != wait.state:
+        if wait.success is None or wait.success.state != wait.state:
             return False
-        return self._was_left_alone(wait.client, self._needed_hosts(wait.state), success.began)
+        return self._was_left_alone(wait.client, self._needed_hosts(wait.state), wait.success.began)
 
     # Fetches -----------------------------------------------------------------------------------------------------
 
@@ -131,18 +143,20 @@ class InnocentDelays:
         wait = Wait(client, self._world.now, own_wait_ms + DELAY_MS + usual_ms, self._state())
         is_open = partial(self._has_connection, client, node, wait.began)
         self._world.after(wait.allowed_ms * MS, client, partial(self._on_fetch_due, wait, host, is_open))
-        return partial(self._on_fetch_response, wait, host)
+        return partial(self._on_fetch_response, wait)
 
     def _on_fetch_due(self, wait: Wait, host: Host, is_open: Callable[[], bool]) -> None:
-        if not wait.has_ended and is_open() and self._was_left_alone(wait.client, [host], wait.began):
+        if not is_open() or not self._was_left_alone(wait.client, [host], wait.began):
+            return
+        if not wait.has_ended:
             what = (
                 f"{host.name} has not responded to a Fetch of {wait.client} for {wait.allowed_ms} ms, without a fault"
             )
             raise Violation("InnocentGetsResponse", what)
+        self._world.count(RESPONDED)
 
-    def _on_fetch_response(self, wait: Wait, host: Host, response: Any) -> bool:
+    def _on_fetch_response(self, wait: Wait, response: Any) -> bool:
         wait.has_ended = True
-        self._world.count(RESPONDED, 1 if self._was_left_alone(wait.client, [host], wait.began) else 0)
         return True
 
     def _has_connection(self, client: str, node: str, since: Instant) -> bool:

@@ -189,10 +189,11 @@ class Client:
     # The program -------------------------------------------------------------------------------------------------
 
     def begin(self, program: Program) -> None:
-        """Run a program from its start."""
+        """Run a program from its start. A client without a start time begins even while the plan's clock stands."""
         self.program = program
         self.done = False
-        self.world.at(self.plan.start_ms * MS, self.name, lambda: self._resume(None))
+        clock = self.world.plan_clock if self.plan.start_ms else self.world
+        clock.at(self.plan.start_ms * MS, self.name, lambda: self._resume(None))
 
     def _resume(self, value: Any) -> None:
         assert self.program is not None

@@ -92,7 +92,7 @@ class Migration:
                 yield Sleep(100)
             if client.final:
                 return
-            if 0 < options["force_ms"] <= world.now // MS:
+            if 0 < options["force_ms"] <= world.plan_clock.now // MS:
                 self.forced = True
                 self._start(client, Promotion(PromotionPlan(force=True, timeout_ms=PROMOTION_MS)))
                 return

@@ -130,7 +130,7 @@ class QuorumAdmin:
     def dispensable(self, voters: Voters) -> bool:
         """Return whether the quorum would keep a live majority if any one of these voters, which all have their disks,
         were removed. It is always False before the time in the option `free_ms`, until which disks may be lost."""
-        if self.client.world.now < self.client.plan.options["free_ms"] * MS:
+        if self.client.world.plan_clock.now < self.client.plan.options["free_ms"] * MS:
             return False
         living = self.living
         lost_voters = {node for node, disk in self.requested_voters if living[node] != disk}

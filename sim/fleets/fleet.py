@@ -24,7 +24,7 @@ from odradek.sim.plans.plan import REPLICAS_MAX, Plan
 from odradek.sim.plans.sharing import length_of, shared_workloads, walkthroughs_of
 from odradek.sim.report.account import account_lines
 from odradek.sim.report.box import box, commit
-from odradek.sim.report.exploration import exploration_lines
+from odradek.sim.report.exploration import exploration_lines, phase_lines
 from odradek.sim.report.service import service_lines
 from odradek.sim.run import OK, UNFINISHED, Outcome, perform
 from odradek.sim.workloads import dense
@@ -211,6 +211,7 @@ def table(results: list[SeedResult], jobs: int, nodes: int, wall_s: float) -> li
     lines += [f"{'':<22} {share}" for share in shares(tallies, nodes)]
     lines.append(f"{'never met':<22} {'; '.join(unreached(tallies, nodes)) or 'nothing'}")
     reached = total([result.outcome.notes for result in results])
+    lines += ["", *phase_lines([result.outcome.phases for result in results])]
     lines += ["", *exploration_lines(tallies, reached, cpu_h * 60)]
     for section in filter(None, (workload_lines(results), account_lines(tallies), compared_time.report(tallies))):
         lines += ["", *section]

@@ -57,6 +57,12 @@ def _knows_address(host: Host, moved: Host, address: str) -> bool:
     return (address in as_voter or not moved.plan.is_controller) and (address in as_broker or not moved.plan.is_broker)
 
 
+def _sit_out_calm_stretch(client: Client) -> Program:
+    """Wait while the plan's clock stands. A restart or a move would excuse the delays that are judged meanwhile."""
+    while not client.world.plan_clock.is_running:
+        yield Sleep(POLL_MS)
+
+
 class Maintenance:
     """One operator. Each public method is a task."""
 
@@ -75,6 +81,7 @@ class Maintenance:
         operator, rng = self._operator, self._client.rng
         one_of_each = list({host.plan.machine: host for host in operator.hosts}.values())
         for host in rng.sample(one_of_each, len(one_of_each)):
+            yield from _sit_out_calm_stretch(self._client)
             if self._client.final:
                 return
             machine = operator.faults.on_machine_of(host)
@@ -335,6 +342,7 @@ def maintain(client: Client, operator: Operator, model: Model) -> Program:
     is done even after that."""
     maintenance = Maintenance(client, operator, model)
     for task in client.plan.options["tasks"]:
+        yield from _sit_out_calm_stretch(client)
         if client.final and task != ADD_VOTERS:
             return
         client.activity = task

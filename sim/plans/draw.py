@@ -126,6 +126,7 @@ def draw_fixed(seed: str, safety_ms: int = SAFETY_MS, within: bool = False, node
         disk=_disk(stream(seed, "disk options")),
         tied=True,
         dead=_dead(stream(seed, "dead"), names),
+        early_faults_percent=100,  # The workload `late-faults`, which every seed draws, lowers this.
     )
 
 

@@ -1,10 +1,11 @@
-"""This module reports what a fleet has reached in each minute of processor time."""
+"""This module reports what a fleet has reached in each minute of processor time, and where its steps went."""
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from odradek.core.base.notes import REPLICA_CUT
 from odradek.sim.checkers.watch import RECOVERIES
+from odradek.sim.outcome import Phase, Spent
 from odradek.sim.world.aiming import PAIR
 from odradek.sim.world.windows import ELECTIONS, ELECTIONS_IN_FLIGHT, GROUPS
 
@@ -29,4 +30,15 @@ def exploration_lines(tallies: Mapping[str, int], notes: Mapping[str, int], minu
         lines.append(f"{'':<10}" + "".join(f"{group:>16}" for group in GROUPS))
     for kind, by_group in by_kind.items():
         lines.append(f"{kind:>10}" + "".join(f"{by_group[group] / minutes:>16.1f}" for group in GROUPS))
+    return lines
+
+
+def phase_lines(runs: Sequence[Mapping[Phase, Spent]]) -> list[str]:
+    """Return a table of the steps and faults that these runs have spent in each phase."""
+    all_steps = sum(spent.steps for run in runs for spent in run.values())
+    lines = [f"{'steps':>10} {'share':>6} {'faults':>8}  phase"]
+    for phase in Phase:
+        steps = sum(run[phase].steps for run in runs if phase in run)
+        faults = sum(run[phase].faults for run in runs if phase in run)
+        lines.append(f"{steps:>10,} {steps / max(1, all_steps):>6.0%} {faults:>8,}  {phase}")
     return lines

@@ -1,7 +1,7 @@
 """`innocent` adds a producer and a consumer that mind their own business, in a topic of their own.
 
 Whatever the other clients of the plan do, these two must not be delayed (`checkers/innocent_delays.py`). Each does
-about one small operation a second, so that they add few steps.
+about one small operation a second, so that they add few steps. The faults pause once for them (`calm_stretch.py`).
 
 A simulated run is too small to fill the production bound on waiting requests, `queued.max.request.bytes`. So some plans
 lower that bound until any waiting request exceeds it, and add a *neighbour* whose Fetch always waits at the same node.
@@ -32,7 +32,7 @@ from odradek.sim.operating import needs
 from odradek.sim.operating.acts import POLL_MS, Operator, wait_until
 from odradek.sim.plans.plan import ClientPlan, Options, Plan, TopicPlan, configured
 from odradek.sim.simulation import Simulation
-from odradek.sim.workloads import defaults, full_nodes, network_day, ordinary_day
+from odradek.sim.workloads import calm_stretch, defaults, full_nodes, network_day, ordinary_day
 from odradek.sim.world.host import Host
 from odradek.sim.world.randomness import between
 
@@ -45,6 +45,8 @@ NEIGHBOUR: Final = "waiting-neighbour"
 
 GAP_MS: Final = 700
 """The mean pause between two operations."""
+CALM_GAP_MS: Final = 200
+"""The mean pause in the calm stretch, where the operations count."""
 RETRY_MS_MAX: Final = 500
 FETCH_LIMITS: Final = messages.FetchLimits(max_wait_ms=100, min_bytes=1, part_bytes=1 << 20)
 LEADER_ONLY_SHARE: Final = 0.2
@@ -79,6 +81,8 @@ def extend(plan: Plan, rng: Random) -> Plan:
         for kind, own in options.items()
     ]
     topic = TopicPlan(name=NAME, partitions=1, config={"durability": "sync"})
+    if calm_stretch.fits(plan):
+        plan = calm_stretch.added(plan, rng)
     return attrs.evolve(plan, topics=(*plan.topics, topic), clients=(*plan.clients, *clients))
 
 
@@ -90,6 +94,9 @@ def attach(run: Simulation) -> None:
     run.programs |= {PRODUCER: clients.produce, CONSUMER: clients.consume}
     run.programs[NEIGHBOUR] = partial(_wait_for_records, innocents)
     run.response_checks.append(partial(_time_fetch, delays))
+    run.programs[calm_stretch.KIND] = partial(calm_stretch.wait_for_judgements, lambda: delays.judged[PRODUCER])
+    run.calm_stretches += [client for client in run.clients if client.plan.kind == calm_stretch.KIND]
+    run.clients[:] = [client for client in run.clients if client not in run.calm_stretches]
 
 
 def _needed_hosts(operator: Operator, state: PartitionImage) -> list[Host]:
@@ -167,4 +174,5 @@ def _must_reconnect(client: Client, node: str, innocents: list[Client]) -> bool:
 
 def _pause(client: Client) -> Program:
     """Pause between two operations. The end of the faults cuts the pause short, so that it does not prolong the run."""
-    yield from wait_until(lambda: client.final, between(client.rng, POLL_MS, 2 * client.plan.gap_ms))
+    gap_ms = client.plan.gap_ms if client.world.plan_clock.is_running else CALM_GAP_MS
+    yield from wait_until(lambda: client.final, between(client.rng, POLL_MS, 2 * gap_ms))

@@ -185,7 +185,7 @@ def attach(run: Simulation) -> None:
         host.notes = next(iter(run.hosts.values())).notes
         world.soon(host.start)
     faults = Faults(world, run.net, hosts, target)
-    world.at(run.plan.safety_ms * MS, "fault", faults.heal)
+    world.plan_clock.at(run.plan.safety_ms * MS, "fault", faults.heal)
 
     sources = tuple(node.name for node in run.plan.nodes if node.is_broker)
     move = Migration(run.plan.topics, {Side.SOURCE: sources, Side.TARGET: names}, tie)

@@ -17,7 +17,7 @@ from typing import Final
 import attrs
 
 from odradek.sim.plans.plan import Plan
-from odradek.sim.workloads import bad_machine, dense, network_day
+from odradek.sim.workloads import bad_machine, calm_stretch, dense, network_day
 from odradek.sim.world.randomness import stream
 
 NAME: Final = "step-budget"
@@ -51,4 +51,7 @@ def fitting_length_ms(seed: str, safety_ms: int, workloads: Collection[str]) -> 
 def extend(plan: Plan, rng: Random) -> Plan:
     """Give the plan its budget."""
     steps_per_node = LONG_STEPS if is_long(plan.seed, plan.workloads) else SHORT_STEPS
+    if any(client.kind == calm_stretch.KIND for client in plan.clients):
+        # The stretch is outside the budget, and takes as many steps as the faults of a short run.
+        steps_per_node = max(steps_per_node, 2 * SHORT_STEPS)
     return attrs.evolve(plan, steps_max=steps_per_node * max(NODES_MIN, len(plan.nodes)))

@@ -47,6 +47,7 @@ from odradek.sim.workloads import (
     innocent,
     insync,
     lasting_fault,
+    late_faults,
     least_rights,
     logins,
     long_log,
@@ -193,6 +194,7 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "lasting-fault": Workload(
         lasting_fault.extend, lasting_fault.attach, share=1.0, fits=lasting_fault.fits, is_background=True
     ),
+    "late-faults": Workload(late_faults.extend, late_faults.attach, share=1.0, is_background=True),
     "least-rights": Workload(least_rights.extend, least_rights.attach, share=0.7, fits=least_rights.fits, is_last=True),
     "logins": Workload(logins.extend, logins.attach, share=0.25),
     "long-log": Workload(long_log.extend, long_log.attach, share=0.15, fits=long_log.fits),

@@ -82,7 +82,7 @@ def throttler(client: Client) -> Program:
     """Randomly set and remove the throttle rates of brokers and the throttled replicas of topics. Remove all of them at
     the end."""
     rng, topics = client.rng, client.plan.options["topics"]
-    while client.more() and client.world.now < client.plan.options["ms"] * MS:
+    while client.more() and client.world.plan_clock.now < client.plan.options["ms"] * MS:
         side, (topic, count) = chosen(rng, SIDES), chosen(rng, topics)
         if rng.random() < 0.5:
             rate = chosen(rng, (None, "2000", "5000", "50000"))

@@ -15,6 +15,7 @@ from odradek.core.types import MS, Instant
 from odradek.sim.world.canon import canonical_text
 from odradek.sim.world.disturbances import Disturbances
 from odradek.sim.world.known_limits import KnownLimit
+from odradek.sim.world.plan_clock import PlanClock
 from odradek.sim.world.randomness import stream
 
 TOOK_EFFECT: Final = "fault took effect: "
@@ -57,6 +58,7 @@ class World:
         self.disturbances = Disturbances(lambda: self.now)
         """What the world has done to its machines and links. It is the only source of excuses for the checkers."""
         self.steps = 0
+        self.plan_clock = PlanClock(self)
         self.happenings = 0
         """The number of scheduled actions that have run."""
         self._interrupted = False

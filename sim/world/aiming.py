@@ -66,11 +66,12 @@ class Aiming:
 
     def __init__(self, world: World, hosts: dict[str, Host], plan: Plan, strike: Callable[[FaultPlan], None]) -> None:
         self._world = world
+        self._clock = world.plan_clock
         self._hosts = hosts
         self._strike = strike
         self._rng = world.stream("aiming")
         self._end: Instant = plan.safety_ms * MS
-        """The end of the phase with faults. `strike` refuses a fault that comes later."""
+        """The end of the phase with faults, on the plan's clock. `strike` refuses a fault that comes later."""
         self._remaining = deque(fault for fault in plan.faults if TARGET in fault.options)
         self.has_faults = bool(self._remaining)
         self._armed: FaultPlan | None = None
@@ -91,16 +92,16 @@ class Aiming:
 
     def end(self) -> None:
         """Trigger no further fault."""
-        self._end = min(self._end, self._world.now)
+        self._end = min(self._end, self._clock.now)
 
     def _schedule_next(self) -> None:
         if self._remaining:
             fault = self._remaining.popleft()
-            self._world.at(fault.at_ms * MS, "fault", partial(self._arm, fault, fault.options[SETTLE_MS]))
+            self._clock.at(fault.at_ms * MS, "fault", partial(self._arm, fault, fault.options[SETTLE_MS]))
 
     def _arm(self, fault: FaultPlan, settle_ms: int) -> None:
         if settle_ms > 0 and not self._has_recovered(fault):
-            self._world.after(POLL_MS * MS, "fault", partial(self._arm, fault, settle_ms - POLL_MS))
+            self._clock.at(self._clock.now + POLL_MS * MS, "fault", partial(self._arm, fault, settle_ms - POLL_MS))
             return
         self._armed = fault
         wait_ms = WAIT_MS_MAX if fault.options[WINDOW] else 0
@@ -111,13 +112,13 @@ class Aiming:
         return is_fully_replicated(hosts) if fault.options.get(NEEDS_COPIES) else not unsettled(hosts, ())
 
     def _trigger(self, fault: FaultPlan, window: Window | None) -> None:
-        if self._armed is not fault or self._world.now >= self._end:
+        if self._armed is not fault or self._clock.now >= self._end:
             return
         self._armed = None
         if window is not None:
             self._world.count(f"{PAIR}{fault.kind} at {window.group} {window.name}")
             if fault.kind == HOLD and window.hold is not None:
-                window.hold(min(fault.options["ms"] * MS, self._end - self._world.now))
+                window.hold(min(fault.options["ms"] * MS, self._end - self._clock.now))
                 self._world.count(TOOK_EFFECT + HOLD)
         self._world.after(fault.options[AFTER_US] * 1000, "fault", partial(self._strike_victim, fault, window))
 

@@ -128,7 +128,7 @@ class Faults:
             if TARGET in fault.options:
                 continue
             act = self._aim if AFTER_NOTE in fault.options else self._strike
-            world.at(fault.at_ms * MS, "fault", partial(act, fault))
+            world.plan_clock.at(fault.at_ms * MS, "fault", partial(act, fault))
 
     @property
     def needs_traffic(self) -> bool:
@@ -138,7 +138,12 @@ class Faults:
     @property
     def is_time_to_end(self) -> bool:
         """Whether the faults have used up their time, or their part of the plan's budget of steps."""
-        return self.world.now >= self.plan.safety_ms * MS or 0 < self.plan.fault_steps_max <= self.world.steps
+        return self.have_used(100)
+
+    def have_used(self, percent: int) -> bool:
+        """Return whether the faults have used this much of their time or of their steps."""
+        clock, steps_max = self.world.plan_clock, self.plan.fault_steps_max * percent // 100
+        return clock.now >= self.plan.safety_ms * MS * percent // 100 or 0 < steps_max <= clock.steps
 
     def opened(self, window: Window) -> None:
         """Trigger the faults that wait for this window."""
@@ -153,7 +158,7 @@ class Faults:
         """Handle a `Note` effect or a cue with this text from a node: trigger the first fault that waits for it, and
         all others that wait for it and were planned for the same time. `hold` delays the message of a cue."""
         waiting = self.aimed.get(text)
-        first = waiting[0].at_ms if waiting and not self.ended else None
+        first = waiting[0].at_ms if waiting and not self.ended and self.world.plan_clock.is_running else None
         while waiting and waiting[0].at_ms == first:
             fault = waiting.pop(0)
             if fault.options[ON_NOTER]:
@@ -544,7 +549,9 @@ def _draw_resolver_fault(rng: Random) -> Options:
 
 
 def _break_resolver(faults: Faults, host: Host, options: Options) -> None:
-    until = min(faults.world.now + int(options["ms"]) * MS, faults.plan.safety_ms * MS)
+    until = min(
+        faults.world.now + int(options["ms"]) * MS, faults.world.plan_clock.world_time(faults.plan.safety_ms * MS)
+    )
     faults.net.break_resolver(host.plan.machine, ResolverFault(until, int(options["delay_ms"]), bool(options["fails"])))
 
 

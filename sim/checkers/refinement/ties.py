@@ -41,7 +41,7 @@ class Ties:
         self.all: list[Tie] = []
         self.damage = Damage(self.world, faults.hosts.values())
         self._counted_ms = min([fault.at_ms for fault in faults.plan.faults], default=faults.plan.safety_ms)
-        """The simulated time up to which the compared time has been counted."""
+        """The time on the plan's clock up to which the compared time has been counted."""
         self._is_restoring = False
         """Whether the next call of `wiped` is about a disk that has returned from a snapshot."""
         faults.wiped.append(self.wiped)
@@ -94,7 +94,7 @@ class Ties:
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         """Let each tie check a step of a node. `Node.labels` has the labels of this step only."""
-        elapsed_ms = self.world.now // MS - self._counted_ms
+        elapsed_ms = self.world.plan_clock.now // MS - self._counted_ms
         if elapsed_ms >= SAMPLE_MS and not self.faults.ended:
             self._counted_ms += elapsed_ms
             compared_time.count(self.world, self.all, elapsed_ms)
