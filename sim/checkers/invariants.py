@@ -11,6 +11,7 @@ from odradek.core.log.partition.log import Log
 from odradek.core.node import Node
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.view import Readable
+from odradek.core.types import Offset
 from odradek.sim.checkers.changes import Changes
 from odradek.sim.checkers.lag import Lags
 from odradek.sim.world import Violation
@@ -21,18 +22,25 @@ SYNC = Durability.SYNC
 class Mark:
     """A log, with its high watermark, its start and its end after the last step."""
 
-    __slots__ = ("end", "high_watermark", "log", "start")
+    __slots__ = ("committed_unsynced", "config", "end", "high_watermark", "log", "start")
 
     def __init__(self, log: Log) -> None:
         self.log = log
         self.high_watermark: int | None = None
         self.start = self.end = 0
+        self.config = log.config
+        self.committed_unsynced = 0
+        """The high watermark at the last change of the log's durability to `sync`. The records below it were committed
+        without a sync, and `Lags` limits how long they may stay so."""
 
 
 class Marks:
     """This class holds what the checkers have observed of one process of a node."""
 
-    def __init__(self) -> None:
+    def __init__(self, unsynced_ends: dict[str, Offset] | None = None) -> None:
+        self.unsynced_ends = {} if unsynced_ends is None else unsynced_ends
+        """For each log, the largest end offset that any node has had under another durability than `sync`. Power cuts
+        may lose the records below it, even after a change to `sync`."""
         self.logs: dict[str, Mark] = {}
         self.high_watermarks: dict[str, int] = {}
         """The high watermark of each log."""
@@ -83,6 +91,11 @@ def check_replicas(replicas: Iterable[Readable], marks: Marks, beyond: bool, los
 
         high_watermark, start, end = replica.high_watermark, log.start, log.end
         durable, written, segments = log.durable, log.written, log.segments
+        if log.config is not mark.config:
+            _reconfigured(replica, mark, marks)
+        sync = log.config.durability is SYNC
+        if not sync and end >= marks.unsynced_ends.get(name, 0):
+            marks.unsynced_ends[name] = end
         if durable > written or written > end:
             raise Violation("DurableWithinWritten", f"{name}: durable {durable} written {written} end {end}")
         if start > end:
@@ -98,13 +111,14 @@ def check_replicas(replicas: Iterable[Readable], marks: Marks, beyond: bool, los
         if high_watermark > durable:
             if high_watermark > end:
                 raise Violation("HighWithinLog", f"{replica.name} {name}: high watermark {high_watermark}, end {end}")
-            sync = log.config.durability is SYNC
-            if (sync or high_watermark > written) and high_watermark > start and type(replica) is Leader:
+            needs_sync = sync and high_watermark > mark.committed_unsynced
+            if (needs_sync or high_watermark > written) and high_watermark > start and type(replica) is Leader:
                 rule = "FlushedPrefixSurvives" if sync else "AckedIsWritten"
                 stored = f"synced up to {durable}" if sync else f"written up to {written}"
                 raise Violation(rule, f"{replica.name} {name}: high watermark {high_watermark}, but only {stored}")
         if high_watermark != mark.high_watermark or start != mark.start:
-            check_move(replica, mark, marks, forgiven=beyond or (lossy and log.config.durability is not SYNC))
+            may_be_lost = lossy and (not sync or high_watermark < marks.unsynced_ends.get(name, 0))
+            check_move(replica, mark, marks, forgiven=beyond or may_be_lost)
         if (
             type(replica) is Leader
             and replica.high_watermark_waits
@@ -122,6 +136,17 @@ def check_replicas(replicas: Iterable[Readable], marks: Marks, beyond: bool, los
         if end < mark.end and log.epochs.starts and log.epochs.starts[-1] >= end + (type(replica) is Leader):
             raise Violation("EpochsWithinLog", f"{replica.name} {name}: cut to {end}, epochs {log.epochs.entries}")
         mark.end = end
+
+
+def _reconfigured(replica: Readable, mark: Mark, marks: Marks) -> None:
+    """Follow a change of a log's settings."""
+    log = replica.log
+    if log.config.durability is SYNC and mark.config.durability is not SYNC:
+        mark.committed_unsynced = replica.high_watermark
+        marks.lags.made_sync.append(log)
+    if log.config.flush_ms != mark.config.flush_ms:
+        marks.lags.written.pop(log.name, None)  # The new bound counts from now.
+    mark.config = log.config
 
 
 def check_move(replica: Readable, mark: Mark, marks: Marks, forgiven: bool) -> None:

@@ -1,6 +1,7 @@
 """This checker verifies that records become durable in time, if their topic sets a bound.
 
-The bound comes from `durability=interval` or from `flush.ms`. The checker only reads.
+The bound comes from `durability=interval` or from `flush.ms`. After a change to `durability=sync`, it is 0 for the
+earlier records. The checker only reads.
 
 Invariant: a record is durable after the bound plus the time for the flush. A fault of the process or of its
 disk begins that time again, and does not lengthen it afterwards.
@@ -9,7 +10,7 @@ disk begins that time again, and does not lengthen it afterwards.
 from collections import deque
 from typing import Final
 
-from odradek.core.log.config import NEVER
+from odradek.core.log.config import NEVER, Durability
 from odradek.core.log.partition.log import Log
 from odradek.core.log.store import Store
 from odradek.core.types import MS, Instant
@@ -34,6 +35,10 @@ class Lags:
         """For each log, the written offsets that are not durable yet, each with the time at which it was first seen."""
         self.due: Instant = 0
         """The time before which no log can exceed its bound unless it changes."""
+        self.made_sync: list[Log] = []
+        """The logs whose durability has changed to `sync` in the current step."""
+        self._owed: dict[Log, tuple[int, Instant]] = {}
+        """For each such log that still has to sync earlier records: their end offset, and the time of the change."""
 
     def stepped(self, host: Host, store: Store, changes: Changes) -> None:
         """Check that records have become durable in time, after the node on `host` has handled one event (a step).
@@ -53,6 +58,24 @@ class Lags:
                     logs[replica.log.name] = replica.log
         if logs:
             self.check(logs, host.mono, host.timed_disk.slowest_without_faults + host.gather_ns, _calm_from(host))
+        if self.made_sync or self._owed:
+            self._check_owed_syncs(host, store)
+
+    def _check_owed_syncs(self, host: Host, store: Store) -> None:
+        """Check that a change to `durability=sync` is followed at once by a sync of the earlier records."""
+        self._owed |= {log: (log.written, host.mono) for log in self.made_sync}
+        self.made_sync.clear()
+        bound = SLACK_MS * MS + FLUSHES * (host.timed_disk.slowest_without_faults + host.gather_ns)
+        for log, (end, changed_at) in list(self._owed.items()):
+            is_in_use = store.logs.get(log.name) is log and not log.quarantined
+            if log.durable >= min(end, log.written) or log.config.durability is not Durability.SYNC or not is_in_use:
+                del self._owed[log]
+            elif host.mono - max(changed_at, _calm_from(host)) > bound:
+                raise Violation(
+                    "FlushedPrefixSurvives",
+                    f"{log.name} has had durability=sync for {(host.mono - changed_at) // MS} ms, and is still synced"
+                    f" only up to {log.durable} of the {end} records that it had before",
+                )
 
     def check(self, logs: dict[str, Log], now: Instant, slowest: Instant, calm_from: Instant) -> None:
         """Check that the written records of these logs have become durable in time.

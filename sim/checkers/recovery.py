@@ -14,6 +14,7 @@ from odradek.core.log.partition.log import Log
 from odradek.core.node import Node
 from odradek.core.records.batch import Header
 from odradek.core.types import WallMs
+from odradek.sim.checkers.evictions import Evictions
 from odradek.sim.checkers.files import Batch, headers
 from odradek.sim.checkers.replay import check_derived
 from odradek.sim.world import Violation
@@ -29,8 +30,8 @@ class LogAtDeath(NamedTuple):
     durable: int
     """The end offset that must survive a power cut."""
     loose: bool
-    """Whether the topic's durability allows every replica of the log to lose records that were not yet synced to
-    disk."""
+    """Whether the topic's durability allows, or has allowed, every replica of the log to lose records that were not
+    yet synced to disk."""
     before: list[Header]
 
 
@@ -38,7 +39,7 @@ class Recovery:
     """This class remembers one host's logs across its crashes, to check what recovery has kept. While `beyond` is set,
     a fault that the broker need not tolerate has struck this disk, and no record has to survive."""
 
-    def __init__(self, beyond: bool, alone: bool) -> None:
+    def __init__(self, beyond: bool, alone: bool, unsynced_ends: Container[str] = ()) -> None:
         self.beyond = beyond
         self.is_at_risk: Callable[[str], bool] = lambda log: False
         """Returns whether such a fault has touched a log on another machine, whose replica may lead this one."""
@@ -47,6 +48,9 @@ class Recovery:
         self.at_death: dict[str, LogAtDeath] = {}
         self.latest_wall: WallMs = 0
         """The latest time that the host's wall clock has shown while its node was allowed to expire producers."""
+        self.evictions = Evictions()
+        self.unsynced_ends = unsynced_ends
+        """The logs that have had another durability than `sync` on any node."""
         self.served = False
         """Whether the current process has ever been ready. This is remembered because a process that halts or stops is
         no longer ready when it dies."""
@@ -76,7 +80,7 @@ class Recovery:
                     must_survive = (
                         0  # The log is being reset: the old one may reappear, and no fetch has promised more.
                     )
-                loose = log.config.durability is not Durability.SYNC
+                loose = log.config.durability is not Durability.SYNC or log.name in self.unsynced_ends
                 plain = [
                     header for header in headers(log, disk, log.end) if header.base_offset >= log.cleaned.thinned_end
                 ]
@@ -137,4 +141,4 @@ class Recovery:
                 )
                 if before != batch and log.cleaned.thinned_end <= batch.base < at_death.must_survive:
                     raise Violation("RecoveredIsPrefix", f"{topic}: {before} became {batch}")
-        check_derived(topic, log, disk, self.latest_wall)
+        check_derived(topic, log, disk, self.latest_wall, self.evictions)

@@ -33,6 +33,7 @@ from odradek.core.records.batch import Header, scan
 from odradek.core.records.build import Record
 from odradek.core.types import Now, Offset, WallMs
 from odradek.sim.checkers.changes import Replica
+from odradek.sim.checkers.evictions import Evictions
 from odradek.sim.checkers.files import Shown, epochs_of, headers, parsed, producers_of
 from odradek.sim.checkers.unpacked import ABORT_KEY, unpacked
 from odradek.sim.world import Violation
@@ -120,6 +121,7 @@ class Replays:
         effects: list[ef.Effect],
         is_trusted: Callable[[str], bool],
         wall: WallMs,
+        evictions: Evictions,
     ) -> None:
         """Compare the epochs and producers of these replicas, as far as that is due, and the snapshots of producers
         that a step stores. `wall` is the latest time by which producers may have expired."""
@@ -130,13 +132,13 @@ class Replays:
             if self._compared.get(log.name) != version and log.written == log.end and log.rebuild is None:
                 self._compared[log.name] = version
                 if not log.quarantined and is_trusted(log.name):
-                    check_derived(replica.name, log, host.disk, wall)
+                    check_derived(replica.name, log, host.disk, wall, evictions)
                     self._count(REPLAYED + "epochs and producers")
         for effect in effects:
             if type(effect) is ef.Replace and effect.file.endswith(producer_snapshots.SUFFIX):
                 stored = host.node.store.logs.get(effect.file.partition("/")[0])
                 if stored is not None and is_trusted(stored.name):
-                    _check_snapshot(stored, host.disk, effect.data, wall)
+                    _check_snapshot(stored, host.disk, effect.data, wall, evictions)
                     self._count(REPLAYED + "snapshots of producers")
 
     def _image(self, node: Node, disk: Disk, data: bytes) -> Image:
@@ -188,9 +190,10 @@ def _share_states(data: bytes) -> object:
     return shard.stored
 
 
-def check_derived(topic: str, log: Log, disk: Disk, latest_wall: WallMs = 0) -> None:
+def check_derived(topic: str, log: Log, disk: Disk, latest_wall: WallMs, evictions: Evictions) -> None:
     """Check that the epochs and producers of a log equal what replaying its batches gives. The state of a producer may
-    omit the batches that are older than `producer.id.expiration.ms` at the time `latest_wall`."""
+    omit the batches that are older than `producer.id.expiration.ms` at the time `latest_wall`, and those that one
+    of the `evictions` has taken."""
     if log.written != log.end or log.rebuild is not None:
         return
     found = _batches(log, disk, log.end)
@@ -198,17 +201,18 @@ def check_derived(topic: str, log: Log, disk: Disk, latest_wall: WallMs = 0) -> 
     held = tuple([(epoch, max(start, log.start)) for epoch, start in log.epochs.entries if start < log.end])
     if found and shown != held:
         raise Violation("EpochCacheMatchesLog", f"{topic} {log.name}: batches show {shown}, the log knows {held}")
-    _check_producers(f"{topic} {log.name}", log, disk, log.producers.table, found, latest_wall)
+    _check_producers(f"{topic} {log.name}", log, disk, log.producers.table, found, latest_wall, evictions)
 
 
-def _check_snapshot(log: Log, disk: Disk, data: bytes, latest_wall: WallMs) -> None:
+def _check_snapshot(log: Log, disk: Disk, data: bytes, latest_wall: WallMs, evictions: Evictions) -> None:
     """Check that a file with the producers of a log holds what replaying the batches below its offset gives."""
     snapshot = producer_snapshots.decode(data)
     if snapshot is None:
         raise Violation("StateEqualsReplayOfLog", f"{log.name}: a snapshot of its producers cannot be decoded")
     _, table = producer_table.decode(snapshot.producers) or (0, ProducerTable())
     found = _batches(log, disk, snapshot.offset)
-    _check_producers(f"the snapshot of {log.name} at {snapshot.offset}", log, disk, table, found, latest_wall)
+    title = f"the snapshot of {log.name} at {snapshot.offset}"
+    _check_producers(title, log, disk, table, found, latest_wall, evictions)
 
 
 def _batches(log: Log, disk: Disk, end: Offset) -> list[Header]:
@@ -217,7 +221,13 @@ def _batches(log: Log, disk: Disk, end: Offset) -> list[Header]:
 
 
 def _check_producers(
-    title: str, log: Log, disk: Disk, table: ProducerTable, found: list[Header], latest_wall: WallMs
+    title: str,
+    log: Log,
+    disk: Disk,
+    table: ProducerTable,
+    found: list[Header],
+    latest_wall: WallMs,
+    evictions: Evictions,
 ) -> None:
     """Compare a table of producers with the batches `found`. It may also remember batches that were deleted.
 
@@ -232,7 +242,10 @@ def _check_producers(
         batches = () if known is None else known.batches
         remembered = [Shown(*batch[:3]) for batch in batches if not 0 <= batch.last_offset < log.start]
         forgotten = shown[: max(0, len(shown) - len(remembered))]
-        seen = shown[len(forgotten) :] if forgotten and forgotten[-1].offset in expired else shown
+        may_forget = forgotten and (
+            forgotten[-1].offset in expired or evictions.explain(log.name, producer_id, forgotten[-1].offset)
+        )
+        seen = shown[len(forgotten) :] if may_forget else shown
         if not seen:
             continue
         if may_lack_last_batches and remembered and seen[-1].offset < remembered[-1].offset < log.cleaned.thinned_end:

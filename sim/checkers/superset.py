@@ -1,7 +1,7 @@
 """This checker verifies that every electable replica has all committed records, including those on dead nodes.
 
 It only reads, and uses the newest metadata that any node has applied. Only topics with durability `sync` are checked,
-since others may lose records in a power cut.
+since others may lose records in a power cut. After a change to `sync`, the checks begin with the first later record.
 
 * QuorumSuperset: every member of the committed ISR has all records below the high watermark. So does every member of
   the ELR if the topic has its own `min.insync.replicas`, a case that no specification of logs covers. A replica that
@@ -75,7 +75,7 @@ class Superset:
         if topic is None or node.broker.config.node_id not in topic.partitions[index].elr:
             return
         log = node.store.logs[log_name(TopicPartition(topic.topic_id, index))]
-        if log.config.durability is SYNC and log.end < self.high_watermarks.get(log.name, 0):
+        if self._is_synced(log) and log.end < self.high_watermarks.get(log.name, 0):
             raise Violation(
                 "CandidateCompleteness", f"{name}-{index}: {node.broker.config.node_id} emptied its log in the ELR"
             )
@@ -101,7 +101,7 @@ class Superset:
         state, high_watermark = topic.partitions[int(index)], self.high_watermarks[name]
         for member in (*state.isr, *state.elr) if state.elr and self._has_own_minimum(topic.name) else state.isr:
             log = self.logs.get(self.names.get(member, ""), {}).get(name)
-            if log is None or log.quarantined or log.config.durability is not SYNC:
+            if log is None or log.quarantined or not self._is_synced(log):
                 continue
             restored = self.restored.get(self.names[member], set())
             if member in state.isr:
@@ -110,6 +110,11 @@ class Superset:
                 among = f"ISR {state.isr}" if member in state.isr else f"ELR {state.elr}"
                 what = f"{topic.name}-{index}: {high_watermark} committed, {member} in the {among} holds {log.durable}"
                 raise Violation("QuorumSuperset", what)
+
+    def _is_synced(self, log: Log) -> bool:
+        """Return whether the last committed record of a log was written under `durability=sync` on all nodes."""
+        unsynced_end = max([marks.unsynced_ends.get(log.name, 0) for marks in self.marks.values()], default=0)
+        return log.config.durability is SYNC and self.high_watermarks.get(log.name, 0) > unsynced_end
 
     def _has_own_minimum(self, topic: str) -> bool:
         assert self.image is not None

@@ -12,6 +12,7 @@ from odradek.core.base.notes import (
     GROUP_REMOVED,
     JOURNAL_DAMAGED,
     JOURNAL_SUSPECT,
+    PRODUCERS_EVICTED,
     REPLICA_MISSED_TOMBSTONES,
     REPLICA_REMOVED,
 )
@@ -19,7 +20,8 @@ from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log.files.tokens import Appended
 from odradek.core.node import Node
-from odradek.core.types import MS
+from odradek.core.types import MS, Offset
+from odradek.sim.checkers.evictions import EVICTIONS
 from odradek.sim.checkers.excuses import was_damaged
 from odradek.sim.checkers.invariants import Marks, check_step
 from odradek.sim.checkers.recovery import Recovery
@@ -44,6 +46,8 @@ class Watch:
         self.marks: dict[str, Marks] = {}
         self.recoveries: dict[str, Recovery] = {}
         self.replays: dict[str, Replays] = {}
+        self.unsynced_ends: dict[str, Offset] = {}
+        """See `Marks.unsynced_ends`, which all processes share."""
         self.lossy = False
         """Whether all in-sync replicas may have lost a record in power cuts (see `check_step`)."""
         self.exposed: Container[str] = ()
@@ -72,9 +76,9 @@ class Watch:
         return recovery
 
     def began(self, host: Host) -> None:
-        self.marks[host.name] = Marks()
+        self.marks[host.name] = Marks(self.unsynced_ends)
         self.replays.setdefault(host.name, Replays(self.world.count)).check_all_again()
-        self.recoveries.setdefault(host.name, Recovery(self.beyond, self.alone))
+        self.recoveries.setdefault(host.name, Recovery(self.beyond, self.alone, self.unsynced_ends))
         for other in self.others:
             other.began(host)
 
@@ -91,6 +95,8 @@ class Watch:
                 self._noted(host, effect)
             elif type(effect) is ef.Append and type(effect.then) is Appended:
                 appended.append(effect.then.name)
+        if marks.last_note_step == marks.steps:
+            self.recoveries[host.name].evictions.stepped(node, effects)
         if node.broker.ready or node.life.stage in AMONG_NODES:
             marks.changes.look(node, appended)
         if node.broker.ready:
@@ -124,7 +130,8 @@ class Watch:
             replays.check_all_again()
             replicas = list(node.broker.replicas.by_log.values())
         replays.check_machines(node, host.disk, is_trusted)
-        replays.check_replicas(host, replicas, effects, is_trusted, self.recoveries[host.name].latest_wall)
+        recovery = self.recoveries[host.name]
+        replays.check_replicas(host, replicas, effects, is_trusted, recovery.latest_wall, recovery.evictions)
 
     def _loads(self, node: Node, marks: Marks) -> None:
         """Call the callbacks `on_groups_loaded` when the node's group coordinator has newly loaded a partition of
@@ -146,6 +153,8 @@ class Watch:
             self.recoveries[host.name].left(note.fields["log"])
         elif note.text == REPLICA_MISSED_TOMBSTONES:
             self.marks[host.name].logs.pop(note.fields["log"], None)
+        elif note.text == PRODUCERS_EVICTED:
+            self.world.count(EVICTIONS)
         elif note.text == FRAME_REFUSED:
             self.marks[host.name].rate_checked_at = 0  # It tries again after `certificate_ms`, which may be 1.
         elif (

@@ -35,6 +35,7 @@ from odradek.sim.workloads import (
     defaults,
     dense,
     distance,
+    durability_changes,
     erasure,
     error_responses,
     fast_ending,
@@ -53,6 +54,7 @@ from odradek.sim.workloads import (
     long_log,
     lost_disks,
     maintenance,
+    many_producers,
     mirror,
     misconfigured,
     mixed,
@@ -136,6 +138,7 @@ SHARES_IF_DENSE: Final = {
     **{"erasure": 0.05, "error-responses": 0.3, "reactions": 0.3, "index-files": 0.3, "portions": 0.1},
     "backlog": 0.1,
     "conversion": 0.4,
+    "durability-changes": 0.05,
     "full-nodes": 0.15,
     "monitoring": 0.4,
     "namesakes": 0.1,
@@ -180,6 +183,9 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "defaults": Workload(defaults.extend, share=0.2, is_first=True),
     "dense": Workload(dense.extend, share=0.8, is_first=True),
     "distance": Workload(distance.extend, share=0.15, fits=distance.fits),
+    "durability-changes": Workload(
+        durability_changes.extend, durability_changes.attach, share=0.15, fits=durability_changes.fits, is_last=True
+    ),
     "erasure": Workload(erasure.extend, erasure.attach, share=0.1, fits=erasure.fits),
     "error-responses": Workload(error_responses.extend, share=0.3, fits=error_responses.fits),
     "fast-ending": Workload(fast_ending.extend, fast_ending.attach, share=0.85),
@@ -201,6 +207,14 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "lost-disks": Workload(lost_disks.extend, fits=lost_disks.fits, needs=("dense",)),
     "maintenance": Workload(
         maintenance.extend, maintenance.attach, share=0.8, fits=maintenance.fits, is_background=True
+    ),
+    "many-producers": Workload(
+        many_producers.extend,
+        many_producers.attach,
+        share=0.05,
+        fits=many_producers.fits,
+        needs=("dense",),
+        is_last=True,
     ),
     "mirror": Workload(mirror.extend, mirror.attach, share=0.2, fits=mirror.fits),
     "mixed": Workload(mixed.extend, mixed.attach, share=0.25, fits=mixed.fits),

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
+from odradek.core.base.notes import PRODUCERS_EVICTED
 
 if TYPE_CHECKING:
     from odradek.core.log.partition.log import Log
@@ -41,8 +42,14 @@ class ProducerBudget:
                 if count > cap:
                     gone = self._logs[name].producers.forget_oldest(count - cap)
                     total -= gone
-                    text = "idle producers forgotten before they expired, there are too many"
-                    out.note(text, level="warning", log=name, forgotten=gone, known=count - gone, bound=self.limit)
+                    out.note(
+                        PRODUCERS_EVICTED,
+                        level="warning",
+                        log=name,
+                        forgotten=gone,
+                        known=count - gone,
+                        bound=self.limit,
+                    )
         self.added = 0
         self.spare = max(slack, self.limit - total)
 

@@ -10,6 +10,7 @@ from typing import Any
 
 from odradek.core.controller.state.image import TOPIC_RESOURCE, TopicImage
 from odradek.core.controller.state.names import INTERNAL_TOPICS
+from odradek.core.wire.configs import IncrementalAlterConfigsRequest
 from odradek.core.wire.produce import ProduceRequest
 from odradek.core.wire.topics import DeleteTopicsRequest
 from odradek.sim.checkers.account.accounting import Account, Entries
@@ -27,13 +28,25 @@ class CreatedTopics(Account):
         self._topic_ids: dict[NamedPartition, bytes] = {}
         self._deletion_requested: set[str | bytes] = set()
         """The names and ids in DeleteTopics requests, whatever the responses."""
+        self._unsynced_requested: set[str] = set()
+        """The topics for which a client has requested another durability than `sync`, whatever the response."""
 
     def sent(self, request: Any) -> None:
         if type(request) is DeleteTopicsRequest:
             self._deletion_requested.update(request.topic_names)
             self._deletion_requested.update(topic.name or bytes(topic.topic_id) for topic in request.topics)
+        elif type(request) is IncrementalAlterConfigsRequest:
+            self._follow_durability(request)
         self._follow_topics_of(request)
         super().sent(request)
+
+    def _follow_durability(self, request: IncrementalAlterConfigsRequest) -> None:
+        for resource in request.resources:
+            is_weaker = any(entry.name == "durability" and entry.value != "sync" for entry in resource.configs)
+            if resource.resource_type == TOPIC_RESOURCE and is_weaker:
+                self._unsynced_requested.add(resource.resource_name)
+        for (topic, _), partition in self.evidence.partitions.items():
+            partition.is_synced &= topic not in self._unsynced_requested
 
     def received(self, node: str, request: Any, response: Any, sent_at: int) -> None:
         self._follow_topics_of(request)  # The topic may be younger than the request.
@@ -59,7 +72,9 @@ class CreatedTopics(Account):
         self._topic_ids[name] = topic.topic_id
         self.entries[name] = Entries()
         settings = self._planned.image.settings(TOPIC_RESOURCE, topic.name)
-        self.evidence.add(Partition(name, settings), self._planned)
+        partition = Partition(name, settings)
+        partition.is_synced &= topic.name not in self._unsynced_requested
+        self.evidence.add(partition, self._planned)
 
     def has_unread(self) -> bool:
         """Return whether a topic that still exists has acknowledged records that were not read back."""

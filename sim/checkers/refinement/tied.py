@@ -15,6 +15,7 @@ from odradek.core import events as ev
 from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.coordinator.host import ShardHost
 from odradek.core.features.groups.shard.shard import Shard
+from odradek.core.log.config import Durability
 from odradek.core.log.files.tokens import Appended
 from odradek.core.log.partition.log import Log
 from odradek.core.metadata.metadata_log import METADATA_LOG
@@ -81,6 +82,8 @@ class Tied(Tie):
         self.producers: dict[str, ProducerWalk] = {}
         """The walk of each partition's idempotent producers, by the name of its log."""
         self.producers_by_partition: dict[NamedPartition, ProducerWalk] = {}
+        self.unspecified_producers: set[NamedPartition] = set()
+        """The partitions whose clients do what IdempotentProducer rules out."""
         self.early_sends: dict[NamedPartition, list[Callable[[ProducerWalk], None]]] = {}
         """The batches that were sent to a partition without a walk. In a cluster, a client may learn of a partition
         before any of its replicas does."""
@@ -233,6 +236,10 @@ class Tied(Tie):
             return
         if damaged and name == METADATA_LOG and walk.has_lost(log):
             raise Unspecified("damage has shortened the only metadata log")
+        if walk.followed and walk.sync != (log.config.durability is Durability.SYNC):
+            self.world.count("spec logs left alone: their durability has changed")
+            walk.walk = None  # The specification has a constant for it.
+            self.producers.pop(name, None)
         if walk.deaths and walk.followed:
             walk.recovered(log, host.disk, node.life.clean, new, damaged)
         if walk.followed:
@@ -269,8 +276,8 @@ class Tied(Tie):
 
     def _begin_producers(self, replica: Leader | Follower) -> None:
         """Begin to compare the producers of a new partition, unless it is internal."""
-        if not replica.name.startswith("__"):
-            index = replica.partition.partition
+        index = replica.partition.partition
+        if not replica.name.startswith("__") and (replica.name, index) not in self.unspecified_producers:
             writers = ProducerWalk(f"{replica.name}-{index}", self.world.count)
             self.producers[replica.log.name] = self.producers_by_partition[replica.name, index] = writers
             for send in self.early_sends.pop((replica.name, index), ()):
