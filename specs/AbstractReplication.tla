@@ -1,9 +1,10 @@
 ------------------------- MODULE AbstractReplication -------------------------
-(* The replication of one partition, reduced to what the proof of CandidateCompleteness needs: every replica that may be
-   elected has every committed record on its disk.
+(* The replication of one partition, reduced to what the proofs of two theorems need.  CandidateCompleteness: every replica
+   that may be elected has every committed record on its disk.  IntactCopyRemains: if min.insync.replicas is at least two,
+   and only one machine fails at a time, then one of these replicas is on a machine that has not failed.
 
    `python -m odradek.specs prove` reads this file, and shows with z3 that the predicate Inductive holds initially, that
-   every action preserves it, and that it implies CandidateCompleteness.  The proof holds for any sets Replicas and
+   every action preserves it, and that it implies both theorems.  The proof holds for any sets Replicas and
    Records and any number of epochs.  ReplicationRefinement connects this module with PartitionReplication, whose head
    describes the protocol.
 
@@ -11,10 +12,14 @@
    number of Fetch and AlterPartition requests may be in flight for any time.  Any replica may crash, lose its disk, or
    find its log damaged, at any time and any number of times.
 
-   Lost and damaged disks.  The controller learns of a lost disk only when its broker registers, so the theorem excepts
-   the replica until then; it cannot lead meanwhile.  A replica that finds damage stops as in a crash, and its records
-   count as kept.  It empties its log without registering again (Recopy).  If no other candidate is left, the theorem
-   still holds, but the partition then needs an election that is not clean.
+   Lost and damaged disks.  The controller learns of a lost disk only when its broker registers, so the first theorem
+   excepts the replica until then; it cannot lead meanwhile.  A replica that finds damage stops as in a crash, and its
+   records stay in log.  It empties its log without registering again (Recopy).
+
+   Failed machines.  A machine has failed from the moment when it loses its disk, finds its log damaged, or resigns as
+   the leader, until it runs and joins the ISR again.  It may fail any number of times meanwhile.  A crash that keeps the
+   disk is no failure, so all machines may crash at once.  When two machines have failed at the same time, the second
+   theorem says no more.
 
    Assumptions.  Elections are clean, and choose a member of the ISR or the ELR (Decide).  A disk keeps what was synced
    (Crash) or is replaced by an empty one (Wipe), and only synced records are reported (Fetch).  Damage is detected.  The
@@ -29,6 +34,7 @@ EXTENDS Integers
 CONSTANTS Replicas, Records
 
 VARIABLES
+    minIsr,         \* min.insync.replicas, which never changes: 1, or 2 for any greater value
     elected,        \* controller: the set that contains the leader, or {}
     epoch,          \* controller: the leader epoch
     version,        \* controller: the partition epoch, which every decision raises
@@ -40,6 +46,7 @@ VARIABLES
     stale,          \* the versions whose request names a member by a broker epoch that has ended
     restarted,      \* the replicas that have crashed and have not registered again, or whose logs are damaged
     blank,          \* those of them whose disks were replaced
+    failed,         \* ghost: the machines that have failed
     seenEpoch,      \* the leader epoch that each replica knows, or 0 after a crash
     leading,        \* the replicas that act as leaders, each in its seenEpoch
     underMinIsr,    \* the leaders whose seenIsr is smaller than min.insync.replicas
@@ -53,19 +60,19 @@ VARIABLES
     produced,       \* ghost: the records that any leader has appended
     committed       \* ghost: the records that any leader has committed
 
-controller == <<elected, epoch, version, isr, elr>>
+controller == <<minIsr, elected, epoch, version, isr, elr>>
 view       == <<seenEpoch, leading, underMinIsr, seenVersion, seenIsr, inherited>>
 storage    == <<log, synced, produced>>
 messages   == <<requests, stale, reported, outdated>>
-stopped    == <<restarted, blank>>
+stopped    == <<restarted, blank, failed>>
 vars       == <<controller, messages, stopped, view, proposed, belowHw, storage, committed>>
 
 TypeOK ==
     /\ elected \in SUBSET Replicas /\ isr \in SUBSET Replicas /\ elr \in SUBSET Replicas
-    /\ epoch \in Int /\ version \in Int
+    /\ minIsr \in Int /\ epoch \in Int /\ version \in Int
     /\ requests \in SUBSET (Int \X Replicas)
     /\ reported \in SUBSET (Replicas \X Int \X Records) /\ outdated \in SUBSET (Replicas \X Int \X Records)
-    /\ stale \in SUBSET Int /\ blank \in SUBSET Replicas
+    /\ stale \in SUBSET Int /\ blank \in SUBSET Replicas /\ failed \in SUBSET Replicas
     /\ restarted \in SUBSET Replicas /\ leading \in SUBSET Replicas /\ underMinIsr \in SUBSET Replicas
     /\ seenEpoch \in [Replicas -> Int] /\ seenVersion \in [Replicas -> Int]
     /\ seenIsr \in [Replicas -> SUBSET Replicas] /\ proposed \in [Replicas -> SUBSET Replicas]
@@ -75,15 +82,17 @@ TypeOK ==
 
 Candidates   == isr \union elr
 Requested(v) == {r \in Replicas : <<v, r>> \in requests}
+HasTwo(S)    == \E a, b \in S : a # b
 Empty        == [r \in Replicas |-> {}]
 
 (* The records that the leader l may count as synced on r. *)
 Confirmed(l, r) == IF r = l THEN synced[l] ELSE {x \in Records : <<r, seenEpoch[l], x>> \in reported \union outdated}
 
 Init ==
+    /\ minIsr \in 1 .. 2 /\ (minIsr = 2 => HasTwo(Replicas))
     /\ \E l \in Replicas : elected = {l}
     /\ epoch = 1 /\ version = 1 /\ isr = Replicas /\ elr = {}
-    /\ requests = {} /\ stale = {} /\ reported = {} /\ outdated = {} /\ restarted = {} /\ blank = {}
+    /\ requests = {} /\ stale = {} /\ reported = {} /\ outdated = {} /\ restarted = {} /\ blank = {} /\ failed = {}
     /\ seenEpoch = [r \in Replicas |-> 1]
     /\ leading = elected /\ underMinIsr = {}
     /\ seenVersion = [r \in Replicas |-> IF r \in elected THEN 1 ELSE 0]
@@ -92,7 +101,7 @@ Init ==
     /\ produced = {} /\ committed = {}
 
 -----------------------------------------------------------------------------
-(* The named guards.  Without any one of them, a candidate can lack a committed record: try `prove --without Name`. *)
+(* The named guards.  Without any one of them, a theorem is false: try `prove --without Name`. *)
 
 (* KIP-966: nothing is committed while the ISR is too small, because the eligible replicas would not get it. *)
 HasMinIsr(l) == l \notin underMinIsr
@@ -122,6 +131,9 @@ IsNotRequested(r) == r \notin Requested(version)
 (* From that report on, the current leader counts no earlier fetch of the replica, however late it arrives. *)
 CountsNoOlderFetch(r) == \A <<f, e, x>> \in reported' : f # r
 
+(* KIP-966: while the ISR is too small, a replica that leaves it stays eligible, unless its machine has failed. *)
+KeepsEligible == minIsr = 1 \/ HasTwo(isr') \/ Candidates \ failed' \subseteq Candidates'
+
 -----------------------------------------------------------------------------
 (* The controller. *)
 
@@ -132,11 +144,14 @@ Decide(complete) ==
     /\ elr' \in SUBSET (complete \ isr')
     /\ elected' = {} \/ \E l \in isr' : elected' = {l}
     /\ epoch' = epoch + 1 \/ (epoch' = epoch /\ elected' = elected)
+    /\ KeepsEligible
+    /\ UNCHANGED minIsr
 
 (* A broker is fenced or unfenced, or another leader is elected. *)
 ChangePartition ==
+    /\ UNCHANGED stopped
     /\ Decide(Candidates)
-    /\ UNCHANGED <<messages, stopped, view, proposed, belowHw, storage, committed>>
+    /\ UNCHANGED <<messages, view, proposed, belowHw, storage, committed>>
 
 (* The registration of a restarted broker ends its leadership and its broker epoch.  The requests that name it become
    stale; the proof needs that only if it has a new disk. *)
@@ -144,6 +159,7 @@ Register(r) ==
     /\ r \in restarted
     /\ restarted' = restarted \ {r}
     /\ blank' = blank \ {r}
+    /\ UNCHANGED failed
     /\ Decide(Candidates) \/ UNCHANGED controller
     /\ r \notin elected'
     /\ NewDiskIsNoCandidate(r)
@@ -151,14 +167,18 @@ Register(r) ==
        \/ stale' = stale /\ (r \in blank => <<version', r>> \notin requests)
     /\ UNCHANGED <<requests, reported, outdated, view, proposed, belowHw, storage, committed>>
 
-(* Only a request that is based on the current version is accepted. *)
+(* The replicas whose failure ends when the ISR becomes members.  Two failures at once are never forgotten. *)
+Repaired(members) == IF HasTwo(failed) THEN {} ELSE (members \ isr) \ restarted
+
+(* Only a request that is based on the current version is accepted.  A leader that it leaves out has resigned. *)
 AcceptIsr ==
     /\ Requested(version) # {}
     /\ NamesNoOldProcess
+    /\ failed' = (failed \ Repaired(Requested(version))) \union (elected \ Requested(version))
     /\ Decide(Candidates \union Requested(version))
     /\ isr' = Requested(version)
     /\ requests' = requests \ ({version} \X Replicas)
-    /\ UNCHANGED <<stale, reported, outdated, stopped, view, proposed, belowHw, storage, committed>>
+    /\ UNCHANGED <<stale, reported, outdated, restarted, blank, view, proposed, belowHw, storage, committed>>
 
 (* Any request may be refused.  Its sender then stops waiting for the members that it had proposed. *)
 RefuseIsr(v) ==
@@ -173,8 +193,7 @@ RefuseIsr(v) ==
 
 LeadsCurrentEpoch(l) == l \in leading /\ seenEpoch[l] = epoch
 
-(* The leader l reads the controller's state.  There are eligible replicas only while the ISR is too small; nothing else
-   about min.insync.replicas matters here. *)
+(* The leader l reads the controller's state.  There are eligible replicas only while the ISR is too small. *)
 ReadsIsr(l) ==
     /\ seenVersion' = [seenVersion EXCEPT ![l] = version]
     /\ seenIsr' = [seenIsr EXCEPT ![l] = isr]
@@ -215,18 +234,23 @@ BecomeFollower(r) ==
     /\ StepsDown(r, epoch)
     /\ UNCHANGED <<controller, messages, stopped, storage, committed>>
 
-(* r crashes or finds its log damaged, and the records S are left. *)
-Crash(r, S) ==
+(* The process of r ends, and the records S are left. *)
+Stops(r, S) ==
     /\ synced[r] \subseteq S
     /\ restarted' = restarted \union {r}
     /\ log' = [log EXCEPT ![r] = S]
     /\ StepsDown(r, 0)
     /\ UNCHANGED <<controller, messages, blank, synced, produced, committed>>
 
+Crash(r, S) == Stops(r, S) /\ UNCHANGED failed
+
+Damage(r) == Stops(r, log[r]) /\ failed' = failed \union {r}
+
 (* The disk of r is replaced by an empty one.  Leaders do not notice that, and go on counting what r has reported. *)
 Wipe(r) ==
     /\ restarted' = restarted \union {r}
     /\ blank' = blank \union {r}
+    /\ failed' = failed \union {r}
     /\ log' = [log EXCEPT ![r] = {}]
     /\ synced' = [synced EXCEPT ![r] = {}]
     /\ reported' = {<<f, e, x>> \in reported : f # r}
@@ -246,7 +270,7 @@ Recopy(r) ==
     /\ reported' = {<<f, e, x>> \in reported : f # r} \/ reported' = reported
     /\ CountsNoOlderFetch(r)
     /\ outdated' = outdated \union {<<f, e, x>> \in reported : f = r /\ e < epoch}
-    /\ UNCHANGED <<controller, requests, stale, blank, view, proposed, belowHw, produced, committed>>
+    /\ UNCHANGED <<controller, requests, stale, blank, failed, view, proposed, belowHw, produced, committed>>
 
 -----------------------------------------------------------------------------
 (* Leaders and followers. *)
@@ -317,7 +341,7 @@ Next ==
     \/ \E r \in Replicas :
           \/ Register(r)
           \/ BecomeFollower(r)
-          \/ Wipe(r) \/ Recopy(r) \/ Receive(r)
+          \/ Wipe(r) \/ Damage(r) \/ Recopy(r) \/ Receive(r)
           \/ \E S \in SUBSET log[r] : BecomeLeader(r, S) \/ Flush(r, S) \/ Crash(r, S)
     \/ \E l \in leading :
           \/ LearnIsr(l)
@@ -331,12 +355,14 @@ Next ==
 Spec == Init /\ [][Next]_vars
 
 -----------------------------------------------------------------------------
-(* The theorem.  Its second part says that the ghost variable committed covers all that any leader may serve. *)
+(* The theorems.  The first also says that the ghost variable committed covers all that any leader may serve. *)
 
 CandidateCompleteness ==
     \A r \in Candidates \ blank :
         /\ committed \subseteq synced[r]
         /\ \A l \in leading : belowHw[l] \subseteq synced[r]
+
+IntactCopyRemains == (minIsr = 2 /\ ~HasTwo(failed)) => \E r \in Candidates \ failed : committed \subseteq synced[r]
 
 -----------------------------------------------------------------------------
 (* The inductive invariant. *)
@@ -416,6 +442,12 @@ ProspectsKeepCommitted ==
 
 HighWatermarksAreCommitted == \A l \in leading : belowHw[l] \subseteq committed
 
+(* Only a failure takes the number of candidates below two. *)
+TwoCandidatesOrFailures ==
+    /\ blank \subseteq failed
+    /\ minIsr \in 1 .. 2
+    /\ minIsr = 2 => HasTwo(Candidates \union failed)
+
 Inductive ==
     /\ ControllerIsConsistent
     /\ LogsAreProduced
@@ -429,11 +461,14 @@ Inductive ==
     /\ LeaderDemandsCommitted
     /\ ProspectsKeepCommitted
     /\ HighWatermarksAreCommitted
+    /\ TwoCandidatesOrFailures
 
 -----------------------------------------------------------------------------
 (* The bounds of the model checker, which the proof does not read, and a witness. *)
 
-Bounded == version <= 2 /\ isr = Replicas /\ requests = {} /\ stale = {} /\ restarted = {} /\ \A r \in Replicas : seenEpoch[r] = 1
+Bounded ==
+    /\ minIsr = 2 /\ version <= 2 /\ failed = {}
+    /\ isr = Replicas /\ requests = {} /\ stale = {} /\ restarted = {} /\ \A r \in Replicas : seenEpoch[r] = 1
 
 DeposedLeaderCommits == committed' # committed /\ \E l \in leading : seenEpoch[l] < epoch /\ belowHw'[l] # belowHw[l]
 =============================================================================

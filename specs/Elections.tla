@@ -28,7 +28,7 @@ Enough(p, all) ==
 
 (* The eligible replicas outside of the new ISR isr.  The logs of lost may lack records. *)
 Eligible(p, isr, all, lost) ==
-    IF Cardinality(isr) >= Enough(p, all) /\ Bug # "kept" THEN {}
+    IF (Cardinality(isr) >= Enough(p, all) /\ Bug # "kept") \/ Bug = "dropped" THEN {}
     ELSE (((p.isr \union p.elr) \ isr) \intersect all) \ (IF Bug = "R16" THEN {} ELSE lost)
 
 Whole(p, isr, all, lost) == IF isr # {} THEN isr ELSE Eligible(p, isr, all, lost)

@@ -89,4 +89,5 @@ TraceFencedNotInIsr         == TraceIsWhole => FencedNotInIsr
 TraceCandidateCompleteness  == TraceIsWhole => CandidateCompleteness
 TraceLeaderCompleteness     == TraceIsWhole => LeaderCompleteness
 TraceMinIsrRecoveryQuorum   == TraceIsWhole => MinIsrRecoveryQuorum
+TraceUncleanIsLastResort    == [][TraceIsStep => LastResortStep]_vars
 =============================================================================

@@ -75,7 +75,9 @@ VARIABLES
     log,        \* sequence of [epoch, id]
     disk,       \* how many records of log survive what the durability is for: a power cut with Sync, else a kill
     told,       \* ghost: the records that clients were told of
-    count       \* ghost: [made, crashes, losses, resigned, unclean]: bounds and assumptions
+    count       \* ghost: [made, crashes]: bounds; [crashed, lossy, resigned]: the machines that have stopped, have lost
+                \* promised records, or have resigned; [unclean]: records may be lost; [excused]: how many more machines than
+                \* usual may lose records, which only the simulator changes
 
 controller == <<ctl, reserve, reg, fenced>>
 belief     == <<seen, start, pos, pend>>
@@ -129,7 +131,7 @@ InitWith(n, h) ==
     /\ log = [r \in Replicas |-> [i \in 1 .. n |-> [epoch |-> 1, id |-> i]]]
     /\ disk = [r \in Replicas |-> n]
     /\ told = Cut(log[First], h)
-    /\ count = [made |-> n, crashes |-> 0, losses |-> 0, resigned |-> 0, unclean |-> FALSE]
+    /\ count = [made |-> n, crashes |-> 0, crashed |-> {}, lossy |-> {}, resigned |-> {}, excused |-> 0, unclean |-> FALSE]
 
 Init == InitWith(0, 0)
 
@@ -291,7 +293,7 @@ ProposeIsr(l, S) ==
     /\ pend' = [pend EXCEPT ![l] = S]
     /\ ask' = [from |-> l, epoch |-> seen[l].epoch, pepoch |-> seen[l].pepoch, isr |-> S,
                be |-> [f \in S |-> IF f = l THEN reg[l] ELSE pos[l][f].be]]
-    /\ count' = IF l \in S THEN count ELSE [count EXCEPT !.resigned = 1]
+    /\ count' = IF l \in S THEN count ELSE [count EXCEPT !.resigned = @ \union {l}]
     /\ UNCHANGED <<controller, late, phase, seen, start, pos, hw, log, disk, told>>
 
 (* Clients learn of everything below n: acknowledgements, and what consumers read. *)
@@ -459,13 +461,18 @@ Stops(r, next, n) ==
     /\ disk' = [disk EXCEPT ![r] = Min2(@, n)]
     /\ UNCHANGED <<controller, ask, late, told>>
 
+(* The assumptions count machines, so one machine may fail any number of times. *)
+AreTolerated(machines) == Cardinality(machines) < MinIsr + count.excused
+
+CountStop(r) == [count EXCEPT !.crashes = @ + 1, !.crashed = @ \union {r}]
+
 (* r dies; n records are left.  A log that could not be read may be readable for the next process. *)
 Crash(r, n) ==
     /\ phase[r] \in {"up", "damaged"}     \* defensive: a second crash changes nothing
-    /\ n >= disk[r] \/ (~Sync /\ count.losses < MinIsr - 1)
+    /\ n >= disk[r] \/ (~Sync /\ AreTolerated(count.lossy \union {r}))
     /\ n <= Len(log[r])     \* defensive: no more is left than there was
     /\ Stops(r, "booting", n)
-    /\ count' = [count EXCEPT !.crashes = @ + 1, !.losses = IF n < disk[r] THEN @ + 1 ELSE @]
+    /\ count' = [CountStop(r) EXCEPT !.lossy = IF n < disk[r] THEN @ \union {r} ELSE @]
 
 (* r has restarted, and begins with a high watermark that it had stored (see RestoredReplica).  The records known were
    below its high watermark at some time.  Only the simulator takes this action, and supplies them. *)
@@ -477,21 +484,21 @@ Recall(r, known) ==
 
 (* The disk of r is replaced by an empty one. *)
 Wipe(r) ==
-    /\ count.losses + count.resigned < MinIsr - 1
+    /\ AreTolerated(count.lossy \union count.resigned \union {r})
     /\ Stops(r, "blank", 0)
-    /\ count' = [count EXCEPT !.crashes = @ + 1, !.losses = @ + 1]
+    /\ count' = [CountStop(r) EXCEPT !.lossy = @ \union {r}]
 
 (* r dies, and its next process takes damage for a torn tail: only n records are left, although more were promised. *)
 Shorten(r, n) ==
     /\ n < disk[r]     \* defensive: else it is a crash
     /\ Stops(r, "booting", n)
-    /\ count' = [count EXCEPT !.crashes = @ + 1, !.unclean = @ \/ r \in ctl.isr \union reserve.elr \/ ask # NoRequest]
+    /\ count' = [CountStop(r) EXCEPT !.unclean = @ \/ r \in ctl.isr \union reserve.elr \/ ask # NoRequest]
 
 (* r finds its log damaged, and quarantines it.  The records stay in log, because they are not served or deleted. *)
 Damage(r) ==
     /\ phase[r] # "blank"     \* a new disk has no log yet
     /\ Stops(r, "damaged", Len(log[r]))
-    /\ count' = [count EXCEPT !.crashes = @ + 1]
+    /\ count' = CountStop(r)
 
 IsLateFrom(f) == IF late = NoRequest THEN FALSE ELSE late.from = f
 
@@ -529,7 +536,7 @@ NextControl ==
     \/ RefuseAlter \/ \E l \in Replicas : AlterPartition(l)
 NextIsr ==
     \E l \in Replicas, S \in SUBSET Replicas :
-        /\ l \in S \/ ("resign" \in Acts /\ count.losses = 0)     \* defensive: fewer states, and the assumption of Wipe
+        /\ l \in S \/ ("resign" \in Acts /\ count.lossy \subseteq {l})     \* defensive: fewer states, and the assumption of Wipe
         /\ IF Cardinality(S) > Cardinality(seen[l].isr) THEN "isr" \in Acts ELSE "lag" \in Acts     \* defensive: fewer states
         /\ ProposeIsr(l, S)
 NextLeader ==
@@ -564,6 +571,19 @@ Bounded ==
     /\ count.made <= MaxRecords
     /\ count.crashes <= MaxCrashes
     /\ \A r \in Replicas : Len(log[r]) <= MaxRecords
+
+(* The setting of the promise: every replica but bad runs, stays in sync, and has no late request. *)
+OthersAreHealthy(bad) ==
+    \A r \in Replicas \ {bad} :
+        /\ phase[r] = "up" /\ r \in ctl.isr /\ r \notin fenced /\ ~IsLateFrom(r)
+        /\ \A l \in Replicas : pend[l] = {} \/ r \in pend[l]
+
+OnlyLeaderFails   == OthersAreHealthy(First)
+OnlyFollowerFails == OthersAreHealthy(CHOOSE r \in Replicas \ {First} : TRUE)
+
+OnlyDisksFail == \A r \in Replicas : phase[r] # "booting"
+
+OneMachineFails == Cardinality(count.crashed \union count.resigned) <= 1
 
 Symmetry == Permutations(Replicas \ {First})
 
@@ -622,7 +642,7 @@ EpochStep ==
    had to acknowledge, an operator, or damage that cannot be detected. *)
 UncleanStep == (count'.unclean /\ ~count.unclean) =>
     \/ Unclean
-    \/ ~Sync /\ count.crashes + count.resigned >= Enough(Partition, Replicas)
+    \/ ~Sync /\ Cardinality(count.crashed \union count.resigned) >= Enough(Partition, Replicas)
     \/ NextOperator
     \/ "shorten" \in Acts /\ \E r \in Replicas : Shorten(r, 0)
 ToldStep == IsCut(told, told') \/ count.unclean
@@ -654,9 +674,13 @@ FetchOfDeadProcess == late # NoRequest /\ late' = NoRequest /\ late.be < reg[lat
 FetchOfOldEpoch    == late # NoRequest /\ Leads(late.to) /\ late.epoch < seen[late.to].epoch
 UnsyncedLost       == count'.crashes > count.crashes /\ log' # log
 LeaderLacksTold    == \E r \in Replicas : Leads(r) /\ seen[r].epoch = ctl.epoch /\ ~IsCut(told, log[r])
-BlankCatchesUp     == count.losses > 0 /\ \E r \in fenced : ~IsCut(told, log[r]) /\ IsCut(told, log'[r])
+BlankCatchesUp     == count.lossy # {} /\ \E r \in fenced : ~IsCut(told, log[r]) /\ IsCut(told, log'[r])
 DamagedRecopies    == ReplicaLosesTold /\ \E r \in Replicas : Recopy(r)
 RecopiesBeforeLate == DamagedRecopies /\ \E r \in Replicas : IsLateFrom(r) /\ late.overtaken /\ late.end > 0
+ResignedLosesDisk  == told # <<>> /\ \E r \in count.resigned \ ctl.isr : Wipe(r)
+LosesDiskAgain     == told # <<>> /\ \E r \in count.lossy : log[r] # <<>> /\ Wipe(r)
+EmptiedRejoins     == told # <<>> /\ \E r \in (ctl'.isr \ ctl.isr) \intersect count.crashed : phase[r] = "up" /\ reg[r] = 1
+BlankRejoins       == told # <<>> /\ \E r \in (ctl'.isr \ ctl.isr) \intersect count.lossy : phase[r] = "up" /\ reg[r] > 1
 BlankSkips         == \E r \in Replicas : SkipUploaded(r, 1)
 RestartedTrusts    == \E r \in Replicas : TrustUploaded(r, 1)
 ElectedWaits       == told # <<>> /\ \E r \in Replicas : AwaitBucket(r)

@@ -3,7 +3,7 @@
    that module, and each of its steps is a step of that module or changes nothing there.  The model checker shows this
    within the bounds of each configuration, under the assumptions of the proof.
 
-   Three history variables hold what the abstract module remembers and PartitionReplication forgets.  They follow from
+   Four history variables hold what the abstract module remembers and PartitionReplication forgets.  They follow from
    each step, and prevent none. *)
 EXTENDS PartitionReplication
 
@@ -13,9 +13,10 @@ ASSUME Sync /\ ~Unclean /\ Acts \subseteq {"fence", "elect", "compare", "isr", "
 VARIABLES
     reported,   \* what any Fetch has reported of the present logs
     outdated,   \* what it has reported of logs that were lost or emptied since
+    failed,     \* the machines that have lost a disk, found damage or resigned, and are not repaired
     committed   \* the records that have been below the high watermark of any replica
 
-all == <<vars, reported, outdated, committed>>
+all == <<vars, reported, outdated, failed, committed>>
 
 (* The abstract module knows a record by its id, which is unique. *)
 Ids(q)        == {q[i].id : i \in DOMAIN q}
@@ -32,7 +33,13 @@ IsHeard(f) ==
     \E l \in Replicas : /\ seen[l].epoch = ctl.epoch /\ f \notin Blank
                         /\ pos'[l][f] # pos[l][f] /\ pos'[l][f].be = reg[f]
 
-InitWithHistory == Init /\ reported = {} /\ outdated = {} /\ committed = {}
+(* The replicas whose disks are lost or damaged. *)
+Broken == {r \in Replicas : phase[r] \in {"blank", "damaged"}}
+
+IsAccepted == ask # NoRequest /\ ask' = NoRequest /\ ctl' # ctl
+Repaired   == IF Cardinality(failed) > 1 THEN {} ELSE {r \in ask.isr \ ctl.isr : phase[r] = "up"}
+
+InitWithHistory == Init /\ reported = {} /\ outdated = {} /\ failed = {} /\ committed = {}
 
 RecordHistory ==
     /\ reported' = IF phase' # phase THEN {t \in reported : t[1] \notin Blank' \union Emptied}
@@ -41,6 +48,7 @@ RecordHistory ==
                                                f \in {r \in Replicas : SendsFetch(r)}}
     /\ outdated' = {t \in outdated : t[2] < ctl.epoch \/ ~IsHeard(t[1])}
                    \union {t \in reported \ reported' : t[2] < ctl.epoch \/ t[1] \notin Emptied}
+    /\ failed' = IF IsAccepted THEN (failed \ Repaired) \union ({ask.from} \ ask.isr) ELSE failed \union Broken'
     /\ committed' = IF hw' = hw THEN committed ELSE committed \union UNION {BelowHw(r)' : r \in Replicas}
 
 NextWithHistory == Next /\ RecordHistory
@@ -49,6 +57,7 @@ SpecWithHistory == InitWithHistory /\ [][NextWithHistory]_all
 
 Abstract == INSTANCE AbstractReplication WITH
     Records     <- 1 .. MaxRecords + 1,     \* the step that leaves the bounds is checked too
+    minIsr      <- Min2(Enough(Partition, Replicas), 2),
     elected     <- {ctl.leader} \ {None},
     epoch       <- ctl.epoch,
     version     <- ctl.pepoch,
@@ -72,7 +81,10 @@ Abstract == INSTANCE AbstractReplication WITH
 
 Refines == Abstract!Spec
 
-(* The theorem about committed records therefore covers all that clients were acknowledged or have read. *)
+(* The copy that the second theorem promises is therefore on no lost or damaged disk. *)
+BrokenHaveFailed == Broken \subseteq failed
+
+(* The theorems about committed records therefore cover all that clients were acknowledged or have read. *)
 ClientsSeeCommitted == Ids(told) \subseteq committed
 
 -----------------------------------------------------------------------------
@@ -80,5 +92,6 @@ ClientsSeeCommitted == Ids(told) \subseteq committed
 
 DeposedLeaderCommits == Abstract!DeposedLeaderCommits
 FollowerTruncates    == \E r \in Replicas : disk'[r] < disk[r]
+FailedIsRepaired     == told # <<>> /\ failed # {} /\ failed' = {}
 CommitWithoutReplica == \E r \in Replicas : ~(committed \subseteq Ids(log[r]))
 =============================================================================

@@ -7,6 +7,7 @@ Name violated.
 from pathlib import Path
 
 import pytest
+from attrs import evolve
 
 from odradek import specs
 from odradek.specs.checker import bfs, mutate
@@ -32,7 +33,7 @@ COUNTS = {
     "Controller/unfenced_at_once": (22_323, 3082, 12),
     "Controller/fewer_replicas": (2358, 341, 5),
     "Controller/withdrawing_broker": (25_827, 2388, 7),
-    "Elr": (38_577, 3726, 21),
+    "Elr": (41_049, 3950, 22),
     "Elr/sole_leader_stays": (348, 51, 8),
     "Elr/comparison_of_logs": (2859, 340, 12),
     "Elr/derived_min_isr": (335, 38, 8),
@@ -41,11 +42,12 @@ COUNTS = {
     "Elr/full_disk": (1198, 152, 9),
     "Elr/kills": (14_668, 2091, 13),
     "Elr/inventory": (887, 109, 8),
-    "Elr/replaced_disk": (37_219, 4315, 18),
-    "Elr/damaged_disk": (10_971, 1350, 20),
-    "Elr/shortened_log": (15_870, 1619, 15),
-    "Elr/power_cuts": (2467, 459, 15),
-    "Elr/three_replicas": (5195, 626, 12),
+    "Elr/one_machine_fails_again": (3608, 600, 14),
+    "Elr/replaced_disk": (38_743, 4495, 18),
+    "Elr/damaged_disk": (11_099, 1366, 20),
+    "Elr/shortened_log": (15_470, 1581, 14),
+    "Elr/power_cuts": (2557, 475, 15),
+    "Elr/three_replicas": (5277, 634, 12),
     "HandOver": (14_560, 2065, 16),
     "KRaft": (70_850, 6257, 29),
     "KRaft/crash_between_elections": (98_870, 9664, 27),
@@ -75,23 +77,28 @@ COUNTS = {
     "PartitionReplication": (43_456, 4399, 17),
     "PartitionReplication/damaged_follower": (9586, 1109, 18),
     "PartitionReplication/eligible_replica": (29_149, 3110, 19),
-    "PartitionReplication/kill": (11_385, 1585, 20),
+    "PartitionReplication/kill": (11_645, 1585, 20),
     "PartitionReplication/fetch_after_recopy": (33_750, 3610, 22),
-    "PartitionReplication/fetch_after_restart": (107_844, 10_390, 23),
+    "PartitionReplication/fetch_after_restart": (110_496, 10_390, 23),
     "PartitionReplication/fetch_in_later_epoch": (13_099, 1695, 20),
-    "PartitionReplication/one_bad_machine": (425_509, 27_756, 27),
+    "PartitionReplication/one_machine_fails_again": (109_427, 13_328, 25),
+    "PartitionReplication/repair_of_damaged_follower": (127_843, 8249, 27),
+    "PartitionReplication/repair_of_damaged_leader": (190_985, 11_912, 29),
+    "PartitionReplication/repair_of_lost_disk": (410_784, 24_738, 25),
+    "PartitionReplication/repair_of_lost_leader_disk": (218_164, 14_527, 27),
     "PartitionReplication/operator": (55_619, 5882, 16),
-    "PartitionReplication/resigning_leader": (9836, 1169, 19),
+    "PartitionReplication/resigning_leader": (12_624, 1516, 20),
     "PartitionReplication/damage_like_torn_tail": (3082, 433, 17),
     "PartitionReplication/durability_sync": (3352, 535, 13),
     "PartitionReplication/three_replicas": (15_161, 1105, 18),
-    "PartitionReplication/tiered_log": (3814, 538, 17),
+    "PartitionReplication/tiered_log": (4074, 538, 17),
     "PartitionReplication/unclean_election": (54_437, 6274, 20),
-    "PartitionReplication/replaced_disk": (3294, 467, 17),
-    "ReplicationRefinement": (11_254, 1344, 19),
+    "PartitionReplication/replaced_disk": (3523, 467, 17),
+    "ReplicationRefinement": (14_722, 1778, 20),
     "ReplicationRefinement/fetch_after_recopy": (35_814, 3882, 22),
-    "ReplicationRefinement/replaced_disk": (104_332, 11_265, 23),
-    "ReplicationRefinement/replaced_disk_of_three": (41_870, 3785, 22),
+    "ReplicationRefinement/repair_of_damaged_leader": (273_797, 17_391, 29),
+    "ReplicationRefinement/replaced_disk": (109_870, 11_265, 23),
+    "ReplicationRefinement/replaced_disk_of_three": (43_599, 3785, 22),
     "ReplicationRefinement/crash": (11_555, 1808, 18),
     "ReplicationRefinement/eligible_replica": (29_372, 3580, 21),
     "ReplicationRefinement/conflicting_records": (10_237, 1242, 18),
@@ -111,7 +118,7 @@ GUARDS = [
         "Depose",
         "Successors(ctl, Replicas, Replicas \\ fenced) # {}",
         "Elr/sole_leader_stays",
-        "CandidateCompleteness",
+        "UncleanIsLastResort",
     ),
     ("Elr", "AlterIsr", "isr \\intersect fenced = {}", "Elr/three_replicas", "FencedNotInIsr"),
     (
@@ -240,7 +247,7 @@ GUARDS = [
     (
         "PartitionReplication",
         "Crash",
-        "n >= disk[r] \\/ (~Sync /\\ count.losses < MinIsr - 1)",
+        "n >= disk[r] \\/ (~Sync /\\ AreTolerated(count.lossy \\union {r}))",
         "PartitionReplication/durability_sync",
         "CandidateCompleteness",
     ),
@@ -274,6 +281,10 @@ DISTINCT_STATES = {config: distinct for config, (_, distinct, _) in COUNTS.items
     "PartitionReplication/old_process_fetch_counted": 10_498,
     "PartitionReplication/lossy_replica_leads": 3694,
     "PartitionReplication/overtaken_fetch_counted": 3510,
+    "PartitionReplication/repair_counts_overtaken_fetch": 8216,
+    "PartitionReplication/repair_ends_before_epoch_start": 11_486,
+    "PartitionReplication/repair_of_new_disk_ends_early": 14_543,
+    "PartitionReplication/repair_trusts_lost_disk": 22_745,
     "ReplicationRefinement/overtaken_fetch_counted": 2884,
 }
 """How many states each search visits. Of the planted bugs, only those that take seconds to find are listed."""
@@ -317,13 +328,27 @@ def test_replication_has_a_configuration_in_the_shape_of_production():
     assert constants["Acts"] >= {"isr", "lag"}
 
 
-def test_replication_is_searched_to_the_end_in_the_setting_of_the_promise():
-    name = "PartitionReplication/one_bad_machine"
-    constants = read_config(HOME / f"{name}.cfg").constants
+REPAIRS = {
+    "repair_of_damaged_follower": ("EmptiedRejoins", "repair_counts_overtaken_fetch"),
+    "repair_of_damaged_leader": ("EmptiedRejoins", "repair_ends_before_epoch_start"),
+    "repair_of_lost_disk": ("BlankRejoins", "repair_trusts_lost_disk"),
+    "repair_of_lost_leader_disk": ("BlankRejoins", "repair_of_new_disk_ends_early"),
+}
+"""The configurations of PartitionReplication in the setting of the promise. For each: the witness that its repair ends,
+and the configuration that plants a bug in it."""
 
-    assert name in COUNTS
-    assert (len(constants["Replicas"]), constants["MinIsr"], constants["MaxCrashes"]) == (3, 2, 1)
-    assert constants["Acts"] >= {"wipe", "damage", "late", "isr"}
+
+@pytest.mark.parametrize("name", REPAIRS)
+def test_a_repair_in_the_setting_of_the_promise_ends_and_finds_a_bug_within_the_same_bounds(name):
+    witness, planted_name = REPAIRS[name]
+    config = read_config(HOME / f"PartitionReplication/{name}.cfg")
+    planted = read_config(HOME / f"PartitionReplication/{planted_name}.cfg")
+
+    assert f"PartitionReplication/{name}" in COUNTS
+    assert (len(config.constants["Replicas"]), config.constants["MinIsr"]) == (3, 2)
+    assert witness in config.witnesses
+    assert planted.expect == "CandidateCompleteness"
+    assert evolve(planted, constants=planted.constants | {"Bug": "none"}, expect=None) == config
 
 
 @pytest.mark.parametrize("records", [1, 2])

@@ -37,7 +37,7 @@ LOSSES = {
     "IsNotRequested": [*SHRINK, *COMMIT, *COPY, PROPOSE, *RECOPY, ACCEPT],
     "CountsNoOlderFetch": SHRINK + COMMIT + COPY + RECOPY + GROW,
 }
-"""For each named guard: the actions after which, without it, a candidate can lack a committed record."""
+"""For each named guard of the first theorem: the actions after which, without it, that theorem can be false."""
 
 
 @pytest.mark.parametrize("seed", [0])
@@ -49,8 +49,9 @@ def test_every_candidate_has_every_committed_record(seed):
 
     assert set(statuses.values()) == {ProofStatus.PROVED, ProofStatus.POSSIBLE}, statuses
     assert statuses["Inductive implies CandidateCompleteness"] is ProofStatus.PROVED
+    assert statuses["Inductive implies IntactCopyRemains"] is ProofStatus.PROVED
     assert statuses["DeposedLeaderCommits"] is ProofStatus.POSSIBLE
-    assert len(statuses) == 229 + 20
+    assert len(statuses) == 262 + 21
     assert proof.largest_work < WORK_MAX / 4
 
 
@@ -66,6 +67,7 @@ def test_every_candidate_has_every_committed_record(seed):
         ("EmptiesNoCandidate", "Recopy"),
         ("IsNotRequested", "Recopy"),
         ("CountsNoOlderFetch", "Recopy"),
+        ("KeepsEligible", "ChangePartition"),
     ],
 )
 def test_without_a_named_guard_the_proof_gives_a_counterexample(guard, action, capsys):
@@ -76,21 +78,45 @@ def test_without_a_named_guard_the_proof_gives_a_counterexample(guard, action, c
     assert f"state 2: {action}" in output
 
 
-def can_lose_a_record(module, labels):
-    spec = Spec(module, (), read_config(MODULE.with_suffix(".cfg")))
+def states_after(spec, labels, min_isr):
+    """Return all states to which these actions can lead, if R1 is the first leader."""
     is_step = spec.check("Next")
-    states = {state for state in spec.initial() if spec.as_dict(state)["elected"] == {R1}}
+    states = {state for state in spec.initial() if state == spec.state(state, elected={R1}, minIsr=min_isr)}
     for label in labels:
         states = {after for state in states for after in spec.successors(state, *label) if is_step(state, after)}
-    return any(spec.holds("CandidateCompleteness", state) is not None for state in states)
+    return states
+
+
+def can_violate(module, theorem, labels, min_isr):
+    spec = Spec(module, (), read_config(MODULE.with_suffix(".cfg")))
+    return any(spec.holds(theorem, state) is not None for state in states_after(spec, labels, min_isr))
 
 
 @pytest.mark.parametrize("guard", LOSSES)
 def test_without_a_named_guard_a_reachable_state_violates_the_theorem(guard):
     module = parse_file(MODULE)
 
-    assert can_lose_a_record(without_guard(module, guard), LOSSES[guard])
-    assert not can_lose_a_record(module, LOSSES[guard])
+    assert can_violate(without_guard(module, guard), "CandidateCompleteness", LOSSES[guard], min_isr=1)
+    assert not can_violate(module, "CandidateCompleteness", LOSSES[guard], min_isr=1)
+
+
+@pytest.mark.parametrize("failure", ["Wipe", "Damage"])
+def test_if_replicas_do_not_stay_eligible_one_failure_takes_the_last_intact_copy(failure):
+    module = parse_file(MODULE)
+    labels = [*SHRINK, *COMMIT, (failure, (R1,))]
+
+    assert can_violate(without_guard(module, "KeepsEligible"), "IntactCopyRemains", labels, min_isr=2)
+    assert not can_violate(module, "IntactCopyRemains", labels, min_isr=2)
+
+
+def test_the_second_theorem_still_applies_when_another_machine_fails_after_a_repair():
+    spec = Spec.load(MODULE)
+    labels = [*REPLACE_DISK, ("BecomeFollower", (R2,)), ("LearnIsr", (R1,)), *GROW, ("LearnIsr", (R1,))]
+    labels += [("Produce", (R1, X)), *COPY, *COMMIT[1:], ("Wipe", (R1,))]
+
+    reached = [spec.as_dict(state) for state in states_after(spec, labels, min_isr=2)]
+
+    assert any(state["failed"] == {R1} and state["committed"] == {X} for state in reached)
 
 
 def test_the_model_checker_confirms_the_types_and_the_inductive_invariant():

@@ -134,7 +134,7 @@ BEHAVIOUR = [
     ("Produce", (R2, Y), {}),
     ("Flush", (R2, {Y}), {}),
     ("Commit", (R2, {Y}), {}),
-    ("Crash", (R1, set()), {}),
+    ("Damage", (R1,), {}),
     ("Receive", (R1,), {}),
     ("Recopy", (R1,), {}),
     ("Wipe", (R1,), {}),
@@ -150,7 +150,7 @@ def test_the_translation_of_replication_allows_the_same_steps_as_the_evaluator()
     translator = comparison.translator
     actions = dict(translator.actions(translator.body_of("Next")))
     relation = {"Next": z3.Or(list(actions.values()))}
-    names = ["Init", "CandidateCompleteness", *[lemma.name for lemma in conjuncts(translator.body_of("Inductive"))]]
+    names = ["Init", *spec.config.invariants, *[lemma.name for lemma in conjuncts(translator.body_of("Inductive"))]]
     predicates = {name: translator.formula(translator.body_of(name)) for name in names}
     randomness = Random(0)
 

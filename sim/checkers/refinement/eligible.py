@@ -98,11 +98,11 @@ class Eligible:
         up = frozenset([int(broker) for broker in start.image.brokers])
         ctl = Fn({**seen["ctl"], "epoch": start.partition.leader_epoch, "risky": FALSE})
         state = spec.state(spec.initial()[0], ctl=ctl, fenced=seen["fenced"], up=up, sure=up)
-        # A partition that is created while brokers are fenced has as few candidates as one whose replicas crashed.
+        # A partition that is created while brokers are fenced has as few candidates as one whose replicas failed.
         lacking = min(self.min_insync, len(self.replicas)) - len({*start.partition.isr, *start.partition.elr})
         if lacking > 0:
             counts: Any = state[spec.index["count"]]
-            state = spec.state(state, count=Fn({**counts, "crashes": lacking}))
+            state = spec.state(state, count=Fn({**counts, "missing": lacking}))
         self.walk = Walk(spec, start.name, state, count)
         self.past = [(start.upto, self.walk.state, self.replicas, self.factor)]
         """For each decision: its end offset, the state after it, and the partition's replicas and their factor."""
@@ -146,9 +146,9 @@ class Eligible:
         if label.action in ("Register", "Return", "Replace"):
             state |= {name: walk[name] | {label.witnesses[0]} for name in ("up", "sure")}
         if label.action in ("Replace", "RecoverQuorum", "Compare", "Withdraw"):
-            # Each replica that is no longer eligible counts as crashed.
+            # Each replica that is no longer eligible counts as failed.
             lost = (walk["ctl"]["isr"] | walk["ctl"]["elr"]) - seen["ctl"]["isr"] - seen["ctl"]["elr"]
-            state["count"] = Fn({**walk["count"], "crashes": walk["count"]["crashes"] + len(lost)})
+            state["count"] = Fn({**walk["count"], "failed": walk["count"]["failed"] | lost})
         walk.set_variables(state)
 
     def _is_overdue(self, label: DecisionAction, image: Image) -> bool:
@@ -292,8 +292,7 @@ class Eligible:
 
     def settings_changed(self, terms: ElectionSettings) -> None:
         """Switch to the instance of the specification for the topic's new settings. Raising `MinIsr` does not add
-        electable replicas, so the increase is added to the specification's count of crashes, to account for those that
-        are missing."""
+        electable replicas, so the increase is added to the specification's count of missing candidates."""
         self.terms = terms
         min_isr = min_isr_in_force(terms.chosen_min_isr, self.factor)
         spec, state = module(self.brokers, terms._replace(chosen_min_isr=min_isr)), self.walk.state
@@ -301,6 +300,6 @@ class Eligible:
         raised, self.min_insync = min_isr - self.min_insync, min_isr
         if raised > 0:
             counts = self.walk["count"]
-            state = spec.state(state, count=Fn({**counts, "crashes": counts["crashes"] + raised}))
+            state = spec.state(state, count=Fn({**counts, "missing": counts["missing"] + raised}))
         if spec is not self.walk.spec:
             self.walk = Walk(spec, self.walk.name, state, self.count)

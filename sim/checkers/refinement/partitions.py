@@ -43,10 +43,8 @@ SHARED: Final = ("ctl", "reserve", "reg", "fenced", "ask", "late", "told", "coun
 
 LOSS_INVARIANTS: Final = ("CandidateCompleteness", "ToldInLeader", "NoLossBelowMinIsrFailures", "ConsistentRead")
 
-COUNTERS: Final = {
-    unclean: Fn({"made": 0, "crashes": 0, "losses": 0, "resigned": 0, "unclean": boolean(unclean)})
-    for unclean in (False, True)
-}
+NO_FAULTS: Final = {"crashes": 0, "excused": 0, **dict.fromkeys(("crashed", "lossy", "resigned"), frozenset[int]())}
+COUNTERS: Final = {unclean: Fn({"made": 0, **NO_FAULTS, "unclean": boolean(unclean)}) for unclean in (False, True)}
 """The variable `count`, by whether losses are allowed. Its other fields only bound the small models."""
 
 

@@ -15,10 +15,10 @@ from odradek.sim.checkers.refinement.replica_steps import ReplicaStep
 from odradek.sim.checkers.refinement.replicas import DiskFault, ReplicaState, batches_below
 from odradek.specs.tla.values import Fn, Value
 
-NO_LOSS_ALLOWED: Final = 1000
-"""A value for the specification's counter of crashes that have lost records. It is above the limit of any topic."""
-LOSS_ALLOWED: Final = -1
-"""A value for that counter which is below the limit of any topic. `losses.py` judges what the partition can bear."""
+NO_LOSS_ALLOWED: Final = -1000
+"""A value for the specification's `count.excused` with which no machine may lose records, whatever the minimum ISR."""
+LOSS_ALLOWED: Final = 1
+"""A value for `count.excused` with which any machine may. `losses.py` judges what the partition can bear."""
 
 
 def offsets_before_emptying(labels: Sequence[Label]) -> LogOffsets | None:
@@ -47,7 +47,7 @@ def crash(step: ReplicaStep, survived: Value) -> None:
     """Take the actions by which a replica has stopped, and has kept the log `survived`."""
     replica, counters = step.replica, step.walk["count"]
     if replica.disk_fault in (DiskFault.WIPE, DiskFault.RESTORE):
-        step.perform("Wipe", count=Fn({**counters, "losses": LOSS_ALLOWED}))
+        step.perform("Wipe", count=Fn({**counters, "excused": LOSS_ALLOWED}))
         if replica.disk_fault is DiskFault.RESTORE:
             step.walk.assume(step.node, log=survived)
         return
@@ -55,8 +55,8 @@ def crash(step: ReplicaStep, survived: Value) -> None:
     if is_shortened(step, survived):
         step.perform("Shorten", len(survived))
     else:
-        losses = LOSS_ALLOWED if any(replica.crashes) else NO_LOSS_ALLOWED
-        step.perform("Crash", len(survived), count=Fn({**counters, "losses": losses}))
+        excused = LOSS_ALLOWED if any(replica.crashes) else NO_LOSS_ALLOWED
+        step.perform("Crash", len(survived), count=Fn({**counters, "excused": excused}))
     if any(replica.crashes):
         replica.truncated_logs = []
 
