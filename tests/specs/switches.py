@@ -1,4 +1,4 @@
-"""This module builds the configurations in which a module has all its switches on.
+"""This module builds the configurations in which a module has all its switches on, or only two of them.
 
 A *switch* is a constant that lets something happen: a boolean one, or a name that the module looks up in a set, as in
 `"wipe" \\in Acts`. Switches are read from the module, so a new one is on without an entry here. So is every rule that
@@ -9,7 +9,7 @@ Some settings exclude each other. `EXCLUSIVE` lists those, and the module is sea
 
 import itertools
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from odradek.specs.checker.config import config_with_all_rules, parse_config, read_config, variants
@@ -92,9 +92,16 @@ SIZES: Mapping[str, str] = {
 }
 """Constants that replace those of the module's own configuration, so that the faults have room to combine."""
 
-NEED_CLEAN_ELECTIONS = {"Elr": ("CandidateCompleteness", "LeaderCompleteness")}
-"""Rules that are searched only without `Unclean`. That setting gives up records by design, and these rules, unlike
-those of PartitionReplication, do not end with such an election."""
+PAIR_SIZES: Mapping[str, str] = {
+    "Controller": "Target = {b2} MinIsr = 2 MaxLog = 4",
+    "KRaft": "MaxCrashes = 1",
+    "PartitionReplication": "MinIsr = 2 MaxCrashes = 1",
+    "ReplicationRefinement": "MinIsr = 2 MaxCrashes = 1",
+}
+"""The same for a search with only two switches on. It stays as small as it can, so that it gets deep."""
+
+PREREQUISITES = {"KRaft": ("log",), "KRaftSnapshot": ("elect",)}
+"""Switches that are on beside each pair, because the other switches of their modules do little without them."""
 
 INITIAL = {"PartitionReplication": "InitOrLater"}
 """Initial predicates that add reachable states which take many steps, such as one with an acknowledged record."""
@@ -133,7 +140,7 @@ def _texts(module: str) -> Iterator[str]:
 
 
 class Search(NamedTuple):
-    """A module with all its switches on, and with one value of each of its `EXCLUSIVE` settings."""
+    """A module with one value of each of its `EXCLUSIVE` settings."""
 
     module: str
     chosen: Mapping[str, Any]
@@ -142,17 +149,33 @@ class Search(NamedTuple):
         varied = [name for name in self.chosen if len(EXCLUSIVE[self.module][name].values) > 1]
         return "-".join([self.module, *[f"{name}={self.chosen[name]}" for name in varied]])
 
+    @property
+    def free_switches(self) -> list[str]:
+        """The switches whose value is not chosen."""
+        return [name for name in switches_of(self.module) if name not in self.chosen]
+
+    @property
+    def paired_switches(self) -> list[str]:
+        return [name for name in self.free_switches if name not in PREREQUISITES.get(self.module, ())]
+
     def spec(self, **constants: Any) -> Spec:
+        """Return the module with all free switches on."""
+        return self._spec(self.free_switches, SIZES, constants)
+
+    def small_spec(self, switched_on: Collection[str], **constants: Any) -> Spec:
+        """Return the module at its smallest size, with only these free switches and its `PREREQUISITES` on."""
+        return self._spec([*switched_on, *PREREQUISITES.get(self.module, ())], PAIR_SIZES, constants)
+
+    def _spec(self, switched_on: Collection[str], sizes: Mapping[str, str], constants: Mapping[str, Any]) -> Spec:
         path = HOME / f"{self.module}.tla"
-        given_up = NEED_CLEAN_ELECTIONS.get(self.module, ()) if self.chosen.get("Unclean") else ()
-        config = config_with_all_rules(path, without=given_up)
+        config = config_with_all_rules(path)
         config.witnesses = []
         config.symmetry = None
-        config.constants |= parse_config(f"CONSTANTS {SIZES.get(self.module, '')}").constants
+        config.constants |= parse_config(f"CONSTANTS {sizes.get(self.module, '')}").constants
         if self.module in INITIAL:
             config.specification, config.init = None, INITIAL[self.module]
         switches = switches_of(self.module)
-        for name, value in (dict.fromkeys(switches, True) | dict(self.chosen)).items():
+        for name, value in ({name: name in switched_on for name in switches} | dict(self.chosen)).items():
             if name == NEXT:
                 config.specification, config.next = None, value
             elif (constant := switches.get(name)) is None:

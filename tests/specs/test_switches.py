@@ -6,7 +6,18 @@ from odradek.specs.checker import bfs, random_walks, show
 from odradek.specs.checker.config import read_config
 from odradek.specs.tla.values import TRUE
 from tests.specs.searches import HOME, configs_of
-from tests.specs.switches import EXCLUSIVE, MODULES, NEXT, NOT_SEARCHED, SEARCHES, SIZES, Search, switches_of
+from tests.specs.switches import (
+    EXCLUSIVE,
+    MODULES,
+    NEXT,
+    NOT_SEARCHED,
+    PAIR_SIZES,
+    PREREQUISITES,
+    SEARCHES,
+    SIZES,
+    Search,
+    switches_of,
+)
 
 STATES = 1000
 STEPS = 400
@@ -51,7 +62,8 @@ def test_every_switch_of_any_configuration_is_on_or_declared(module):
 
 
 def test_the_tables_name_only_what_exists():
-    assert {*EXCLUSIVE, *SIZES} <= set(MODULES)
+    assert {*EXCLUSIVE, *SIZES, *PAIR_SIZES} <= set(MODULES)
+    assert all(set(names) <= switches_of(module).keys() for module, names in PREREQUISITES.items())
     assert all((HOME / f"{module}.tla").exists() for module in NOT_SEARCHED)
     for module, settings in EXCLUSIVE.items():
         assert settings.keys() <= {NEXT, *switches_of(module), *read_config(HOME / f"{module}.cfg").constants}
