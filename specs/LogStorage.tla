@@ -396,11 +396,13 @@ Forget ==
     /\ mem' = <<>> /\ start' = 0 /\ written' = 0 /\ durable' = 0 /\ hw' = 0 /\ active' = 0
     /\ epochCache' = <<>> /\ ioFailed' = FALSE /\ trusted' = FALSE /\ cutting' = -1
 
+(* A deleted segment is not synced, and the next process would trust its file.  So that file is removed first. *)
 CleanShutdown ==
     /\ phase = "closing"
     /\ ~ioFailed     \* defensive: all of the log is on the disk
     /\ cutting = -1
     /\ Range(mem) \subseteq disk
+    /\ cache \ Range(mem) \subseteq disk
     /\ phase' = "down"
     /\ cleanMark' = TRUE
     /\ Forget

@@ -29,6 +29,7 @@ COUNTS = {
     "LogStorage/truncation": (87_453, 7_041, 22),
     "LogStorage/truncation_across_segments": (66_288, 4_770, 22),
     "LogStorage/deleted_records": (236_898, 27_959, 31),
+    "LogStorage/deletion_before_sync": (6_766, 942, 19),
     "LogStorage/follower": (9_210, 1_036, 10),
     "LogStorage/kills": (125_465, 14_698, 20),
     "LogStorage/flipped_bits": (5_318, 1_047, 21),

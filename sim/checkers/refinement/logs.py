@@ -254,6 +254,9 @@ class LogWalk:
         if clean and self.deaths == [False]:
             if walk["phase"] == "up":
                 labels.append(("Stop", ()))
+            # Recovery also removes the files of deleted segments, and no step of the log shows that.
+            deleted = {batch["seg"] for batch in walk["cache"] - walk["disk"]} - {batch["seg"] for batch in walk["mem"]}
+            labels += [("RemoveFiles", (segment,)) for segment in sorted(deleted)]
             return [*labels, ("CleanShutdown", ()), ("Boot", ()), ("TakeMarkDown", ())]
         cache, disk = walk["cache"], walk["disk"]
         for power in self.deaths:
