@@ -94,7 +94,7 @@ SIZES: Mapping[str, str] = {
 
 PAIR_SIZES: Mapping[str, str] = {
     "Controller": "Target = {b2} MinIsr = 2 MaxLog = 4",
-    "KRaft": "MaxCrashes = 1",
+    "KRaft": "Runners = {n3} MaxEpoch = 3 MaxLen = 2 MaxCrashes = 1",
     "PartitionReplication": "MinIsr = 2 MaxCrashes = 1",
     "ReplicationRefinement": "MinIsr = 2 MaxCrashes = 1",
 }
@@ -105,6 +105,9 @@ PREREQUISITES = {"KRaft": ("log",), "KRaftSnapshot": ("elect",)}
 
 INITIAL = {"PartitionReplication": "InitOrLater"}
 """Initial predicates that add reachable states which take many steps, such as one with an acknowledged record."""
+
+PAIR_INITIAL = INITIAL | {"KRaft": "InitUnwritten"}
+"""The same for the pairs. A search from KRaft's `Init` ends before a snapshot or a shortened log is possible."""
 
 NOT_SEARCHED = {
     "AbstractReplication": "It has no switches, and its proof covers all its behaviours.",
@@ -160,20 +163,26 @@ class Search(NamedTuple):
 
     def spec(self, **constants: Any) -> Spec:
         """Return the module with all free switches on."""
-        return self._spec(self.free_switches, SIZES, constants)
+        return self._spec(self.free_switches, SIZES, INITIAL, constants)
 
-    def small_spec(self, switched_on: Collection[str], **constants: Any) -> Spec:
+    def small_spec(self, switched_on: Collection[str]) -> Spec:
         """Return the module at its smallest size, with only these free switches and its `PREREQUISITES` on."""
-        return self._spec([*switched_on, *PREREQUISITES.get(self.module, ())], PAIR_SIZES, constants)
+        return self._spec([*switched_on, *PREREQUISITES.get(self.module, ())], PAIR_SIZES, PAIR_INITIAL, {})
 
-    def _spec(self, switched_on: Collection[str], sizes: Mapping[str, str], constants: Mapping[str, Any]) -> Spec:
+    def _spec(
+        self,
+        switched_on: Collection[str],
+        sizes: Mapping[str, str],
+        initial: Mapping[str, str],
+        constants: Mapping[str, Any],
+    ) -> Spec:
         path = HOME / f"{self.module}.tla"
         config = config_with_all_rules(path)
         config.witnesses = []
         config.symmetry = None
         config.constants |= parse_config(f"CONSTANTS {sizes.get(self.module, '')}").constants
-        if self.module in INITIAL:
-            config.specification, config.init = None, INITIAL[self.module]
+        if self.module in initial:
+            config.specification, config.init = None, initial[self.module]
         switches = switches_of(self.module)
         for name, value in ({name: name in switched_on for name in switches} | dict(self.chosen)).items():
             if name == NEXT:
