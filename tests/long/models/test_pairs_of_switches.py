@@ -22,29 +22,34 @@ def search_briefly(spec):
     return BoundedSearch(spec, STATES, None).run()
 
 
-def opposite_searches(module):
-    """Return the searches with the first and with the last value of every exclusive setting. So each pair meets both
-    durabilities and both kinds of election, in half the time of all combinations."""
-    first, *others = searches_of(module)
-    return [first, *others[-1:]]
+def count_steps(search, *switched_on):
+    """Check the module with only these switches on, and return how many steps the search has tried."""
+    spec = search.small_spec(switched_on)
+    result = search_briefly(spec)
+    assert result.found is None, f"{search} with {switched_on}: {show.counterexample(spec, result.found)}"
+    return result.generated
 
 
+def check_pairs(search):
+    """Check each switch and each pair. Return the switches that have changed the search of another."""
+    steps_alone = {name: count_steps(search, name) for name in search.paired_switches}
+    if search.chosen.get("Unclean"):
+        return set()  # This setting is itself the second switch of each pair.
+    effective = set()
+    for pair in itertools.combinations(search.paired_switches, 2):
+        steps = count_steps(search, *pair)
+        effective |= {name for name, other in (pair, pair[::-1]) if steps != steps_alone[other]}
+    return effective
+
+
+@pytest.mark.timeout(1200)
 @pytest.mark.parametrize("module", [module for module in MODULES if len(searches_of(module)[0].paired_switches) >= 2])
 def test_a_module_keeps_its_rules_with_each_pair_of_switches(module):
-    violations = []
-    effective = set()
-    for search in opposite_searches(module):
-        switches = search.paired_switches
-        steps_alone = {name: search_briefly(search.small_spec([name])).generated for name in switches}
-        for pair in itertools.combinations(switches, 2):
-            spec = search.small_spec(pair)
-            result = search_briefly(spec)
-            if result.found is not None:
-                violations.append(f"{search} with {pair}: {show.counterexample(spec, result.found)}")
-            effective |= {name for name, other in (pair, pair[::-1]) if result.generated != steps_alone[other]}
+    searches = searches_of(module)
 
-    assert not violations, "\n".join(violations)
-    assert set(switches) - effective == set(), "the bounds leave no room for these switches"
+    effective = set().union(*map(check_pairs, searches))
+
+    assert effective == set(searches[0].paired_switches), "the bounds must leave room for every switch"
 
 
 def test_a_pair_finds_a_leader_that_keeps_the_position_of_an_emptied_log():
