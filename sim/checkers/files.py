@@ -9,6 +9,7 @@ from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
 from odradek.core.log.partition.log import Log
+from odradek.core.log.producers.producer_txns import ALL_PRODUCERS
 from odradek.core.records.batch import Header, check_crc, scan
 from odradek.sim.world.disk import Disk, File
 
@@ -109,6 +110,9 @@ def producers_of(batches: list[Header]) -> dict[int, tuple[int, list[Shown]]]:
     runs: dict[int, tuple[int, list[Header]]] = {}
     for header in batches:
         if header.producer_id < 0:
+            continue
+        if header.producer_id == ALL_PRODUCERS:  # The seal of a mirror's copy, which follows the last abort.
+            runs.clear()
             continue
         run = runs.get(header.producer_id)
         if run is None or run[0] != header.producer_epoch:

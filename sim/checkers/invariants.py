@@ -4,14 +4,17 @@ It only reads the node's attributes. Each rule is named as in the specification 
 """
 
 from collections.abc import Iterable
+from typing import NamedTuple
 
 from odradek.core import effects as ef
+from odradek.core.base.notes import REPLICA_MISSED_TOMBSTONES
+from odradek.core.controller.state.image import Image
 from odradek.core.log.config import Durability
 from odradek.core.log.partition.log import Log
 from odradek.core.node import Node
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.view import Readable
-from odradek.core.types import Offset
+from odradek.core.types import NO_EPOCH, Offset
 from odradek.sim.checkers.changes import Changes
 from odradek.sim.checkers.lag import Lags
 from odradek.sim.world import Violation
@@ -22,12 +25,16 @@ SYNC = Durability.SYNC
 class Mark:
     """A log, with its high watermark, its start and its end after the last step."""
 
-    __slots__ = ("committed_unsynced", "config", "end", "high_watermark", "log", "start")
+    __slots__ = ("committed_unsynced", "config", "end", "epoch", "high_watermark", "log", "log_epoch", "start")
 
     def __init__(self, log: Log) -> None:
         self.log = log
         self.high_watermark: int | None = None
         self.start = self.end = 0
+        self.epoch = NO_EPOCH
+        """The leader epoch of the replica."""
+        self.log_epoch = NO_EPOCH
+        """The latest epoch in the log."""
         self.config = log.config
         self.committed_unsynced = 0
         """The high watermark at the last change of the log's durability to `sync`. The records below it were committed
@@ -59,29 +66,43 @@ class Marks:
         self.shards: dict[int, object] = {}
         """The shards of the group coordinator that the process has loaded, by partition."""
 
+    def noted(self, note: ef.Note) -> None:
+        """Forget a log that its follower has emptied, to copy it again."""
+        if note.text == REPLICA_MISSED_TOMBSTONES:
+            self.logs.pop(note.fields["log"], None)
 
-def check_step(node: Node, marks: Marks, effects: list[ef.Effect], beyond: bool = False, lossy: bool = False) -> None:
-    """Check every log and leader of the node that the step has changed.
 
-    `beyond` means that the faults exceed the budget, so the disk may be corrupt.  `lossy` means that all in-sync
-    replicas may have lost a record in power cuts, if the topic's durability allows it; a follower that kept the record
-    then truncates it.
-    """
+class Losses(NamedTuple):
+    """The reasons for which a follower may truncate committed records."""
+
+    beyond: bool = False
+    """The faults exceed the budget, so a disk may be corrupt."""
+    power_cuts: bool = False
+    """All in-sync replicas may have lost a record in power cuts, if the topic's durability allows it."""
+    unclean_elections: bool = False
+    """A script has allowed unclean elections. Each covers only its partition, and ends for a replica as soon as that
+    has a record of the new leader."""
+
+
+def check_step(node: Node, marks: Marks, effects: list[ef.Effect], losses: Losses) -> None:
+    """Check every log and leader of the node that the step has changed."""
     if marks.changes.replicas:
-        check_replicas(marks.changes.replicas, marks, beyond, lossy)
+        check_replicas(marks.changes.replicas, marks, node.broker.metadata.image, losses)
     if marks.dead:
         check_dead(effects)
     if len(node.broker.parked) > node.limits.parked_requests:
         raise Violation("Bounded", f"{len(node.broker.parked)} requests are parked")
 
 
-def check_replicas(replicas: Iterable[Readable], marks: Marks, beyond: bool, lossy: bool) -> None:
+def check_replicas(replicas: Iterable[Readable], marks: Marks, image: Image, losses: Losses) -> None:
     """Check the log and the watermarks of each replica."""
     known = marks.logs
     for replica in replicas:
         log = replica.log
         name = log.name
         mark = known.get(name)
+        if mark is not None and mark.epoch != replica.epoch and was_reset(replica, mark.epoch, image):
+            mark = None
         if mark is None or mark.log is not log or log.quarantined:
             # It serves nothing, and may be replicated from the beginning; or it was moved away, and is back.
             mark = known[name] = Mark(log)
@@ -117,8 +138,7 @@ def check_replicas(replicas: Iterable[Readable], marks: Marks, beyond: bool, los
                 stored = f"synced up to {durable}" if sync else f"written up to {written}"
                 raise Violation(rule, f"{replica.name} {name}: high watermark {high_watermark}, but only {stored}")
         if high_watermark != mark.high_watermark or start != mark.start:
-            may_be_lost = lossy and (not sync or high_watermark < marks.unsynced_ends.get(name, 0))
-            check_move(replica, mark, marks, forgiven=beyond or may_be_lost)
+            check_move(replica, mark, marks, image, losses)
         if (
             type(replica) is Leader
             and replica.high_watermark_waits
@@ -136,6 +156,17 @@ def check_replicas(replicas: Iterable[Readable], marks: Marks, beyond: bool, los
         if end < mark.end and log.epochs.starts and log.epochs.starts[-1] >= end + (type(replica) is Leader):
             raise Violation("EpochsWithinLog", f"{replica.name} {name}: cut to {end}, epochs {log.epochs.entries}")
         mark.end = end
+        mark.epoch = replica.epoch
+        mark.log_epoch = log.epochs.latest
+
+
+def was_reset(replica: Readable, since_epoch: int, image: Image) -> bool:
+    """Return whether the controller has reset a mirror's copy after this leader epoch. The replica then empties its
+    log."""
+    if replica.partition.topic_id not in image.mirrors.partitions:
+        return False
+    mirrored = image.mirrors.partition(replica.partition)
+    return mirrored.resets > 0 and since_epoch < mirrored.reset_epoch <= replica.epoch
 
 
 def _reconfigured(replica: Readable, mark: Mark, marks: Marks) -> None:
@@ -149,24 +180,42 @@ def _reconfigured(replica: Readable, mark: Mark, marks: Marks) -> None:
     mark.config = log.config
 
 
-def check_move(replica: Readable, mark: Mark, marks: Marks, forgiven: bool) -> None:
+def check_move(replica: Readable, mark: Mark, marks: Marks, image: Image, losses: Losses) -> None:
     """Check that a replica's high watermark and log start offset have not gone back since `mark`, and that the start is
-    not above the high watermark.
-
-    With `forgiven`, both may go back on a follower: after a permitted loss it may truncate committed records, and fetch
-    again from the log start of a leader that never had them.
-    """
+    not above the high watermark."""
     name, high_watermark, start = replica.log.name, replica.high_watermark, replica.log.start
     if high_watermark != mark.high_watermark:
-        if high_watermark < (mark.high_watermark or 0) and (type(replica) is Leader or not forgiven):
+        if high_watermark < (mark.high_watermark or 0) and not (
+            _may_go_back(replica, mark, marks, image, losses) or _awaits_sync(replica, mark, marks)
+        ):
             raise Violation("HwMonotone", f"{replica.name} {name}: high {mark.high_watermark} then {high_watermark}")
         mark.high_watermark = marks.high_watermarks[name] = high_watermark
         marks.moved[name] = None
     if start > high_watermark and start > 0:
         raise Violation("LogStartWithinHw", f"{replica.name} {name}: starts at {start}, high {high_watermark}")
-    if start < mark.start and (type(replica) is Leader or not forgiven):
+    if start < mark.start and not _may_go_back(replica, mark, marks, image, losses):
         raise Violation("LogStartMonotone", f"{replica.name} {name}: start {mark.start} then {start}")
     mark.start = start
+
+
+def _may_go_back(replica: Readable, mark: Mark, marks: Marks, image: Image, losses: Losses) -> bool:
+    """Return whether a replica is a follower after a permitted loss. It may then truncate committed records, and fetch
+    again from the log start of a leader that never had them."""
+    if type(replica) is Leader:
+        return False
+    log, state = replica.log, image.partition(replica.partition)
+    was_unsynced = log.config.durability is not SYNC or replica.high_watermark < marks.unsynced_ends.get(log.name, 0)
+    has_unclean_leader = state is not None and mark.log_epoch < state.unclean_epoch
+    return losses.beyond or (losses.power_cuts and was_unsynced) or (losses.unclean_elections and has_unclean_leader)
+
+
+def _awaits_sync(replica: Readable, mark: Mark, marks: Marks) -> bool:
+    """Return whether a replica has begun to lead just after a change to `durability=sync`. It then begins at the end of
+    its synced records, although later ones were committed under the earlier durability."""
+    log = replica.log
+    is_new_leader = type(replica) is Leader and replica.epoch != mark.epoch
+    is_at_synced_end = log.config.durability is SYNC and replica.high_watermark >= log.durable
+    return is_new_leader and is_at_synced_end and (mark.high_watermark or 0) <= marks.unsynced_ends.get(log.name, 0)
 
 
 def check_dead(effects: list[ef.Effect]) -> None:

@@ -16,6 +16,7 @@ from odradek.core.records.batch import Header
 from odradek.core.types import WallMs
 from odradek.sim.checkers.evictions import Evictions
 from odradek.sim.checkers.files import Batch, headers
+from odradek.sim.checkers.invariants import was_reset
 from odradek.sim.checkers.replay import check_derived
 from odradek.sim.world import Violation
 from odradek.sim.world.disk import Disk
@@ -33,6 +34,8 @@ class LogAtDeath(NamedTuple):
     """Whether the topic's durability allows, or has allowed, every replica of the log to lose records that were not
     yet synced to disk."""
     before: list[Header]
+    epoch: int
+    """The leader epoch of the replica."""
 
 
 class Recovery:
@@ -84,7 +87,7 @@ class Recovery:
                 plain = [
                     header for header in headers(log, disk, log.end) if header.base_offset >= log.cleaned.thinned_end
                 ]
-                self.at_death[log.name] = LogAtDeath(log.start, must_survive, log.durable, loose, plain)
+                self.at_death[log.name] = LogAtDeath(log.start, must_survive, log.durable, loose, plain, leader.epoch)
 
     def lost(self, exposed: Container[str]) -> None:
         """Stop checking the `exposed` logs that may lose records, after a node has lost committed ones: if that node
@@ -105,6 +108,9 @@ class Recovery:
         process."""
         self.served = True
         for leader in node.broker.replicas.by_log.values():
+            at_death = self.at_death.get(leader.log.name)
+            if at_death is not None and was_reset(leader, at_death.epoch, node.broker.metadata.image):
+                del self.at_death[leader.log.name]
             if not leader.log.quarantined:
                 self._compare(leader.name, leader.log, disk)
             elif not (self.beyond or self.is_at_risk(leader.log.name)):

@@ -13,7 +13,6 @@ from odradek.core.base.notes import (
     JOURNAL_DAMAGED,
     JOURNAL_SUSPECT,
     PRODUCERS_EVICTED,
-    REPLICA_MISSED_TOMBSTONES,
     REPLICA_REMOVED,
 )
 from odradek.core.controller.state.names import OFFSETS_TOPIC
@@ -23,7 +22,7 @@ from odradek.core.node import Node
 from odradek.core.types import MS, Offset
 from odradek.sim.checkers.evictions import EVICTIONS
 from odradek.sim.checkers.excuses import was_damaged
-from odradek.sim.checkers.invariants import Marks, check_step
+from odradek.sim.checkers.invariants import Losses, Marks, check_step
 from odradek.sim.checkers.recovery import Recovery
 from odradek.sim.checkers.replay import REPLAY_EVERY, Replays
 from odradek.sim.world import Violation, World
@@ -41,15 +40,17 @@ class Watch:
 
     def __init__(self, world: World, beyond: bool, alone: bool) -> None:
         self.world = world
-        self.beyond = beyond
         self.alone = alone
         self.marks: dict[str, Marks] = {}
         self.recoveries: dict[str, Recovery] = {}
         self.replays: dict[str, Replays] = {}
         self.unsynced_ends: dict[str, Offset] = {}
         """See `Marks.unsynced_ends`, which all processes share."""
-        self.lossy = False
-        """Whether all in-sync replicas may have lost a record in power cuts (see `check_step`)."""
+        self.losses = Losses(beyond)
+        self.is_paced = True
+        """Whether the clients are slow enough for the limit `BURST_STEPS`."""
+        self.expects_halt = False
+        """Whether a script has given a node a reason to halt."""
         self.exposed: Container[str] = ()
         """The logs that the latest power cut can have changed."""
         self.must_wait: Callable[[Host], bool] = lambda host: False
@@ -62,6 +63,11 @@ class Watch:
         self.on_death: list[Callable[[], None]] = []
         self.on_groups_loaded: list[Callable[[], None]] = []
         self.on_group_removed: list[Callable[[str], None]] = []
+
+    @property
+    def beyond(self) -> bool:
+        """Whether a fault beyond the budget has struck."""
+        return self.losses.beyond
 
     def distrusts_disk(self, host: Host) -> bool:
         """Return whether a fault beyond the budget explains that a node's disk differs from what the node wrote."""
@@ -107,14 +113,14 @@ class Watch:
             if type(event) is ev.Woke and not self.must_wait(host):  # Only a timer lets producers expire.
                 recovery = self.recoveries[host.name]
                 recovery.latest_wall = max(recovery.latest_wall, host.now.wall)
-            check_step(node, marks, effects, self.beyond, self.lossy)
+            check_step(node, marks, effects, self.losses)
             self._loads(node, marks)
             marks.lags.stepped(host, node.store, marks.changes)
             self._replay(host, node, marks, effects)
         # ENOSPC comes from before the fatal error, of which the node has not been notified yet.
         if type(event) is ev.Failed and event.why != "ENOSPC" and host.timed_disk.fatal_error:
             marks.dead = True
-        if marks.steps % BURST_STEPS == 0:
+        if marks.steps % BURST_STEPS == 0 and self.is_paced:
             self._paced(host, marks)
         for other in self.others:
             other.stepped(host, event, effects)
@@ -149,10 +155,9 @@ class Watch:
             raise Violation("LoopsProgress", f"{host.name} took {BURST_STEPS} steps in {passed // MS} ms")
 
     def _noted(self, host: Host, note: ef.Note) -> None:
+        self.marks[host.name].noted(note)
         if note.text == REPLICA_REMOVED:
             self.recoveries[host.name].left(note.fields["log"])
-        elif note.text == REPLICA_MISSED_TOMBSTONES:
-            self.marks[host.name].logs.pop(note.fields["log"], None)
         elif note.text == PRODUCERS_EVICTED:
             self.world.count(EVICTIONS)
         elif note.text == FRAME_REFUSED:
@@ -170,14 +175,14 @@ class Watch:
     def power_cut(self, elsewhere: bool) -> None:
         """Record that a node lost its page cache. With `elsewhere`, the other nodes have all that was committed."""
         if not elsewhere and not self.alone:
-            self.lossy = True
+            self.losses = self.losses._replace(power_cuts=True)
             for recovery in self.recoveries.values():
                 recovery.lost(self.exposed)
 
     def damaged(self) -> None:
         """Notify the checkers that a fault has occurred that the broker need not tolerate (one beyond the fault
         budget)."""
-        self.beyond = True
+        self.losses = self.losses._replace(beyond=True)
 
     def wiped(self, host: Host) -> None:
         """Notify the checkers that a node has lost its disk."""
@@ -188,7 +193,8 @@ class Watch:
             callback()
         if host.name in self.recoveries:
             self.recovery_of(host).died(host.node, host.disk, power)
-            if host.node is not None and host.halted and not (host.timed_disk.halt_reason or self.distrusts_disk(host)):
+            has_reason = self.expects_halt or host.timed_disk.halt_reason or self.distrusts_disk(host)
+            if host.node is not None and host.halted and not has_reason:
                 raise Violation("HaltsForAReason", f"{host.name} halted by itself: {host.halted}")
         for other in self.others:
             other.dies(host, power)

@@ -23,6 +23,7 @@ from odradek.core.wire.produce import PartitionProduceData
 from tests.support.bad_machines import BadMachines
 from tests.support.exchanges import batch, creation, production
 from tests.support.lab import Lab
+from tests.support.lab_checks import measuring
 
 PARTITIONS_PER_TOPIC = 100
 PHASE_MS_MAX = 90_000
@@ -166,6 +167,7 @@ def phases(replicas: int) -> Iterator[Phase]:
     yield measured(cluster, "it stops", lambda: cluster.stop(node), lambda: cluster.labs[node].halted == "")
 
 
+@measuring()
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--replicas", type=int, default=30_000, help="the replicas on each node, at most 30,000")

@@ -17,6 +17,7 @@ from unittest.mock import patch
 from odradek.core.node import Node
 from tests.support.exchanges import batch, produce
 from tests.support.lab import Lab
+from tests.support.lab_checks import measuring
 from tests.support.sharing import ACCEPT, RELEASE, SMALL, Sharer, queue
 
 BATCH_RECORDS = 500
@@ -56,6 +57,7 @@ def work(member: Sharer) -> list[int]:
     return offsets
 
 
+@measuring()
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--jobs", type=int, default=1_000_000, help="at most 2,000,000")

@@ -36,6 +36,7 @@ from tests.support.exchanges import (
     produce,
 )
 from tests.support.lab import Client, Lab
+from tests.support.lab_checks import measuring
 from tests.support.lab_cluster import LabCluster
 
 
@@ -77,7 +78,8 @@ def test_an_idle_partition_takes_less_than_6_kb() -> None:
 
     tracemalloc.start()
     try:
-        lab = Lab(first.files).boot()
+        with measuring():
+            lab = Lab(first.files).boot()
         gc.collect()
         used, _ = tracemalloc.get_traced_memory()
     finally:
@@ -96,7 +98,8 @@ def with_topics(count: int, **more: Any) -> tuple[Lab, Client]:
 
 def calls_of(action: Callable[[], Any]) -> int:
     profile = cProfile.Profile()
-    profile.runcall(action)
+    with measuring():
+        profile.runcall(action)
     return sum(entry.callcount for entry in profile.getstats())
 
 

@@ -16,6 +16,7 @@ from odradek.core.limits import Limits
 from odradek.core.types import MS, ConnId
 from odradek.sim.world.bucket import Objects
 from tests.support.lab import Client, Lab
+from tests.support.lab_checks import Excuses, LabChecks
 
 ROUNDS_MAX = 10_000
 BROKERS, CONTROLLERS = 9090, 9190
@@ -78,6 +79,8 @@ class LabCluster:
         self.mono = 1_000_000_000
         self.boot_id = boot_id
         self.older = set(older)
+        self.excuses = Excuses()
+        """What the test has done beyond the fault budget. All processes of all nodes share it."""
         for node in range(1, count + 1):
             self.up(node)
 
@@ -97,6 +100,7 @@ class LabCluster:
         config = self.config(node)
         limits = Limits(level_max=level.OLDEST) if node in self.older else self.limits
         lab = Lab(self.files[node], config, limits, self.mono + node, identity, self.objects)
+        lab.checks = LabChecks(self.excuses)
         self.labs[node] = lab
         lab._set(self.mono)
         lab.feed(ev.Started(self.boot_id, cleans=True))

@@ -26,6 +26,7 @@ from odradek.sim.walkthroughs.groups.client import (
     subscription,
 )
 from odradek.sim.walkthroughs.sandbox import MARGIN_MS, Sandbox
+from odradek.sim.walkthroughs.script_watch import damaged_disk
 
 Pair = tuple[bytes, bytes | None]
 """The key and the value of a record."""
@@ -47,7 +48,9 @@ def _restart_with(client: GroupClient, pairs: list[Pair]) -> None:
     host.kill()
     *_, (_, last) = scan(host.disk.read(segment, 0, 1 << 20) or b"")
     records = [Record(last.next_offset + index, client.sandbox.now_ms, *pair) for index, pair in enumerate(pairs)]
-    host.disk.append(segment, bytes(build(records, base_offset=last.next_offset, leader_epoch=last.leader_epoch)))
+    damaged_disk(host).append(
+        segment, bytes(build(records, base_offset=last.next_offset, leader_epoch=last.leader_epoch))
+    )
     client.sandbox.sleep(50)
     host.start()
     client.sandbox.sleep(MARGIN_MS)

@@ -22,6 +22,7 @@ from odradek.sim.walkthroughs.mirror.migration import (
     has_warned,
 )
 from odradek.sim.walkthroughs.sandbox import Sandbox
+from odradek.sim.walkthroughs.script_watch import damaged_disk
 from odradek.sim.world.bucket import SimulatedBucket
 
 
@@ -227,7 +228,7 @@ def mirror_stops_at_divergence(sandbox: Sandbox) -> None:
         migration.kill_mirrors()
     if sandbox.happens(0.6):
         host.kill()
-        host.disk.files = older_disk
+        damaged_disk(host).files = older_disk
         host.boots += 1  # After a reboot the node begins a new leader epoch, as an unclean election does.
         source.cluster.start()
         problem = "lost"

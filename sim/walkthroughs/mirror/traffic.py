@@ -16,6 +16,7 @@ from odradek.sim.walkthroughs.mirror.batches import with_header
 from odradek.sim.walkthroughs.mirror.migration import INTERVAL_MS, ORDERS, ROUND_MS, TOPIC, Migration
 from odradek.sim.walkthroughs.mirror.proxy import Proxy, with_batches, with_fields
 from odradek.sim.walkthroughs.sandbox import Sandbox
+from odradek.sim.walkthroughs.script_watch import damaged_disk
 
 IDLE_MS: Final = 6000
 IDLE_REQUESTS: Final = {
@@ -152,7 +153,7 @@ def mirror_notices_a_rollback(sandbox: Sandbox) -> None:
     proxy.delay_ms = 2000
     sandbox.sleep(1000)
     host.kill()
-    host.disk.files = backup
+    damaged_disk(host).files = backup
     source.cluster.start()
     for _ in range(2):
         source.produce(ORDERS, 3)

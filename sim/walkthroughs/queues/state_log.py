@@ -23,6 +23,7 @@ from odradek.sim.walkthroughs.queues.client import (
 )
 from odradek.sim.walkthroughs.queues.stored_state import ACKNOWLEDGED, AVAILABLE, SUMMARIZE, state_request
 from odradek.sim.walkthroughs.sandbox import Sandbox
+from odradek.sim.walkthroughs.script_watch import damaged_disk
 
 SNAPSHOT, UPDATE, UNKNOWN_KIND = 0, 1, 9
 """The numbers with which the keys of `__share_group_state` begin."""
@@ -56,7 +57,7 @@ def _restart_with(client: QueueClient, *pairs: tuple[bytes | None, bytes | None]
     records = [Record(offset, now_ms, key, value, ()) for offset, (key, value) in enumerate(pairs, last.next_offset)]
     marker = marker_at(records[-1].offset + 1, FOREIGN_PRODUCER, now_ms, commit=True)
     for batch in (bytes(build(records, base_offset=last.next_offset)), marker):
-        host.disk.append(file, with_header(batch, leader_epoch=last.leader_epoch))
+        damaged_disk(host).append(file, with_header(batch, leader_epoch=last.leader_epoch))
     host.disk.sync(file)
     client.cluster.start()
 
@@ -100,7 +101,7 @@ def share_state_replays_updates(sandbox: Sandbox) -> None:
         if malformed.startswith(key):
             _check_groups_without_coordinator(client)
         host.kill()
-        host.disk.files = deepcopy(backup)
+        damaged_disk(host).files = deepcopy(backup)
         client.cluster.start()
 
 

@@ -21,6 +21,7 @@ from odradek.sim.walkthroughs.replication.scripted_quorum import (
     batch_of,
 )
 from odradek.sim.walkthroughs.sandbox import Sandbox
+from odradek.sim.walkthroughs.script_watch import damaged_disk
 
 BATCH_BYTES: Final = len(batch_of([bytes(VALUE_BYTES)] * RECORDS_PER_BATCH, offset=0, epoch=0))
 KEPT_MS: Final = 100_000
@@ -131,14 +132,14 @@ def _losses_are_listed(sandbox: Sandbox) -> None:
     # A loss stays listed if an operator removes its file.
     topic.lose({0: 1})
     removed = topic.losses()[0][-1].file
-    host.disk.remove(removed)
+    damaged_disk(host).remove(removed)
     host.disk.sync(removed)  # A later power cut would otherwise bring the file back.
     topic.drop_files()
     topic.node.restart()
     topic.compare("the removal of a file")
     # A damaged list counts as one unlisted loss, however often it is read. Its files stay, and new losses are listed.
     topic.lose({1: 2})
-    host.disk.replace(LOSSES_FILE, b"{")
+    damaged_disk(host).replace(LOSSES_FILE, b"{")
     topic.listed.clear()
     topic.unlisted = 1
     for _ in range(2):

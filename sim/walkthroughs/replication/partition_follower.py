@@ -90,6 +90,8 @@ class FollowedTopic(ScriptedController):
             )
 
     def elect(self, leader: int = LEADER, unclean: bool = False) -> None:
+        if unclean:
+            self.node.watch.allow_unclean_elections()
         self.epoch += 1
         fields = {"leader_recovery_state": int(unclean), "unclean_epoch": self.epoch if unclean else NO_EPOCH}
         self.commit(*(partition_change(index, leader=leader, isr=(leader,), **fields) for index in range(PARTITIONS)))

@@ -92,6 +92,8 @@ def in_turn(sandbox: Sandbox, *parts: Callable[[Sandbox], None]) -> None:
 class RealNode(SandboxCluster):
     """The one real node among scripted peers. `files` returns the content of its disk, given its directory id."""
 
+    has_scripted_peers = True
+
     def __init__(
         self,
         sandbox: Sandbox,

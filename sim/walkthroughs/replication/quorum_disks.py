@@ -51,6 +51,7 @@ from odradek.sim.walkthroughs.replication.scripted_quorum import (
     voters_with,
 )
 from odradek.sim.walkthroughs.sandbox import Sandbox
+from odradek.sim.walkthroughs.script_watch import damaged_disk
 
 SLOW_MS: Final = 500
 HISTORY_END: Final = 9
@@ -349,7 +350,7 @@ def _unreadable_files_stop_the_start(sandbox: Sandbox) -> None:
     follower.compare("the repair of the disk", least_ms=0)
     # Without the file of its vote, it starts in the epoch of its last record.
     follower.node.stop()
-    follower.host.disk.remove(ELECTION_FILE)
+    damaged_disk(follower.host).remove(ELECTION_FILE)
     follower.node.start()
     sandbox.expect(
         "the epoch of a voter without its vote file",

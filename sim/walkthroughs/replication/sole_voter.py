@@ -26,6 +26,7 @@ from odradek.sim.walkthroughs.replication.scripted_quorum import (
     voters_with,
 )
 from odradek.sim.walkthroughs.sandbox import Sandbox
+from odradek.sim.walkthroughs.script_watch import damaged_disk
 from odradek.sim.walkthroughs.storage.cluster import TRUST_MS
 from odradek.sim.walkthroughs.storage.damage import flipped
 
@@ -95,10 +96,10 @@ def _refuse_damaged_files(cluster: ScriptedQuorum) -> None:
     for name in (ELECTION_FILE, snapshot_file):
         intact = host.disk.read(name, 0, 1 << 20) or b""
         for damaged in (intact[:-1], intact[:7] + bytes([intact[7] ^ 1]) + intact[8:]):
-            host.disk.replace(name, damaged)
+            damaged_disk(host).replace(name, damaged)
             cluster.node.start()
             cluster.sandbox.require(host.halted, f"a node runs although {name} is damaged")
-        host.disk.replace(name, intact)
+        damaged_disk(host).replace(name, intact)
     cluster.node.may_halt = False
     cluster.node.start()
 
@@ -190,7 +191,7 @@ def _stop_at_unreadable_log(cluster: ScriptedQuorum) -> None:
         if fault == "a failed read":
             node.host.timed_disk.armed["read_eio"] = 1
         else:
-            disk.replace(segment, flipped(intact, parse(intact).size - 1))
+            damaged_disk(node.host).replace(segment, flipped(intact, parse(intact).size - 1))
         node.may_halt = True
         observer = Caller(node)
         observer.send(metadata_fetch(REFUSED_OBSERVER, epoch, offset=0, last_epoch=0))
@@ -214,7 +215,7 @@ def recovered_voter_leads(sandbox: Sandbox) -> None:
         snapshot = SnapshotId(RECOVERY_JUMP * recovery, RECOVERY_JUMP * recovery)
         data = snapshots.encode(snapshot, voters_with(cluster.directory_id, ()), DYNAMIC_VOTERS, node.image.records())
         node.stop()
-        node.host.disk.replace(snapshots.file_of(snapshot), data)
+        damaged_disk(node.host).replace(snapshots.file_of(snapshot), data)
         node.start()
         sandbox.sleep(BACKOFF_MS)
         state = cluster.describe()

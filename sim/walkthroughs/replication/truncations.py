@@ -175,6 +175,7 @@ def _log_begins_inside_a_batch(sandbox: Sandbox) -> None:
     partition = SinglePartition(sandbox)
     first, end = 4, 10  # The leader's first batch has these offsets.
     start = sandbox.rng.randint(first + 1, end - 1)
+    partition.node.watch.damaged()  # A leader's log start offset goes back only after a loss.
     # The empty log follows each log start offset that the leader reports, but not an unknown one.
     for reported, offset in ((20, 20), (-1, 20), (0, 0), (start, start)):
         error = ErrorCode.OFFSET_OUT_OF_RANGE

@@ -122,6 +122,7 @@ def node_reports_hide_topic_names(sandbox: Sandbox) -> None:
     sandbox.eventually("the waiting partitions", lambda: _report(cluster, "w1", "bob")["waiting"], [["secret", 0, [2]]])
     sandbox.expect("the waiting partitions", _report(cluster, "w1", "alice")["waiting"], [[names["alice"], 0, [2]]])
 
+    cluster.watch.allow_unclean_elections()
     admin.succeed(filled(ElectLeadersRequest, 2, election_type=UNCLEAN_ELECTION, topic="secret"))
     cluster.start()
     for user, name in names.items():

@@ -9,6 +9,7 @@ from odradek.core.types import FileName
 from odradek.sim.walkthroughs.client import SandboxClient
 from odradek.sim.walkthroughs.cluster import SandboxCluster, Settings
 from odradek.sim.walkthroughs.sandbox import Sandbox
+from odradek.sim.walkthroughs.script_watch import damaged_disk
 from odradek.sim.walkthroughs.storage.bookkeeping import false_claims
 from odradek.sim.walkthroughs.storage.devices import ScriptedDisk, ScriptedWorker
 from odradek.sim.world.bucket import SimulatedBucket
@@ -103,10 +104,10 @@ class StorageCluster(SandboxCluster):
     def rewrite(self, file: FileName, content: bytes | None) -> None:
         """Durably change a file behind the node's back. None removes it."""
         if content is None:
-            self.host.disk.remove(file)
+            damaged_disk(self.host, file).remove(file)
             self.host.disk.sync(file)
         else:
-            self.host.disk.replace(file, content)
+            damaged_disk(self.host, file).replace(file, content)
 
     def new_lines(self, beginning: str) -> list[dict[str, Any]]:
         """Return the fields of the log lines with this beginning that no earlier call has returned."""

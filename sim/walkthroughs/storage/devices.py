@@ -8,11 +8,13 @@ from contextlib import contextmanager
 from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
-from odradek.core.effects import Clean
+from odradek.core.effects import Clean, Read
 from odradek.core.events import Event, Failed
 from odradek.core.types import MS, Buffer, FileName, Instant
 from odradek.sim.walkthroughs.cluster import DISK
+from odradek.sim.world.disk import MISREAD
 from odradek.sim.world.disk_timing import DiskEffect, Job, Lane, TimedDisk
+from odradek.sim.world.disturbances import DELAYED, Part
 from odradek.sim.world.host import Host
 from odradek.sim.world.worker import SimulatedWorker
 
@@ -85,7 +87,10 @@ class ScriptedDisk(TimedDisk):
         delay_ms = sum(ms for calls, ms in self._delays_ms.items() if calls.include(effect))
         if self.rng.random() < self.straggler_share:
             delay_ms += self.rng.randrange(STRAGGLER_MS_MAX)
-        return super()._latency(effect) + delay_ms * MS
+        latency = super()._latency(effect) + delay_ms * MS
+        if delay_ms:
+            self.world.disturbances.record(self.name, Part.DISK_SPEED, DELAYED, self.world.now + latency)
+        return latency
 
     def _error_of(self, job: Job) -> str:
         return next((error for calls, error in self._errors.items() if calls.include(job.effect)), "")
@@ -96,6 +101,9 @@ class ScriptedDisk(TimedDisk):
 
     def _performed(self, job: Job) -> Event:
         error = self._error_of(job)
+        if error and isinstance(job.effect, Read):
+            with self.disk.around_fault(MISREAD, job.effect.file):
+                return Failed(job.effect.then, error)
         if error != "ENOSPC":
             return Failed(job.effect.then, error) if error else super()._performed(job)
         capacity = self.disk.capacity

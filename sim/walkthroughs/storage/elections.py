@@ -12,6 +12,7 @@ from odradek.sim.clients.scripted.requests import topic_creation
 from odradek.sim.plans.plan import PORT, QUORUM_PORT
 from odradek.sim.walkthroughs.cluster import Settings
 from odradek.sim.walkthroughs.sandbox import Sandbox
+from odradek.sim.walkthroughs.script_watch import damaged_disk
 from odradek.sim.walkthroughs.storage.cluster import TRUST_MS, Ending, StorageCluster
 from odradek.sim.walkthroughs.storage.damage import inflict
 from odradek.sim.walkthroughs.storage.model import BATCH_BYTES, LogModel, joined
@@ -98,7 +99,7 @@ def _cut_the_power_of_all(cluster: BrokersWithController) -> None:
     for broker in (*followers, 1):
         cluster.cut_power(broker)
         for log, kept in zip(logs, KEPT_BATCHES, strict=True):
-            cluster.hosts[f"w{broker}"].disk.replace(log.file_at(0), joined(log.batches[: kept[broker - 1]]))
+            damaged_disk(cluster.hosts[f"w{broker}"]).replace(log.file_at(0), joined(log.batches[: kept[broker - 1]]))
     for broker in sandbox.rng.sample(followers, 2):
         cluster.start_broker(broker)
     sandbox.expect("the leaders while the last leader is down", cluster.leaders("unsynced"), [NO_LEADER] * len(logs))
@@ -139,6 +140,7 @@ def _lose_or_damage_all(cluster: BrokersWithController) -> None:
     sandbox.expect("the leader before an unclean election", cluster.leaders(log.topic), [NO_LEADER])
 
     partitions = TopicPartitions(topic=log.topic, partitions=(0,))
+    cluster.watch.allow_unclean_elections()
     cluster.client.succeed(ElectLeadersRequest(election_type=UNCLEAN, topic_partitions=(partitions,)), log.partition)
     sandbox.expect("the leader among a repaired replica and emptied ones", cluster.leaders(log.topic), [1])
     cluster.settle()
@@ -166,6 +168,7 @@ def new_records_reach_every_replica(sandbox: Sandbox) -> None:
     cluster.cut_power(first_leader)
 
     cluster.start_broker(behind)
+    cluster.watch.allow_unclean_elections()
     client.succeed(ElectLeadersRequest(election_type=UNCLEAN, topic_partitions=None), partition)
     cluster.settle()
     # Offset 4 will be the end of the new leader's log, the boundary between two batches, or inside of a batch.

@@ -14,6 +14,7 @@ from odradek.core.wire.topics import DeleteTopicsRequest
 from odradek.sim.operating.files import SimulatedFiles, survey_of
 from odradek.sim.plans.plan import PORT, QUORUM_PORT
 from odradek.sim.walkthroughs.sandbox import Sandbox
+from odradek.sim.walkthroughs.script_watch import damaged_disk
 from odradek.sim.walkthroughs.storage.cluster import Ending, StorageCluster
 from odradek.sim.walkthroughs.storage.crash_points import survey_after_reboot
 from odradek.sim.walkthroughs.storage.damage import flipped, inflict
@@ -97,7 +98,7 @@ def _check_plan(cluster: StorageCluster) -> None:
 def _execute(cluster: StorageCluster, config: BrokerConfig | None) -> None:
     """Run the command with `--execute`. It must leave one snapshot, and keep the old ones aside."""
     old_snapshots = {file: content for file, content in cluster.files().items() if snapshot_id_of(file)}
-    files = RepairedFiles(cluster.host.disk)
+    files = RepairedFiles(damaged_disk(cluster.host))
     QuorumRecovery(survey_of(cluster.host), config).apply(files)
     cluster.sandbox.expect("the number of snapshots", len(list(filter(snapshot_id_of, cluster.files()))), 1)
     cluster.sandbox.require(old_snapshots.items() <= files.kept.items(), "an old snapshot is not kept")

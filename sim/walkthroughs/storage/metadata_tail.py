@@ -12,6 +12,7 @@ from odradek.core.effects import Append
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.records.batch import parse
 from odradek.sim.clients.scripted.requests import topic_creation
+from odradek.sim.walkthroughs.script_watch import damaged_disk
 from odradek.sim.walkthroughs.storage.cluster import CERTIFICATE_MS, Ending, StorageCluster
 from odradek.sim.walkthroughs.storage.crash_points import copy_of
 from odradek.sim.walkthroughs.storage.damage import BATCH_DAMAGE, with_header
@@ -77,7 +78,7 @@ class CrashedNode:
 
     def garble(self, kind: str) -> str:
         """Put the disk back as the kill has left it, but with this damage. Returns what a failure calls the case."""
-        self.cluster.host.disk.files = copy_of(self._disk).files
+        damaged_disk(self.cluster.host).files = copy_of(self._disk).files
         self.cluster.rewrite(SEGMENT, self.preceding + HEADER_DAMAGE[kind](self.last.data))
         return f"{self.label} with {kind}"
 

@@ -10,6 +10,7 @@ from odradek.core.effects import Read
 from odradek.core.records.batch import HEADER_BYTES
 from odradek.core.wire.placement import ElectLeadersRequest
 from odradek.sim.walkthroughs.sandbox import Sandbox
+from odradek.sim.walkthroughs.script_watch import damaged_disk
 from odradek.sim.walkthroughs.storage.cluster import Ending, StorageCluster
 from odradek.sim.walkthroughs.storage.damage import UNREADABLE, change_batch, flipped, inflict
 from odradek.sim.walkthroughs.storage.devices import Calls
@@ -68,5 +69,5 @@ def _diverge(cluster: StorageCluster, logs: list[LogModel]) -> None:
     cluster.end(Ending.SHUTDOWN)
     cluster.settle()
     for log, batch in zip(logs, uncommitted, strict=True):
-        cluster.host.disk.append(log.file_of(log.segments[-1]), batch)
+        damaged_disk(cluster.host).append(log.file_of(log.segments[-1]), batch)
         log.append()

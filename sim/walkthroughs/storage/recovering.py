@@ -9,6 +9,7 @@ from odradek.core.base.notes import JOURNAL_DAMAGED, JOURNAL_SUSPECT, RECOVERING
 from odradek.core.records.batch import HEADER_BYTES, parse
 from odradek.core.records.build import Record
 from odradek.sim.walkthroughs.sandbox import Sandbox
+from odradek.sim.walkthroughs.script_watch import damaged_disk
 from odradek.sim.walkthroughs.storage.cluster import CHECK_MS, Ending, StorageCluster
 from odradek.sim.walkthroughs.storage.damage import BATCH_DAMAGE, FILE_DAMAGE, flipped, inflict, with_header
 from odradek.sim.walkthroughs.storage.metadata_tail import tear_metadata
@@ -64,8 +65,8 @@ def _tear(log: LogModel, kind: str, tear: Callable[[bytes], bytes], warns: bool,
     cluster.end(ending)
     active = log.file_of(log.segments[-1])
     torn_file = log.file_at(log.end) if len(log.segments[-1]) == 4 else active
-    cluster.host.disk.append(active, whole)
-    cluster.host.disk.append(torn_file, tail)
+    damaged_disk(cluster.host).append(active, whole)
+    damaged_disk(cluster.host).append(torn_file, tail)
     cluster.host.disk.sync(torn_file)
     cluster.rewrite(log.file_at(log.end + 2), later or None)
     cluster.reconfigure({}, limits={"recovery_read_bytes": sandbox.rng.choice((61, 68, 100, 261, 4096))})
@@ -260,7 +261,7 @@ def _restore_journaled_bytes(cluster: StorageCluster) -> None:
     cluster.end(Ending.KILL)
     for log, kind in zip(logs, kinds, strict=True):
         inflict(log, cluster.sandbox.rng.choice(log.batches), kind)
-    cluster.host.disk.append(logs[0].file_at(0), unsynced)
+    damaged_disk(cluster.host).append(logs[0].file_at(0), unsynced)
     logs[0].add(unsynced)
     cluster.new_lines("journaled bytes restored")
     _expect_start(intact, "damage to journaled bytes", RECOVERING)
@@ -324,7 +325,7 @@ def _interrupt_restoration(log: LogModel, segment: str, is_copy_damaged: bool) -
     tail = log.placed(log.new_batch(), log.end)
     cluster.end(Ending.KILL)
     inflict(log, sandbox.rng.choice(log.batches), "zeros")
-    cluster.host.disk.append(log.file_at(0), tail)
+    damaged_disk(cluster.host).append(log.file_at(0), tail)
     log.add(tail)
     cluster.host.start()
     is_saved = sandbox.run_until(lambda: log.files(".tail"), 1000)
@@ -347,7 +348,7 @@ def _damage_journal_and_tail(log: LogModel) -> None:
     tail = log.placed(log.new_batch(), log.end)[:100]
     cluster.end(Ending.KILL)
     _damage_frame(cluster, "CRC", 1)
-    cluster.host.disk.append(log.file_of(log.segments[-1]), tail)
+    damaged_disk(cluster.host).append(log.file_of(log.segments[-1]), tail)
     files = log.files()
     cluster.start()
     log.sandbox.expect("the quarantined logs after damage to the journal", cluster.newly_quarantined(), [log.folder])

@@ -9,6 +9,7 @@ from typing import Final
 from odradek.core.effects import Read, Replace
 from odradek.core.log.files.marker import MARKER
 from odradek.sim.walkthroughs.sandbox import Sandbox
+from odradek.sim.walkthroughs.script_watch import damaged_disk
 from odradek.sim.walkthroughs.storage.cluster import Ending, StorageCluster
 from odradek.sim.walkthroughs.storage.damage import change_batch, inflict
 from odradek.sim.walkthroughs.storage.devices import Calls
@@ -99,7 +100,7 @@ def _fail_to_read_a_torn_batch(log: LogModel) -> None:
     cluster = log.cluster
     torn = log.placed(log.new_batch(3 * BLOCK_BYTES), log.end)[:-1]
     cluster.end(Ending.KILL)
-    cluster.host.disk.append(log.file_at(0), torn)
+    damaged_disk(cluster.host).append(log.file_at(0), torn)
     cluster.host.disk.make_unreadable(log.file_at(0), 2 * BLOCK_BYTES, 1)
     _start(log, is_quarantined=False)
     warned = [line["log"] for line in cluster.new_lines("damaged tail dropped")]

@@ -11,6 +11,7 @@ from odradek.core.offline.ports import Row
 from odradek.core.offline.repair import Repair, RepairChoice
 from odradek.core.types import Buffer, FileName, Now
 from odradek.sim.operating.files import SimulatedFiles, survey_of
+from odradek.sim.walkthroughs.script_watch import damaged_disk
 from odradek.sim.walkthroughs.storage.cluster import StorageCluster
 from odradek.sim.walkthroughs.storage.model import LogModel
 from odradek.sim.world.disk import Disk
@@ -63,7 +64,7 @@ def execute_repair(cluster: StorageCluster, choice: RepairChoice = ALL_LOGS) -> 
     repair = plan_repair(cluster, choice)
     before = cluster.files(suffix=".log")
     journals = cluster.files("journal/")
-    files = RepairedFiles(cluster.host.disk)
+    files = RepairedFiles(damaged_disk(cluster.host))
     repair.apply(files)
     cluster.damaged.difference_update(repair.patches)
     reported = [row["log"] for row in repair.rows if row["kind"] == "damaged"]

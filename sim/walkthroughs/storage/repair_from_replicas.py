@@ -11,6 +11,7 @@ from odradek.core.offline.repair import Repair, RepairChoice
 from odradek.core.records.batch import place
 from odradek.sim.operating.files import replicas_on
 from odradek.sim.walkthroughs.sandbox import Sandbox
+from odradek.sim.walkthroughs.script_watch import damaged_disk
 from odradek.sim.walkthroughs.storage.cluster import Ending, StorageCluster
 from odradek.sim.walkthroughs.storage.damage import BROKEN_BATCHES, CUTS, MISSING, inflict
 from odradek.sim.walkthroughs.storage.model import LogModel
@@ -95,7 +96,7 @@ def _damage_beside_a_replaced_batch(log: LogModel) -> Expected:
     last_shared = log.batches[SHARED_BATCHES - 1].header
     uncommitted = bytearray(log.new_batch())
     place(uncommitted, last_shared.next_offset, last_shared.leader_epoch)
-    log.cluster.hosts[OTHER_HOST].disk.append(log.file_at(last_shared.base_offset), bytes(uncommitted))
+    damaged_disk(log.cluster.hosts[OTHER_HOST]).append(log.file_at(last_shared.base_offset), bytes(uncommitted))
     lost = inflict(log, log.batches[SHARED_BATCHES], log.sandbox.rng.choice(list(BROKEN_BATCHES)))
     return Expected(lost=lost, unconfirmed=lost)
 

@@ -9,6 +9,7 @@ from odradek.core.offline.repair import Repair, RepairChoice
 from odradek.core.records.batch import CRC_AT, HEADER_BYTES
 from odradek.core.records.build import Record, build
 from odradek.sim.walkthroughs.sandbox import Sandbox
+from odradek.sim.walkthroughs.script_watch import damaged_disk
 from odradek.sim.walkthroughs.storage.cluster import Ending, StorageCluster
 from odradek.sim.walkthroughs.storage.compacting import await_compaction
 from odradek.sim.walkthroughs.storage.crash_points import copy_of, cut_power, survey_after_reboot
@@ -139,7 +140,7 @@ def _estimate_the_end(log: LogModel) -> None:
     cluster.rest()
     cluster.end(Ending.KILL)
     inflict(log, log.batches[0], "a changed record")
-    cluster.host.disk.append(log.file_at(0), bytes(BATCH_BYTES))
+    damaged_disk(cluster.host).append(log.file_at(0), bytes(BATCH_BYTES))
     rows = rows_of(execute_repair(cluster), log, "lost", "first_offset", "last_offset", "end_is_estimated")
     cluster.start()
     end = cluster.client.offset(log.partition)

@@ -12,6 +12,7 @@ from odradek.core.wire.placement import ElectLeadersRequest
 from odradek.core.wire.topics import CreatableReplicaAssignment
 from odradek.sim.clients.scripted.requests import topic_creation
 from odradek.sim.walkthroughs.sandbox import Sandbox
+from odradek.sim.walkthroughs.script_watch import damaged_disk
 from odradek.sim.walkthroughs.storage.cluster import Ending, StorageCluster, tiny_limits
 from odradek.sim.walkthroughs.storage.crash_points import CrashPoints, expect_durable
 from odradek.sim.walkthroughs.storage.damage import BATCH_DAMAGE, flipped, inflict
@@ -98,7 +99,7 @@ def _add_uncommitted_tail(log: LogModel) -> None:
         data = bytearray(log.new_batch(times=times, **diverged.next_of(FIRST_PRODUCER + rng.randrange(3))))
         place(data, diverged.end, 0)
         diverged.add(bytes(data))
-        log.cluster.host.disk.append(diverged.file_of(diverged.segments[-1]), bytes(data))
+        damaged_disk(log.cluster.host).append(diverged.file_of(diverged.segments[-1]), bytes(data))
 
 
 def _check_as_leader(log: LogModel) -> None:

@@ -17,6 +17,7 @@ from odradek.sim.plans.plan import PORT, QUORUM_PORT
 from odradek.sim.walkthroughs.cluster import SandboxCluster, Settings
 from odradek.sim.walkthroughs.connections import errors_in
 from odradek.sim.walkthroughs.sandbox import Sandbox
+from odradek.sim.walkthroughs.script_watch import damaged_disk
 from odradek.sim.walkthroughs.tiering.bucket import TieredCluster
 from odradek.sim.walkthroughs.tiering.client import (
     ENABLE,
@@ -61,7 +62,7 @@ def recover_quorum(cluster: SandboxCluster, older_files: Any) -> None:
     """Stop the controller, and run `odradek log recover-quorum` on an older state of its disk."""
     host = cluster.hosts[CONTROLLER]
     host.kill()
-    host.disk.files = older_files
+    damaged_disk(host).files = older_files
     QuorumRecovery(survey_of(host), host.config()).apply(SimulatedFiles(host.disk))
 
 
@@ -209,7 +210,7 @@ def replaced_uploads_are_not_adopted(sandbox: Sandbox) -> None:
 
     broker.wipe()
     controller.kill()
-    controller.disk.files = files_without_uploads
+    damaged_disk(controller).files = files_without_uploads
     sandbox.sleep(500)
     objects.clear()
     cluster.start()
@@ -240,6 +241,7 @@ def short_replica_waits_for_the_bucket(sandbox: Sandbox) -> None:
         cluster_type=ClusterWithController,
     )
     cluster, bucket = client.cluster, client.bucket
+    cluster.watch.allow_unclean_elections()
     leader = cluster.leader(EVENTS)
     (follower,) = cluster.running.keys() - {leader}
     client.fill(1)

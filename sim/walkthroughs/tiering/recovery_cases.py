@@ -17,6 +17,7 @@ from odradek.sim.clients.operators import alteration
 from odradek.sim.walkthroughs.cluster import Settings
 from odradek.sim.walkthroughs.connections import ControllerConnections
 from odradek.sim.walkthroughs.sandbox import Sandbox
+from odradek.sim.walkthroughs.script_watch import damaged_disk
 from odradek.sim.walkthroughs.tiering.client import (
     ENABLE,
     FOR_EVER_MS,
@@ -124,7 +125,7 @@ def _files_with_uncommitted_decisions(client: RecoveryClient, deletions: dict[st
     survivor_files = client.controller_files()
     for node, files in ((CONTROLLER, committed_files), (BROKER, broker_files)):
         cluster.hosts[node].kill()
-        cluster.hosts[node].disk.files = files
+        damaged_disk(cluster.hosts[node]).files = files
     client.bucket.held.clear()
     client.bucket.release()
     client.sandbox.sleep(500)

@@ -3,6 +3,7 @@
 from random import Random
 from types import SimpleNamespace
 
+from odradek.core.log.producers.producer_txns import ALL_PRODUCERS
 from odradek.core.records.batch import parse
 from odradek.core.records.build import Record, build
 from odradek.sim.checkers.files import Shown, epochs_of, headers, producers_of
@@ -33,6 +34,12 @@ def test_a_file_that_was_read_before_is_seen_as_it_is_now():
     assert offsets() == [0, 3]
     disk.replace("a", batches[2])
     assert offsets() == [2, 3]
+
+
+def test_the_seal_of_a_copy_ends_only_the_producers_before_it():
+    batches = [header(0, producer=1, sequence=0), header(1, producer=ALL_PRODUCERS), header(2, producer=2, sequence=0)]
+
+    assert list(producers_of(batches)) == [2]
 
 
 def test_epoch_zero_counts_like_any_other():
