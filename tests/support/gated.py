@@ -161,6 +161,7 @@ class GatedCluster(LabCluster):
 
     def repair(self, node: int, offset: int | None = None) -> None:
         """Stop a broker in order, damage a record there, and run `odradek log repair --topic t --execute`."""
+        self.excuses.disk_damaged()
         lab = self.labs[node]
         self.stop(node)
         assert self.run(40_000, lambda: lab.halted is not None)

@@ -7,6 +7,7 @@ from contextlib import contextmanager
 
 from odradek.core import effects as ef
 from odradek.core.node import Node
+from odradek.core.replica.leader import Leader
 from odradek.sim.checkers.evictions import Evictions
 from odradek.sim.checkers.invariants import Losses, Marks, check_step
 
@@ -64,9 +65,10 @@ class LabChecks:
         if marks.changes.node_changed:  # Some tests count the logs that a node has not freed.
             marks.logs = {name: mark for name, mark in marks.logs.items() if node.store.logs.get(name) is mark.log}
 
-    def changed_by_hand(self, log_name: str) -> None:
-        """Say that the test has moved the offsets of a log back. Later steps are compared with its new state."""
-        self._marks.logs.pop(log_name, None)
+    def lower_high_watermark(self, leader: Leader, offset: int) -> None:
+        """Move a high watermark back by hand. Later steps are compared with the new one."""
+        leader.high_watermark = offset
+        self._marks.logs.pop(leader.log.name, None)
 
 
 @contextmanager

@@ -239,7 +239,8 @@ class Tied(Tie):
         if walk.followed and walk.sync != (log.config.durability is Durability.SYNC):
             self.world.count("spec logs left alone: their durability has changed")
             walk.walk = None  # The specification has a constant for it.
-            self.producers.pop(name, None)
+            if name in self.producers:
+                self.producers[name].walk = None
         if walk.deaths and walk.followed:
             walk.recovered(log, host.disk, node.life.clean, new, damaged)
         if walk.followed:

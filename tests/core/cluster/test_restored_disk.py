@@ -210,6 +210,7 @@ def test_two_histories_hold_the_partition_until_an_operator_chooses_one(stopped,
     assert (1, "conflicting-logs") in cluster.faults()
 
     cluster.shut_down(*stopped)
+    cluster.excuses.allow_unclean_elections()
     cluster.request(2, ElectLeadersRequest(election_type=UNCLEAN, topic_partitions=None))
     cluster.start(*stopped)
     cluster.settle()

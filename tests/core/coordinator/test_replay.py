@@ -156,7 +156,8 @@ def test_a_read_that_fails_after_the_stop_is_not_reported() -> None:
 
 def test_a_log_that_has_become_shorter_breaks_the_replay() -> None:
     lab, replay, sink = bench(count=2)
-    log = lab.node.broker.topics["t"].leaders[0].log
-    lab.act(lambda now, out: log.truncate(2, now, out))
+    leader = lab.node.broker.topics["t"].leaders[0]
+    lab.checks.lower_high_watermark(leader, 2)
+    lab.act(lambda now, out: leader.log.truncate(2, now, out))
     run(lab, replay)
     assert (sink.values[::2], sink.ends) == ([b"0"], ["broke"])

@@ -10,7 +10,7 @@ from tests.support.exchanges import MAX_TIMESTAMP, TS, fetched, fetching, listed
 
 def test_if_no_record_follows_the_fetch_waits_and_then_moves_the_position() -> None:
     topic = Compacted().write("a=1", "a=2", "a=3", LARGE).wait()
-    topic.lab.node.broker.leader_of("t", 0).high_watermark = 2
+    topic.lab.checks.lower_high_watermark(topic.lab.node.broker.leader_of("t", 0), 2)
     topic.client.send(fetching("t", (0, 0), wait_ms=500), 12)
     assert not topic.wait(499).client.responses_waiting()
     data = fetched(topic.wait(1).client.take())

@@ -103,6 +103,7 @@ def test_tombstones_wait_for_a_follower_that_began_with_an_empty_log() -> None:
 
 def test_after_an_unclean_election_a_replica_gets_back_what_it_removed_for_lost_records() -> None:
     topic = Replicated(2, unclean_leader_election_enable="true")
+    topic.cluster.excuses.allow_unclean_elections()
     first, second = topic.state.replicas
     topic.write("b=1", "a=1 c=1")
     topic.kill(second)

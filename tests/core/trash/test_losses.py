@@ -70,6 +70,7 @@ def one_holder(value=b"record", **settings):
 
 
 def elect_uncleanly(cluster, node):
+    cluster.excuses.allow_unclean_elections()
     cluster.request(node, ElectLeadersRequest(election_type=1, topic_partitions=None))
     cluster.run(1_000)
 

@@ -158,7 +158,7 @@ def test_a_letter_waits_for_its_copy_while_the_high_watermark_is_behind_the_reco
     create(client, "dlq.t", **ENABLED)
     leader = lab.node.broker.leader_of("t", 0)
     a.take()
-    leader.high_watermark = 0  # As at a new leader, whose followers have not fetched yet.
+    lab.checks.lower_high_watermark(leader, 0)  # As at a new leader, whose followers have not fetched yet.
     a.ack((0, 0, REJECT))
     assert letters(client) == []
     leader.high_watermark = 1

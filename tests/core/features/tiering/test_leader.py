@@ -90,7 +90,8 @@ def test_retention_needs_no_object_while_the_oldest_segment_stays():
 def test_retention_waits_for_the_high_watermark_of_a_new_leader():
     lab, _ = filled(12, local_retention_bytes="-1")
     led = next(iter(TIERING.if_loaded(lab.node.broker).led.values()))
-    high, led.leader.high_watermark = led.leader.high_watermark, 0
+    high = led.leader.high_watermark
+    lab.checks.lower_high_watermark(led.leader, 0)
     led.log.config = attrs.evolve(led.log.config, retention_ms=1)
 
     lab.act(led.visit)

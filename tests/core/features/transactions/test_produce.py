@@ -80,7 +80,9 @@ def test_a_deep_truncation_opens_the_transaction_again(read_bytes: int) -> None:
     for _ in range(5):
         p.write(b"a")
         p.end(False)
-    log = lab.node.broker.leader_of("t", 0).log
+    leader = lab.node.broker.leader_of("t", 0)
+    log = leader.log
+    lab.checks.lower_high_watermark(leader, 5)
     lab.act(lambda now, out: log.truncate(5, now, out))
     assert lab.noted("producer state read again after a truncation")
     assert (log.last_stable_offset(5), [transaction[1:] for transaction in log.producers.txns.aborted(0, 9)]) == (
