@@ -190,8 +190,10 @@ def test_the_producers_of_a_log_are_read_again_in_turns() -> None:
     producer = init_producer(client)
     for sequence in range(20):
         produce(client, "t", batch(bytes(10 * KIB), producer_id=producer, producer_epoch=0, base_sequence=sequence))
-    log = lab.node.broker.leader_of("t", 0).log
+    leader = lab.node.broker.leader_of("t", 0)
+    log = leader.log
     lab.gives_turns = False
+    lab.checks.lower_high_watermark(leader, 15)
     lab.act(lambda now, out: log.truncate(15, now, out))
 
     for _ in range(10):

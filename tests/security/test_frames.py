@@ -14,6 +14,7 @@ from odradek.core.wire.primitives import uvarint
 from odradek.core.wire.registry import APIS
 from tests.security.specimens import EXTREMES, VERSIONS, arrays, frame_of, lengths_in, lie, scalars, whole
 from tests.security.victim import Victim
+from tests.support.lab_checks import measuring
 
 LENGTHS = (-2, -1, 0, 1, 1 << 15, (1 << 31) - 1, (1 << 32) - 1)
 HUGE = (1 << 31) - 1
@@ -104,7 +105,8 @@ def test_a_count_that_the_frame_cannot_hold_allocates_nothing(victim, key):
             if length.field.kind == "array":
                 frame = head + lie(key, version, data, length, HUGE) + bytes(1000)
                 tracemalloc.start()
-                client = victim.attack(frame)
+                with measuring():
+                    client = victim.attack(frame)
                 _, peak = tracemalloc.get_traced_memory()
                 tracemalloc.stop()
                 assert client.is_closed

@@ -11,6 +11,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.records.batch import HEADER_BYTES, seal
 from odradek.core.records.build import Record, build
 from tests.security.victim import Victim
+from tests.support.lab_checks import measuring
 
 MIB = 1 << 20
 NOW = 1_700_000_000_000
@@ -84,7 +85,8 @@ def test_a_decompression_bomb_is_refused_at_a_bounded_cost(settings, bomb):
     assert victim.create("walked", **settings).error_code == 0
     before = victim.end("walked")
     tracemalloc.start()
-    told = victim.produce(bomb, "walked")
+    with measuring():
+        told = victim.produce(bomb, "walked")
     _, peak = tracemalloc.get_traced_memory()
     tracemalloc.stop()
 

@@ -144,6 +144,7 @@ def test_conflicting_logs_hold_their_partition_until_an_unclean_election(tmp_pat
     assignment = CreatableReplicaAssignment(partition_index=0, broker_ids=(4, 5))
     topic = CreatableTopic(name="u", num_partitions=-1, replication_factor=-1, assignments=(assignment,))
     cluster.request(1, CreateTopicsRequest(topics=(topic,), timeout_ms=5_000))
+    cluster.excuses.allow_unclean_elections()
     election = ElectLeadersRequest(election_type=UNCLEAN, topic_partitions=None)
     old_metadata = deepcopy(cluster.files[1])
     for broker in (4, 5):
