@@ -504,7 +504,11 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.metadata.raft_log", ", require_all=False", "", "NodeServes", "EveryoneFinishes"
     )._replace(later_fixes=(LAGGING_FETCHES_DO_NOT_WAIT,)),
     "copied-a-future-epoch": _without(
-        "core.log.partition.following", "if leader_epoch > epoch_max:", "if False:", "TruncationLeavesNoTrace"
+        "core.log.partition.following",
+        "if leader_epoch > epoch_max:",
+        "if False:",
+        "EpochMonotone",
+        "TruncationLeavesNoTrace",
     ),
     "copied-behind-old-records": _without(
         "core.log.recovery.recovery", "if log.quarantined:  # The scan ended", "if False:  #", "CommittedStable"

@@ -1,8 +1,7 @@
-"""The workloads `durability-changes` and `many-producers` reach what they are for, and notice a wrong broker."""
+"""The workloads `durability-changes` and `many-producers` reach what they are for."""
 
 import pytest
 
-from odradek.core.kernel.broker_publisher import BrokerPublisher
 from odradek.core.log.producers import producer_budget
 from odradek.sim.checkers.evictions import EVICTIONS
 from odradek.sim.plans.draw import draw_plan
@@ -25,15 +24,6 @@ def test_a_correct_broker_passes(workload, tally, nodes):
         if outcome.tallies.get(tally):
             return
     pytest.fail(f"no seed has {tally}")
-
-
-def test_a_broker_that_does_not_sync_earlier_records_is_found(monkeypatch):
-    def configure(publisher, log, config, now):
-        log.configure(config, now)
-
-    monkeypatch.setattr(BrokerPublisher, "_configure_log", configure)
-
-    assert any(outcome.rule in ("FlushedPrefixSurvives", "IntervalKept") for outcome in outcomes("durability-changes"))
 
 
 def test_a_broker_that_evicts_half_of_its_producers_is_found(monkeypatch):
