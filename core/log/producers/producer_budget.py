@@ -59,7 +59,7 @@ def fair_share(counts: list[int], total: int) -> int:
     left = total
     for done, count in enumerate(sorted(counts)):
         share = left // (len(counts) - done)
-        if count >= share:
+        if count > share:
             return share
         left -= count
     return total

@@ -11,7 +11,16 @@ from tests.core.log.log_world import TINY, World, batch
 
 @pytest.mark.parametrize(
     ("counts", "total", "share"),
-    [([5, 5], 10, 5), ([5, 5], 9, 4), ([1, 9], 6, 5), ([1, 2, 30, 40], 23, 10), ([7], 3, 3), ([1, 1, 1], 2, 0)],
+    [
+        ([5, 5], 10, 10),
+        ([0] * 10 + [7], 5, 5),
+        ([1, 1, 9], 5, 3),
+        ([5, 5], 9, 4),
+        ([1, 9], 6, 5),
+        ([1, 2, 30, 40], 23, 10),
+        ([7], 3, 3),
+        ([1, 1, 1], 2, 0),
+    ],
 )
 def test_a_share_is_the_largest_that_fits(counts: list[int], total: int, share: int) -> None:
     assert fair_share(counts, total) == share
