@@ -41,7 +41,8 @@ def describe_death(signal_number: int) -> str:
 @cache
 def start_watchdog() -> None:
     """Watch this process from now on. A crash prints the Python stack of its thread before the process ends."""
-    faulthandler.enable(STDERR, all_threads=False)
+    # A report shows only the end of the output, from which C's frames would push those of the user's code.
+    faulthandler.enable(STDERR, all_threads=False, c_stack=False)
     librt = ctypes.CDLL("librt.so.1", use_errno=True)
     timer = c_void_p()
     event = SignalEvent(signal=FROZEN_SIGNAL, notify=SIGEV_SIGNAL)
