@@ -338,6 +338,10 @@ def a_sleep_takes_no_processor_time():
     return seen, libc.nanosleep(struct.pack("2q", 0, 1 << 31), None), ctypes.get_errno()
 
 
+CLOCK_REALTIME_COARSE = 5
+"""Linux dates files by this clock, which can lag far behind the precise one on a busy virtual machine."""
+
+
 @probe
 def each_change_moves_the_times_of_a_file():
     def times():
@@ -363,10 +367,10 @@ def each_change_moves_the_times_of_a_file():
     seen = []
     for change in changes:
         time.sleep(0.03)
-        before, began = times(), time.time_ns() - 20_000_000
+        before, began = times(), time.clock_gettime_ns(CLOCK_REALTIME_COARSE)
         change()
         seen.append(
-            [new != old and (began < new <= time.time_ns() or new) for old, new in zip(before, times(), strict=True)]
+            [new != old and (began <= new <= time.time_ns() or new) for old, new in zip(before, times(), strict=True)]
         )
     born, modified = subprocess.check_output(["stat", "-c", "%W %Y", "dated/file"]).split()
     return seen, int(born) <= time.time(), modified
