@@ -18,7 +18,7 @@ from odradek.sim.checkers.innocent_delays import DELAY_MS
 from odradek.sim.clients.client import Client, Program, Sleep
 from odradek.sim.operating.acts import wait_until
 from odradek.sim.plans.plan import BUSY_CLIENTS, ClientPlan, Plan
-from odradek.sim.workloads import lasting_fault
+from odradek.sim.workloads.own_faults import OWN_FAULTS
 from odradek.sim.world.randomness import between
 
 KIND: Final = "calm-stretch"
@@ -31,7 +31,7 @@ PATIENCE_MS: Final = 12_000
 def fits(plan: Plan) -> bool:
     """Return whether the plan has faults that can be put off. A wrong clock may refuse every write until a later fault
     corrects it."""
-    return bool(plan.faults) and {*lasting_fault.OWN_FAULTS, "wrong-clocks"}.isdisjoint(plan.workloads)
+    return bool(plan.faults) and {*OWN_FAULTS, "wrong-clocks"}.isdisjoint(plan.workloads)
 
 
 def added(plan: Plan, rng: Random) -> Plan:

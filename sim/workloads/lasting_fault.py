@@ -27,10 +27,11 @@ from odradek.sim.operating.everyday import Attempt, EverydayClient
 from odradek.sim.operating.machine_faults import FAULTS, Episode, loses_one_link, meets_a_restart
 from odradek.sim.plans.plan import STANDARD_TOPICS, ClientPlan, Plan, TopicPlan
 from odradek.sim.simulation import Simulation
-from odradek.sim.workloads import backlog, bad_machine, full_nodes, network_day, ordinary_day
+from odradek.sim.workloads import full_nodes
 from odradek.sim.workloads.bad_machine import PROMISED_MS, SETTLING_MS
 from odradek.sim.workloads.client_service import ClientService, Outage
 from odradek.sim.workloads.dense import PARTITION_NUMBERS
+from odradek.sim.workloads.own_faults import OWN_FAULTS
 from odradek.sim.world import TOOK_EFFECT, Violation, roles
 from odradek.sim.world.disturbances import Part
 from odradek.sim.world.faults import LOSING_THE_CACHE, MTU_BYTES, RESTORE_SNAPSHOT
@@ -58,8 +59,6 @@ were stored without it keep their steps."""
 TARGETS: Final = (roles.CONTROLLER, roles.CONTROLLER, roles.CONTROLLER, *roles.ROLES)
 REQUESTS: Final = ("commit", "topic", "transaction")
 """What a plan may try besides writing, each in half of the plans."""
-OWN_FAULTS: Final = frozenset({backlog.NAME, bad_machine.NAME, network_day.NAME, ordinary_day.NAME})
-"""The workloads that decide every fault of their runs, or that time the background work of undisturbed nodes."""
 OVERLAP_SHARE: Final = 0.4
 """The share of the plans in which a healthy node restarts as the fault begins. A start takes only a fraction of a
 second, so the end of the other faults would seldom meet one."""

@@ -95,6 +95,7 @@ from odradek.sim.workloads import (
     wrong_clocks,
     zombies,
 )
+from odradek.sim.workloads.own_faults import OWN_FAULTS
 from odradek.sim.world.randomness import stream
 
 DRAWN: Final = "drawn"
@@ -287,9 +288,7 @@ VARIATIONS: Final = frozenset(
 """The workloads that vary how the nodes, clients and faults of any plan behave, and add no client."""
 
 FEATURES: Final = tuple(
-    name
-    for name in IN_FLEETS
-    if not (WORKLOADS[name].is_background or name in VARIATIONS or name in lasting_fault.OWN_FAULTS)
+    name for name in IN_FLEETS if not (WORKLOADS[name].is_background or name in VARIATIONS or name in OWN_FAULTS)
 )
 """The workloads of which a seed with few features draws two. Those that need the run to themselves are left out."""
 
