@@ -402,7 +402,7 @@ CleanShutdown ==
     /\ ~ioFailed     \* defensive: all of the log is on the disk
     /\ cutting = -1
     /\ Range(mem) \subseteq disk
-    /\ cache \ Range(mem) \subseteq disk
+    /\ {b \in cache : b.next <= start} \subseteq disk
     /\ phase' = "down"
     /\ cleanMark' = TRUE
     /\ Forget
