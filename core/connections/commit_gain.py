@@ -6,7 +6,7 @@ phase it pauses them. If offsets are committed clearly faster in the trial, the 
 and pauses go on until the next comparison. Otherwise there are none until then.
 
 A commit waits for all replicas, so the pauses of a single node may gain little. The nodes therefore compare at the same
-time: first when the requests become slow, and then whenever the wall clock reaches a multiple of `INTERVAL_MS`.
+time: first when the bulk requests begin, and then whenever the wall clock reaches a multiple of `INTERVAL_MS`.
 
 Invariant: outside of a trial, producers are paused only if the last trial has made commits faster.
 """
@@ -21,7 +21,7 @@ TRIAL_MS: Final = 1_000
 """A trial is longer than its control phase, because the data that is on its way must be replicated first."""
 
 PHASE_MS_MAX: Final = 3_000
-"""A phase ends at a slow request. If it has lasted longer than this, the cluster was not saturated all the time, so the
+"""A phase ends at a bulk request. If it has lasted longer than this, the cluster was not saturated all the time, so the
 comparison begins again."""
 
 INTERVAL_MS: Final = 10_000
@@ -51,10 +51,10 @@ class CommitGain:
         self._pauses_help = False
         """The result of the last comparison."""
         self._next_comparison: Instant = 0
-        """The first slow request from this time on begins a comparison."""
+        """The first bulk request from this time on begins a comparison."""
 
     def allows_pause(self, offsets_stored: int, now: Now) -> bool:
-        """Advance the comparison, because a large request has been slow, and return whether a pause may begin.
+        """Advance the comparison, because a bulk request has ended, and return whether a pause may begin.
         `offsets_stored` is the number of committed offsets that this node has stored since its start."""
         elapsed = now.mono - self._began_at
         rate = (offsets_stored - self._offsets_before) / max(1, elapsed)

@@ -7,12 +7,15 @@ serving only one request of a connection at a time, always. Odradek serves the r
 they share syncs and fetches. In return, it must sometimes hold the producer back.
 
 The rule. A *bulk request* is a Produce with acks=all of at least `Limits.bulk_request_bytes`, for a partition that is
-replicated and has consumers. A request with several partitions is judged by its first one. When any bulk request has
-taken `Limits.bulk_slow_ms`, a *pause* of the node's producers begins, unless the node has measured that pauses do not
-make commits faster (`commit_gain.py`). During the pause, a new bulk request waits while the consumers of its partition
-are *behind*, which means that none of them waits for new records. Replication is then quick, and the consumers catch
-up. The pause ends when the last waiting request goes on, or when no offsets are committed any more. It lasts at most
-`PAUSE_FACTOR` times as long as the slow request, and at most `produce.yield.max.ms`.
+replicated and has consumers. A request with several partitions is judged by its first one. After the response to a bulk
+request, a *pause* of the node's producers begins, unless the node has measured that pauses do not make commits faster
+(`commit_gain.py`). During the pause, a new bulk request waits while the consumers of its partition are *behind*, which
+means that none of them waits for new records. Replication is then quick, and the consumers catch up. The pause ends
+when the last waiting request goes on, or when no offset has been committed for as long as that bulk request took. It
+lasts at most `PAUSE_FACTOR` times as long as that request, and at most `produce.yield.max.ms`.
+
+No duration counts as "slow", because a fast machine can be saturated with requests of a few milliseconds. Instead, the
+pause is measured in units of the request: where requests are quick, it is over before the next one arrives.
 
 Each node decides by itself. It sees the commits of the groups for whose partition of `__consumer_offsets` it has a
 replica, and does not know which group reads which partition.
@@ -99,7 +102,7 @@ class CommitPriority:
         """When the last pause has ended."""
         self._served_since: Instant = 0
         """When the node began to serve the bulk request that is measured next. A wait in a pause is left out."""
-        self._slow_request_ns = 0
+        self._request_ns = 0
         """The duration of the request that began the pause. If no offset is committed for this long, the pause ends."""
 
     def concerns(self, leader: Leader, now: Now) -> bool:
@@ -132,16 +135,14 @@ class CommitPriority:
             self._broker.timers.set(self, call.received)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Handle the timer: begin a pause if the measured bulk request was slow, or check whether the pause can end."""
+        """Handle the timer: begin a pause after the measured bulk request, or check whether the pause can end."""
         if self._pause_until is None:
-            self._slow_request_ns = now.mono - self._served_since
-            if self._slow_request_ns < self._broker.limits.bulk_slow_ms * MS:
-                return
+            self._request_ns = now.mono - self._served_since
             if not self._gain.allows_pause(self._offsets_stored(), now):
                 return
             longest_ns = self._broker.config.produce_yield_max_ms * MS
-            self._pause_until = now.mono + min(PAUSE_FACTOR * self._slow_request_ns, longest_ns)
-        end = min(self._pause_until, self.offsets_written_at + self._slow_request_ns)
+            self._pause_until = now.mono + min(PAUSE_FACTOR * self._request_ns, longest_ns)
+        end = min(self._pause_until, self.offsets_written_at + self._request_ns)
         is_over = now.mono >= end
         released = [
             conn for conn, barrier in self._barriers.items() if is_over or not _consumers_are_behind(barrier.leader)

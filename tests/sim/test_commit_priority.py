@@ -6,10 +6,10 @@ from odradek.sim.plans.plan import configured
 from odradek.sim.run import OK
 
 
-def test_all_rules_hold_if_every_produce_counts_as_large_and_slow():
+def test_all_rules_hold_if_every_produce_counts_as_large():
     plan = draw_plan("1", 15_000, nodes=3, workloads=("transactions",))
 
-    outcome = quickly(configured(plan, {}, {"bulk_request_bytes": 1, "bulk_slow_ms": 1}))
+    outcome = quickly(configured(plan, {}, {"bulk_request_bytes": 1}))
 
     assert outcome.code == OK, outcome.what
     assert outcome.notes["a producer waits for offset commits"] > 0

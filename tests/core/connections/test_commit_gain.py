@@ -9,7 +9,7 @@ from odradek.core.types import MS, Now
 
 
 def pauses(times_ms, offsets_when_paused, offsets_otherwise=2):
-    """Report a slow request at each of these times. Returns the first and last time of each series of pauses."""
+    """Report a bulk request at each of these times. Returns the first and last time of each series of pauses."""
     gain, offsets, allowed = CommitGain(), 0, {}
     for time_ms in times_ms:
         allowed[time_ms] = gain.allows_pause(offsets, Now(time_ms * MS, time_ms))
@@ -32,7 +32,7 @@ def test_nodes_that_began_at_different_times_compare_together_later(first_ms):
     assert pauses(range(first_ms, 25_000, 100), 2)[1:] == [(20_500, 21_400)]
 
 
-def test_rare_slow_requests_begin_no_pause():
+def test_rare_bulk_requests_begin_no_pause():
     assert pauses(range(0, 60_000, 4_000), 100) == []
 
 

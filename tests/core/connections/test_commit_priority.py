@@ -2,6 +2,7 @@
 
 import pytest
 
+from odradek.core.connections.commit_priority import PAUSE_FACTOR
 from odradek.core.types import MS
 from odradek.core.wire.membership import FindCoordinatorRequest
 from tests.support.exchanges import batch, committing, creation, fetching, produced, production
@@ -61,8 +62,8 @@ class Shop:
         raise AssertionError("the producer gets no response")
 
 
-@pytest.mark.parametrize(("duration_ms", "pause_ms"), [(20, 0), (50, 150), (400, 500)])
-def test_a_pause_lasts_three_times_as_long_as_the_slow_request_up_to_the_setting(duration_ms, pause_ms):
+@pytest.mark.parametrize(("duration_ms", "pause_ms"), [(0, 0), (20, 60), (50, 150), (400, 500)])
+def test_a_pause_lasts_three_times_as_long_as_the_last_request_up_to_the_setting(duration_ms, pause_ms):
     shop = Shop()
     shop.produce_in(duration_ms)
 
@@ -70,6 +71,15 @@ def test_a_pause_lasts_three_times_as_long_as_the_slow_request_up_to_the_setting
 
     assert shop.response_delay_ms() == pause_ms
     assert shop.priority.held_ns == pause_ms * MS
+
+
+def test_a_producer_that_rests_between_its_requests_never_waits():
+    shop = Shop()
+    for _ in range(5):
+        shop.produce_in(10)
+        shop.cluster.run(PAUSE_FACTOR * 10)
+
+    assert shop.priority.held_ns == 0
 
 
 def test_a_pause_ends_when_no_offsets_are_committed():
@@ -168,7 +178,7 @@ def test_pauses_go_on_only_if_they_make_commits_faster(commit_ms_in_a_pause, is_
     assert (work_for(3_000) > 0) == is_paused
 
 
-@pytest.mark.parametrize(("duration_ms", "decoded"), [(20, 0), (50, 1)])
+@pytest.mark.parametrize(("duration_ms", "decoded"), [(0, 0), (50, 1)])
 def test_a_large_request_leaves_the_fast_path_only_during_a_pause(duration_ms, decoded):
     shop = Shop()
     session = shop.cluster.labs[shop.leader].node.broker.sessions[shop.producer.conn]
