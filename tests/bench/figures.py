@@ -78,7 +78,8 @@ TABLES = {
         "records/s that reach the consumers": Row("full", "records_per_s"),
         "µs for a record": Row("full", "cpu_us"),
         "median delay, ms": Row("full", "p50_ms"),
-    },
+    }
+    | _delays("at 5,000 records a second", "steady"),
     "Small traffic": {
         "µs for a record": Row("fixed", "cpu_us"),
         "median delay, ms": Row("fixed", "p50_ms"),
@@ -101,7 +102,7 @@ TABLES = {
     },
 }
 """The rows of each table of absolute figures, by the heading of its section. Its columns are the measured `SIDES`,
-`COMPILED_COLUMN` and `RELEASE_COLUMN`. The load `full` runs at full speed, and the load `fixed` at a fixed rate."""
+`COMPILED_COLUMN` and `RELEASE_COLUMN`. The load `full` runs at full speed, and `steady` and `fixed` at fixed rates."""
 UNPUBLISHED = ("Beside Apache Kafka", "Many clients")
 """These tables are only printed, because the page has their ratios."""
 

@@ -32,9 +32,9 @@ class Traffic {
 
     /**
      * Producers without a rate pause while this many records are unread. Otherwise they could outrun the consumers, and
-     * there would be no steady state. It is more than their buffers hold.
+     * a trial would not end. It is twenty times what their buffers hold, so it does not hide consumers that fall behind.
      */
-    static final long UNREAD_MAX = 50_000;
+    static final long UNREAD_MAX = 500_000;
 
     /** What the clients have done since the last mark. */
     static class Window {

@@ -88,7 +88,7 @@ class Load(NamedTuple):
     producers: int
     consumers: int
     records_per_s: int
-    """The rate of all producers together. With 0, they send as fast as they can, until 50,000 records are unread."""
+    """The rate of all producers together. With 0, they send as fast as they can, until 500,000 records are unread."""
     commits_per_s: int = 0
     """The rate of each consumer. With 0, it commits after each poll that returns records."""
 

@@ -33,6 +33,7 @@ LOADS = {
     "real-readers": f"{CROWD} --sides {SYNCING_SIDES},kafka",
     "partitions": CROWD,
     "full": f"production --sides {ALL_SIDES} --trials 5 --seconds 4 --warm-s 240",
+    "steady": f"production --sides {ALL_SIDES} --trials 3 --seconds 3 --warm-s 30",
     "fixed": f"production --sides {SYNCING_SIDES},kafka --trials 3 --seconds 3 --warm-s 60",
     "metadata": LISTINGS,
     "offsets": LISTINGS,
