@@ -55,6 +55,10 @@ class Evictions:
             eviction = Eviction(log.end, frozenset(log.producers.table))
             self._by_log[log.name] = (*self._by_log.get(log.name, ()), eviction)
 
+    def has_any(self, log: str) -> bool:
+        """Return whether a log has ever forgotten producers at the limit."""
+        return log in self._by_log
+
     def explain(self, log: str, producer_id: int, offset: Offset) -> bool:
         """Return whether an eviction explains that a log has forgotten the batch of a producer at this offset."""
         return any(offset < end and producer_id not in kept for end, kept in reversed(self._by_log.get(log, ())))

@@ -1,9 +1,8 @@
 """The workload `many-producers` writes to one partition with more producers than `limits.producers`.
 
 Most of them write once. Some come back, before or after they were forgotten. `checkers/evictions.py` and
-`checkers/replay.py` judge what each replica remembers.
-
-Invariant: the limit is so high that no other partition loses a producer, because the logs with the most go first.
+`checkers/replay.py` judge what each replica remembers. The logs with the most producers lose some first, so other
+partitions lose only their oldest ones, and only late in a long run.
 """
 
 from collections import Counter

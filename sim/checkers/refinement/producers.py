@@ -339,6 +339,12 @@ class ProducerWalk:
             offset = header.next_offset
         return headers
 
+    def evicted(self) -> None:
+        """Stop checking this partition, because a replica has forgotten producers at `limits.producers`. The
+        specification has no such limit; `checkers/evictions.py` judges what the replica keeps."""
+        if self.walk is not None:
+            self._stop("some were evicted")
+
     def _stop(self, why: str) -> None:
         self.count(f"spec producers left alone: {why}")
         self.walk = None

@@ -204,6 +204,8 @@ class Tied(Tie):
             if log is None or self._is_compacted(host, log):
                 continue
             replica = node.broker.replicas.by_log.get(name)
+            if name in self.producers and self.watch.recoveries[host.name].evictions.has_any(name):
+                self.producers[name].evicted()
             new, gone = appended.get(name, []), removed.get(name, [])
             walk = walks.get(name)
             if walk is None:
