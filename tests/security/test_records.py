@@ -86,12 +86,12 @@ def test_a_decompression_bomb_is_refused_at_a_bounded_cost(settings, bomb):
     before = victim.end("walked")
     tracemalloc.start()
     with measuring():
-        told = victim.produce(bomb, "walked")
+        response = victim.produce(bomb, "walked")
     _, peak = tracemalloc.get_traced_memory()
     tracemalloc.stop()
 
     looked_at = settings.get("compression_type") != {1: "gzip", 3: "lz4"}.get(bomb[22] & 7)
-    assert told.error_code != 0 or not looked_at
+    assert response.error_code != 0 or not looked_at
     assert victim.end("walked") == before or not looked_at
     assert peak < 2.2 * UNPACKED_MAX + 4 * MIB
     assert victim.unharmed()

@@ -98,7 +98,7 @@ PAIR_SIZES: Mapping[str, str] = {
     "PartitionReplication": "MinIsr = 2 MaxCrashes = 1",
     "ReplicationRefinement": "MinIsr = 2 MaxCrashes = 1",
 }
-"""The same for a search with only two switches on. It stays as small as it can, so that it gets deep."""
+"""The constants of a search with only two switches on. It stays as small as it can, so that it gets deep."""
 
 PREREQUISITES = {"KRaft": ("log",), "KRaftSnapshot": ("elect",)}
 """Switches that are on beside each pair, because the other switches of their modules do little without them."""
@@ -107,7 +107,8 @@ INITIAL = {"PartitionReplication": "InitOrLater"}
 """Initial predicates that add reachable states which take many steps, such as one with an acknowledged record."""
 
 PAIR_INITIAL = INITIAL | {"KRaft": "InitUnwritten"}
-"""The same for the pairs. A search from KRaft's `Init` ends before a snapshot or a shortened log is possible."""
+"""The initial predicates of a search with two switches. A search from KRaft's `Init` would end before a snapshot or a
+shortened log is possible."""
 
 NOT_SEARCHED = {
     "AbstractReplication": "It has no switches, and its proof covers all its behaviours.",
