@@ -3,7 +3,7 @@
 Later the operator corrects it (`docs/operating/tiered-storage.md`). A careful one copies the broker's objects into the
 right bucket while the broker is stopped, and a careless one only after it has run with the right URL for a while.
 
-Invariant (SurvivesOneMachine): no committed record of a `sync` topic is only on the misconfigured machine, since its
+Invariant (SurvivesOneMachine): no replicated record of a `sync` topic is only on the misconfigured machine, since its
 bucket may be a directory on its own disk.
 """
 
@@ -13,7 +13,7 @@ from typing import Final
 
 import attrs
 
-from odradek.sim.checkers.account.stored import intact, records_in
+from odradek.sim.checkers.account.stored import end_offset, intact, records_in
 from odradek.sim.clients.client import Client, Program, Sleep
 from odradek.sim.plans.plan import ClientPlan, Plan
 from odradek.sim.simulation import Simulation
@@ -74,6 +74,8 @@ def _check_copies_elsewhere(run: Simulation, bucket: SimulatedBucket) -> None:
         if not partition.is_synced or partition.deletions.needs_appends:
             continue
         elsewhere = uploaded.union(*[intact(disk, partition.log) for disk in disks], *partition.unsynced.values())
-        if alone := run.account.entries[name].committed - elsewhere - partition.copies.struck():
-            first = min(record.offset for record in alone)
+        alone = run.account.entries[name].committed - elsewhere - partition.copies.struck()
+        # With `min.insync.replicas=1`, a leader also commits records that no follower has reached yet.
+        replicated_end = max(end_offset(disk, partition.log) for disk in disks)
+        if (first := min((record.offset for record in alone), default=replicated_end)) < replicated_end:
             raise Violation("SurvivesOneMachine", f"only {bucket.misconfigured} has offset {first} of {name}")
