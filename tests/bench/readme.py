@@ -3,7 +3,7 @@ them there with the commit and the machine. README.md gets a few ratios.
 
 It needs a plain `pip install .`, as in the README, whose Python modules are interpreted. It runs `odradek compile`
 into a directory of its own, and measures the broker with and without that build. It makes three separate runs, each of
-20 to 35 minutes. It needs Java, Maven, Go, a C compiler, and a machine on which nothing else runs. At its end, it names
+25 to 40 minutes. It needs Java, Maven, Go, a C compiler, and a machine on which nothing else runs. At its end, it names
 the figures that have become worse than those of that release.
 
 Invariant: the page names the commit that was measured. So the checkout must have no changes, and the installed sources
