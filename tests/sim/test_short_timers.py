@@ -85,8 +85,8 @@ def test_faults_end_shortly_before_and_shortly_after_each_timer():
 
 
 def test_a_plan_repeats_from_its_file_and_leaves_the_next_run_alone():
-    plain = draw_plan("2", 4000, workloads=("dense",))
-    plan = draw_plan("2", 4000, workloads=("dense", NAME))
+    plain = draw_plan("3", 4000, workloads=("dense",))
+    plan = draw_plan("3", 4000, workloads=("dense", NAME))
 
     before, first, after, again = (perform(each) for each in (plain, plan, plain, from_json(to_json(plan))))
 
