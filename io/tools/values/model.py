@@ -124,7 +124,8 @@ def _with_decimals(value: Any, encoder: json.JSONEncoder) -> str:
     return str(value) if isinstance(value, Decimal) else encoder.encode(value)
 
 
-def _fraction(text: str) -> float | Decimal:
+def parse_fraction(text: str) -> float | Decimal:
+    """Parse a JSON number that has a fraction or an exponent, without rounding it. Raises ValueError."""
     number = float(text)
     if repr(number) == text:
         return number
@@ -135,7 +136,7 @@ def _fraction(text: str) -> float | Decimal:
     return number if Decimal(repr(number)) == exact else exact
 
 
-_parse = json.JSONDecoder(parse_float=_fraction, parse_constant=str).decode
+_parse = json.JSONDecoder(parse_float=parse_fraction, parse_constant=str).decode
 
 
 def parse_json(text: str | bytes) -> Any:

@@ -11,8 +11,10 @@ from contextlib import suppress
 from functools import cache, partial
 from typing import NamedTuple
 
+import msgspec
+
 from odradek.io.tools.values.decoders import INTERNAL_TOPICS
-from odradek.io.tools.values.model import Headers, Undecodable, json_text, parse_json
+from odradek.io.tools.values.model import Headers, Undecodable, json_text, parse_fraction, parse_json
 from odradek.io.tools.values.names import AUTO, CONNECT, SCHEMA
 from odradek.io.tools.values.schemas import Convert
 from odradek.io.web.registry.decoding import BINARY_KEY_BYTES, SCHEMAS_MAX, Decoder, Reader, split_prefix
@@ -37,6 +39,9 @@ class DataType(NamedTuple):
 
 Text = tuple[bytes, DataType]
 _Read = Callable[[bytes, int], Text | None]
+
+# msgspec would round a long fraction, and spells exponents differently. It copies a `Raw` into its output as it is.
+_parse = msgspec.json.Decoder(float_hook=lambda text: msgspec.Raw(str(parse_fraction(text)))).decode
 
 
 class TextDecoder:
@@ -107,8 +112,10 @@ class TextDecoder:
         return lambda data, at: (text, data_type) if (text := read(data, at)) else None
 
     def _json(self, data: bytes, at: int) -> bytes | None:
+        """The JSON is parsed and written again, because an escape could hide a word from a search."""
         try:
-            return json_text(parse_json(data[at:]), self._compact).encode()
+            text = msgspec.json.encode(_parse(data[at:]))
+            return text if self._compact else msgspec.json.format(text, indent=0)
         except ValueError, RecursionError:
             return None
 

@@ -1,13 +1,16 @@
 """The fast path reads keys and values of each format as `Decoder.detect` does, and the console searches its texts."""
 
 import json
+from functools import cache
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from odradek.core.records.read import Record
 from odradek.io.client.columns import RecordColumns
 from odradek.io.tools.values.decoders import Decoders
-from odradek.io.tools.values.model import Part
+from odradek.io.tools.values.model import Part, Undecodable
 from odradek.io.web.console import sieve
 from odradek.io.web.console.decoding import page_lens
 from odradek.io.web.console.filters import compiled
@@ -21,6 +24,20 @@ SCHEMAS = {
     "PROTOBUF": 'syntax = "proto3"; message M { string city = 1; int32 n = 2; }',
     "JSON": {"type": "object"},
 }
+JSON_PREFIX = b"\0\0\0\0\1"
+
+NUMBERS = st.from_regex(r"-?(0|[1-9][0-9]{0,25})(\.[0-9]{1,25})?([eE][-+]?[0-9]{1,3})?", fullmatch=True)
+STRINGS = st.builds(json.dumps, st.sampled_from("ab") | st.text(), ensure_ascii=st.booleans())
+BLANKS = st.sampled_from(["", " ", "\r\n\t"])
+JSON_TEXTS = st.recursive(
+    NUMBERS | STRINGS | st.sampled_from(["null", "true", "false"]),
+    lambda values: (
+        st.lists(values).map(",".join).map("[{}]".format)
+        | st.lists(st.builds("{}:{}{}".format, STRINGS, BLANKS, values)).map(",".join).map("{{{}}}".format)
+    ),
+    max_leaves=10,
+).map(str.encode)
+"""JSON as any writer may spell it: with long numbers, escapes, blanks and repeated names."""
 
 
 def registry_of(kind, *subjects):
@@ -59,12 +76,49 @@ def test_a_key_that_may_be_a_number_is_read_only_with_a_schema_of_its_own_subjec
     assert (TextDecoder(decoder, "t", "auto", is_key=True).read(key, ()) is not None) == is_read
 
 
-def test_json_keeps_the_digits_of_its_numbers():
+@cache
+def json_decoder():
     decoder, _ = registry_of("JSON", "t-value")
     decoder.schema(1, "t-value")
-    read = TextDecoder(decoder, "t", "auto", is_key=False).read
+    return decoder
 
-    assert read(b'\0\0\0\0\1{"n":0.10000000000000000001}', ())[0] == b'{"n": 0.10000000000000000001}'
+
+def fast_text(payload, compact=False):
+    found = TextDecoder(json_decoder(), "t", "auto", is_key=False, compact=compact).read(JSON_PREFIX + payload, ())
+    return found and found[0].decode()
+
+
+def general_text(payload, compact=False):
+    try:
+        return json_decoder().decode(JSON_PREFIX + payload, topic="t").text(compact)
+    except Undecodable:
+        return None
+
+
+def test_json_keeps_the_digits_of_its_numbers():
+    assert fast_text(b'{"n":0.10000000000000000001}') == '{"n": 0.10000000000000000001}'
+
+
+@given(JSON_TEXTS, st.booleans())
+def test_any_json_has_the_text_that_the_decoder_gives(payload, compact):
+    assert fast_text(payload, compact) == general_text(payload, compact) is not None
+
+
+@given(JSON_TEXTS, st.integers(0, 40), st.binary(max_size=2))
+def test_damaged_json_is_declined_or_has_the_text_that_the_decoder_gives(payload, at, replacement):
+    damaged = payload[:at] + replacement + payload[at + 1 :]
+
+    assert fast_text(damaged) in (None, general_text(damaged))
+
+
+@pytest.mark.parametrize("payload", [b"[NaN]", b"\xef\xbb\xbf{}", "{}".encode("utf-16"), b'"\\ud800"'])
+def test_unusual_json_is_left_to_the_decoder(payload):
+    assert fast_text(payload) is None
+    assert general_text(payload) is not None
+
+
+def test_json_that_is_nested_too_deeply_is_declined():
+    assert fast_text(b"[" * 500_000 + b"]" * 500_000) is None
 
 
 @pytest.mark.parametrize("kind", SCHEMAS)
