@@ -22,6 +22,8 @@ from odradek.core.config.setting import (
 PLAIN: Final = "PLAIN"
 SCRAM_256: Final = "SCRAM-SHA-256"
 SCRAM_512: Final = "SCRAM-SHA-512"
+SCRAM_CODES: Final = {SCRAM_256: 1, SCRAM_512: 2}
+"""The number of each SCRAM mechanism in Kafka's protocol and metadata."""
 OAUTHBEARER: Final = "OAUTHBEARER"
 MECHANISMS: Final = (PLAIN, SCRAM_256, SCRAM_512, OAUTHBEARER)
 

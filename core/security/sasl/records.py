@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import attrs
 
-from odradek.core.security.sasl.scram import BY_CODE
+from odradek.core.config.authentication import SCRAM_CODES
 from odradek.core.wire.schema import array, bytes_, int8, int32, int64, record, string
 
 
@@ -86,7 +86,7 @@ class Credentials:
 
     def has_user(self, name: str) -> bool:
         """Whether a user has a credential for any mechanism."""
-        return any((name, mechanism) in self.users for mechanism in BY_CODE)
+        return any((name, mechanism) in self.users for mechanism in SCRAM_CODES.values())
 
     def records(self) -> Iterator[CredentialRecord]:
         """Yield all SCRAM credentials and delegation tokens as metadata records, in an order that depends only on their

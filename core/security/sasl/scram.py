@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 import attrs
 
-from odradek.core.config.authentication import SCRAM_256, SCRAM_512
+from odradek.core.config.authentication import SCRAM_256, SCRAM_512, SCRAM_CODES
 from odradek.core.security.sasl.exchange import (
     OTHER_USER,
     AuthenticatedIdentity,
@@ -85,7 +85,10 @@ class Scram(NamedTuple):
         return hashlib.new(self.digest, data).digest()
 
 
-SCRAMS: Final = {scram.name: scram for scram in (Scram(SCRAM_256, 1, "sha256", 32), Scram(SCRAM_512, 2, "sha512", 64))}
+SCRAMS: Final = {
+    SCRAM_256: Scram(SCRAM_256, SCRAM_CODES[SCRAM_256], "sha256", 32),
+    SCRAM_512: Scram(SCRAM_512, SCRAM_CODES[SCRAM_512], "sha512", 64),
+}
 BY_CODE: Final = {scram.code: scram for scram in SCRAMS.values()}
 
 KeysAndIdentity = tuple[ScramKeys, AuthenticatedIdentity | None]

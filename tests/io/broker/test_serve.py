@@ -354,7 +354,8 @@ def test_an_unknown_command_is_one_line_and_escaped(capsys):
 
 
 def test_a_node_starts_without_the_features_that_it_may_never_use():
-    late = ("groups.shard", "txns.hosting", "compaction", "controller.acls", "authenticator", "cryptography", "h11")
+    late = ("groups.shard", "txns.hosting", "compaction", "controller.acls", "authenticator", "sasl.scram")
+    late += ("cryptography", "h11")
     code = f"{IMPORT_SERVE}, odradek.core.node; print([m for m in sys.modules if m.endswith({late})])"
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
 
