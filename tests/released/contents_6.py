@@ -7,10 +7,12 @@ The nodes need `contents_5.config`.
 import subprocess
 import sys
 
-from confluent_kafka import Producer, TopicPartition
+from confluent_kafka import Producer
 
+from odradek.io.client import Client, TopicPartition
+from odradek.io.client.admin.groups import read_commits
 from tests.released import contents_5
-from tests.released.contents import ANSWER_S, Found, patiently, reader
+from tests.released.contents import ANSWER_S, Found
 from tests.released.contents_2 import command
 
 DECLARED, LETTERS, RETRIED, REPLAY_GROUP = "declared", "letters", "retried", "replayed"
@@ -50,8 +52,8 @@ def found(servers: str) -> Found:
     result = contents_5.found(servers)
     result["a changed retention is planned"] = apply(servers, "20d") == CHANGES_ARE_PLANNED
     result["a subscription to client metrics"] = "shop." in command(servers, "apply", "--export")
-    consumer = reader(servers, REPLAY_GROUP)
-    (position,) = patiently(lambda: consumer.committed([TopicPartition(LETTERS, 0)], ANSWER_S))
-    consumer.close()
+    # confluent-kafka expects metadata to end in a NUL, as its own does. Otherwise it reads on beyond the end.
+    with Client(servers) as client:
+        position = read_commits(client, REPLAY_GROUP)[TopicPartition(LETTERS, 0)]
     result["replayed"] = [position.offset, position.metadata]
     return result
