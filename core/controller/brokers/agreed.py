@@ -17,7 +17,6 @@ from odradek.core.config.derived import MIN_ISR
 from odradek.core.config.setting import Scope, Setting, as_text, safest
 from odradek.core.config.values import BrokerConfig
 from odradek.core.controller.brokers.features import Ranges
-from odradek.core.controller.state import level
 from odradek.core.controller.state import records as r
 from odradek.core.controller.state.image import BROKER_RESOURCE
 from odradek.core.controller.state.view import View
@@ -75,8 +74,7 @@ def _in_files(view: View, setting: Setting, brokers: list[Ranges]) -> list[str]:
     That is this controller's value. If its file has no `min.insync.replicas`, the files of the brokers count, but only
     if all of them have it: one added broker must not change the minimum of the whole cluster.
     """
-    may_be_derived = setting.name == MIN_ISR and level.reached(view.image, level.DERIVED_MIN_ISR)
-    if not may_be_derived or MIN_ISR in view.config.properties:
+    if setting.name != MIN_ISR or MIN_ISR in view.config.properties:
         return [as_text(getattr(view.config, setting.field)) or ""]
     values = [str(value) for features in brokers for name, value, _ in features if name == MIN_ISR_IN_FILE]
     return values if len(values) == len(brokers) else []

@@ -3,10 +3,10 @@
 from typing import NamedTuple
 
 from odradek.core.config import shares as names
+from odradek.core.config.groups import GROUP
 from odradek.core.config.setting import INT_MAX
 from odradek.core.controller.brokers.features import SHARE_VERSION
 from odradek.core.controller.state.image import GROUP_RESOURCE
-from odradek.core.controller.topics.group_settings import default_of
 from odradek.core.features.groups.context.cluster_view import ClusterView
 from odradek.core.features.groups.context.settings import (
     SHARE_DELIVERY_COUNT_LIMIT,
@@ -50,7 +50,7 @@ class ShareSettings(NamedTuple):
 def settings_of(cluster: ClusterView, group: str) -> ShareSettings:
     """Return the current settings of a group. Dead letters need level 2 of `share.version` (KIP-1191)."""
     stored = cluster.image.settings(GROUP_RESOURCE, group)
-    texts = {name: stored.get(name, default_of(cluster.image, name) or "").strip() for name in names.SHARE_TEXTS}
+    texts = {name: stored.get(name, GROUP[name].default or "").strip() for name in names.SHARE_TEXTS}
     return ShareSettings(
         lock_ms=cluster.setting(group, SHARE_RECORD_LOCK_DURATION_MS),
         delivery_limit=cluster.setting(group, SHARE_DELIVERY_COUNT_LIMIT),

@@ -87,12 +87,12 @@ def adding_partitions(client: Client, topics: Collection[str]) -> DestructiveSte
 
 
 def _groups_begin_at_zero(client: Client) -> bool:
-    """Return whether every group coordinator is known to commit offset 0 in added partitions."""
+    """Return whether the cluster is known to commit offset 0 in added partitions. Odradek does, and Kafka does not."""
     from odradek.io.client.admin.cluster import features_at  # noqa: PLC0415 - start-up time
 
     with suppress(ClientError), briefly(client):
         features = features_at(client.controller())[0]
-        return any(feature.name == level.FEATURE and feature.level >= level.FIRST_OFFSETS for feature in features)
+        return any(feature.name == level.FEATURE for feature in features)
     return False
 
 

@@ -4,7 +4,7 @@ import pytest
 
 from odradek.core.controller.state import level
 from odradek.core.controller.state import records as r
-from odradek.core.controller.state.image import FORMER_TOPICS_MAX, Image
+from odradek.core.controller.state.image import FORMER_TOPICS_LEVEL, FORMER_TOPICS_MAX, Image
 from odradek.core.controller.state.view import Decision
 from odradek.core.wire.topics import CreatePartitionsTopic, DeleteTopicState
 from tests.core.controller.controller_bench import Cluster
@@ -76,8 +76,8 @@ def test_the_epoch_stays_when_its_topic_is_restored_under_another_name():
     assert first_epoch(cluster) == LAST_EPOCH + 1
 
 
-def test_snapshots_of_the_previous_level_have_no_record_that_its_release_lacks():
-    cluster = with_deleted_topic(feature_level=level.OLDEST)
+def test_the_replay_of_an_earlier_level_remembers_no_topic_that_its_snapshots_lack():
+    cluster = with_deleted_topic(feature_level=FORMER_TOPICS_LEVEL - 1)
     empty_trash(cluster)
 
     assert not any(isinstance(record, r.FormerTopicRecord) for record in cluster.image.records())

@@ -141,14 +141,6 @@ def test_a_growing_partition_takes_writes_and_gets_its_minimum_with_the_response
     assert minimums == {size: 2 if size == 3 else 1 for size in minimums}
 
 
-def test_a_cluster_of_the_previous_level_stores_its_minimum_of_1():
-    cluster = started(3, older=(1, 2, 3))
-    cluster.request(1, new_topic("t", 3))
-
-    assert described(cluster, 1, TOPIC_RESOURCE, "t", MIN_ISR) == ("1", DYNAMIC_DEFAULT_BROKER_CONFIG)
-    assert broker(cluster, state(cluster).leader).topics["t"].leaders[0].min_isr == 1
-
-
 @pytest.mark.parametrize(("of_controller", "of_brokers"), [({MIN_ISR: "1"}, {}), ({}, {MIN_ISR: "1"})])
 def test_a_minimum_in_the_file_of_the_controller_or_of_all_brokers_holds(of_controller, of_brokers):
     cluster = with_brokers(3, (2, 3, 4), of_controller, of_brokers)

@@ -4,7 +4,6 @@ import pytest
 
 from odradek.core.config.shares import ISOLATION
 from odradek.core.controller.state.image import GROUP_RESOURCE
-from odradek.core.controller.state.level import FEATURE, SHARES_READ_COMMITTED
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource
 from tests.support.compacting import Compacted
@@ -42,23 +41,20 @@ def test_markers_are_never_acquired_and_aborted_records_only_if_uncommitted_ones
     assert SHARE_PARTITIONS.of(lab.node.broker).delivered == len(expected)
 
 
-def test_a_group_reads_committed_records_by_default_once_no_node_can_be_of_an_earlier_release():
+def test_a_group_reads_committed_records_by_default():
     lab, client, member = queue(config=ONE_SHARD)
     client.request(coordinating("x", 6, 1))
     producer = another(lab, "x")
     resource = DescribeConfigsResource(resource_type=GROUP_RESOURCE, resource_name="g", configuration_keys=(ISOLATION,))
+    producer.write(b"aborted")
+    assert producer.end(commit=False) == 0
+    producer.write(b"committed")
+    assert producer.end() == 0
 
-    def described_and_delivered():
-        producer.write(b"aborted")
-        assert producer.end(commit=False) == 0
-        (result,) = client.request(DescribeConfigsRequest(resources=(resource,))).results
-        return result.configs[0].value, drained(member)
+    (result,) = client.request(DescribeConfigsRequest(resources=(resource,))).results
 
-    features = lab.node.broker.metadata.image.features
-    features[FEATURE] = SHARES_READ_COMMITTED - 1
-    assert described_and_delivered() == ("read_uncommitted", [b"aborted"])
-    features[FEATURE] = SHARES_READ_COMMITTED
-    assert described_and_delivered() == ("read_committed", [])
+    assert result.configs[0].value == "read_committed"
+    assert drained(member) == [b"committed"]
 
 
 def test_offsets_that_compaction_has_removed_are_skipped():
