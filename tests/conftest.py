@@ -54,6 +54,8 @@ sys.dont_write_bytecode = False
 
 os.environ["ODRADEK_PROFILE"] = ""  # No test reaches the cluster of a developer's current profile.
 
+os.environ["ODRADEK_EMULATE_KAFKA"] = "false"  # These tests are about Odradek's behaviour, unless one says otherwise.
+
 # Many tests plant a loss, and `sim service` would simulate an idle hour for each.  Those of late effects undo this.
 os.environ["SIM_LATE_SECONDS"] = "0"
 

@@ -90,6 +90,8 @@ HAND_OVER_FORCED: Final = "a hand-over is forced: records with acks=1 that the n
 ACKNOWLEDGED_CUT: Final = "records with acks=1 are cut, because the new leader lacks them"
 EMPTIED_BY_RETENTION: Final = "retention has deleted all records of a partition"
 SHARE_LIMIT_REACHED: Final = "a share partition has reached a limit, and delivers no new records"
+EMULATED_HAZARD: Final = "a group gets the wrong records, as it would on Kafka"
+"""The programs that start a broker for a test show the field `message` of this note (`emulation_notes.py`)."""
 
 SUBJECT_FIELDS: Final = {
     LOGIN_FAILED: ("user", "peer", "listener", "why"),
@@ -113,6 +115,7 @@ SUBJECT_FIELDS: Final = {
     ISR_SHRUNK: ("topic", "removed"),
     EMPTIED_BY_RETENTION: ("topic",),
     SHARE_LIMIT_REACHED: ("group", "topic", "partition", "limit"),
+    EMULATED_HAZARD: ("group", "topic", "partition", "first"),
 }
 """For each of these warnings, the fields that name its subject. A machine emits the note every time, and the log has it
 once a minute for each subject (`io/broker/logs/warning_rate.py`)."""

@@ -279,6 +279,10 @@ class BrokerConfig(NamedTuple):
     logger_format: str
     memory_target_bytes: int
     testing_faults_enable: bool
+    emulate_kafka: bool
+    """What this broker asks for. Behaviours read `Image.emulation`, on which all nodes agree."""
+    defaults: Mapping[str, str]
+    """The text of the defaults that the node's starter has replaced (see `parse_broker`)."""
     properties: Mapping[str, str]
     """The text of the implemented settings with which the broker was started."""
     without_effect: tuple[str, ...]
@@ -375,13 +379,17 @@ def _sorted_out(properties: Mapping[str, str]) -> tuple[dict[str, str], dict[str
     return own, others, warnings
 
 
-def parse_broker(properties: Mapping[str, str], *, checks_security: bool = True) -> BrokerConfig:
+def parse_broker(
+    properties: Mapping[str, str], *, defaults: Mapping[str, str] | None = None, checks_security: bool = True
+) -> BrokerConfig:
     """Parse the properties with which a broker starts. Raises one `ConfigError` that names all rejected settings.
 
+    `defaults` replace the usual ones, as for data that is thrown away. Unlike properties, they do not count as set.
     Without `checks_security`, a listener may lack what its protocol needs. That is for tools that start no listener.
     """
     own, others, warnings = _sorted_out(properties)
-    config = _broker(own, own)._replace(without_effect=tuple(others), ignored=others, warnings=tuple(warnings))
+    config = _broker(own, own, defaults or {})
+    config = config._replace(without_effect=tuple(others), ignored=others, warnings=tuple(warnings))
     if config.log_retention_ms == 0:
         raise _erases_everything(next(name for name in _RETENTIONS if name in own))
     if checks_security and (config.secured or any(map(definition_of, own))):
@@ -396,7 +404,7 @@ def parse_stored(properties: Mapping[str, str]) -> BrokerConfig:
     """Parse the properties that a broker of any release has run with, even if no node may start with them now. Raises
     `ConfigError`."""
     own, _, _ = _sorted_out(properties)
-    return _broker(own, own)
+    return _broker(own, own, {})
 
 
 def _with_values_in_force(config: BrokerConfig) -> BrokerConfig:
@@ -471,7 +479,7 @@ def check_dynamic(static: BrokerConfig, cluster: Mapping[str, str], broker: Mapp
 
 
 def _overridden(static: BrokerConfig, dynamic: Mapping[str, str]) -> BrokerConfig:
-    config = _broker({**static.properties, **dynamic}, static.properties)
+    config = _broker({**static.properties, **dynamic}, static.properties, static.defaults)
     return config._replace(**{field: getattr(static, field) for field in _STATIC_FIELDS})
 
 
@@ -673,10 +681,10 @@ _DEFAULTS = {name: default(row) for name, row in BROKER.items()}
 _WITH_SYNONYMS = tuple(row for row in BROKER.values() if row.synonyms)
 
 
-def _broker(texts: Mapping[str, str], properties: Mapping[str, str]) -> BrokerConfig:
+def _broker(texts: Mapping[str, str], properties: Mapping[str, str], defaults: Mapping[str, str]) -> BrokerConfig:
     """Build the `BrokerConfig`: parse all settings, apply their synonyms, then check the settings that must be
     consistent with each other."""
-    values = _DEFAULTS.copy()
+    values = _DEFAULTS | {name: read(BROKER[name], text) for name, text in defaults.items()}
     for name in filter(texts.__contains__, BROKER):
         values[name] = read(BROKER[name], texts[name])
     node_id = _node_id(values, texts)
@@ -690,7 +698,8 @@ def _broker(texts: Mapping[str, str], properties: Mapping[str, str]) -> BrokerCo
     fields: dict[str, Any] = {field: values[name] for name, field in _FIELDS}
     fields |= {"node_id": node_id, **topology._asdict()}
     fields["log_dirs"] = _log_dirs(values["log.dirs"])
-    fields |= {"properties": dict(properties), "without_effect": (), "ignored": {}, "warnings": (), "adjusted": ()}
+    fields |= {"properties": dict(properties), "defaults": defaults}
+    fields |= {"without_effect": (), "ignored": {}, "warnings": (), "adjusted": ()}
     config = BrokerConfig._make(map(fields.pop, BrokerConfig._fields))  # Matching so many keywords is slow.
     assert not fields, f"settings without a field: {list(fields)}"
     _check_agreement(config)

@@ -1,0 +1,93 @@
+"""This module defines `emulate.kafka`, and lists what it changes.
+
+A broker that keeps data protects its clients where Kafka does not. A broker in a test must not: its job is to show what
+will happen in production. So it drops each departure from Kafka 4.4 that could change the verdict of an application's
+test. It stays faster, keeps its own APIs and the limits that protect the node, and imitates no crash or corrupt log.
+
+A broker reports the setting when it registers, and a cluster emulates while all of its brokers do (`Image.emulation`).
+So all nodes agree, and one added broker cannot take away the protections of a cluster.
+
+Invariant: each field of `Emulation` is read in one place, and is named in `tests/jvm/twin/differences.toml`.
+"""
+
+from typing import Final, NamedTuple
+
+from odradek.core.config.setting import ConfigType, ReadBy, Setting
+
+EMULATE_KAFKA: Final = Setting(
+    "emulate.kafka",
+    ConfigType.BOOLEAN,
+    "false",
+    "Whether clients get Apache Kafka's behaviour wherever Odradek's could change the result of a test, even if it "
+    "loses records. It is in force while all brokers have it. Default: true if the data is thrown away. An Odradek "
+    "setting.",
+    read_by=ReadBy.BROKERS,
+)
+
+EMULATES_KAFKA: Final = ("odradek.emulate.kafka", 1, 1)
+"""The feature with which a broker that has the setting registers: its name, and its lowest and highest level."""
+
+
+class Emulation(NamedTuple):
+    """The behaviours of Kafka that `emulate.kafka` turns on. Either all are true, or none."""
+
+    # Topics and settings
+
+    one_replica_by_default: bool = False
+    """`default.replication.factor` is 1, whatever the size of the cluster."""
+    min_isr_of_one_by_default: bool = False
+    """`min.insync.replicas` is 1, whatever the number of replicas."""
+    min_isr_is_a_cluster_setting: bool = False
+    """Even on a single node, `min.insync.replicas` is a dynamic default of the cluster, and not for one broker."""
+    hides_own_settings: bool = False
+    """A Kafka client is not shown the settings that Kafka lacks, unless they are set."""
+    refuses_small_segments: bool = False
+    """`segment.bytes` is at least 1 MiB."""
+    recreated_topic_starts_at_epoch_zero: bool = False
+    """So a running consumer does not notice that its topic is new, and keeps its position."""
+    creates_colliding_topics: bool = False
+    """One request may create both `a.b` and `a_b`."""
+    metadata_does_not_await_creation: bool = False
+    """The Metadata request that creates a topic gets UNKNOWN_TOPIC_OR_PARTITION."""
+
+    # Records
+
+    refuses_list_offsets_v0: bool = False
+    """ListOffsets begins at version 1."""
+    idle_log_is_not_compacted: bool = False
+    """Only an append closes the active segment of a compacted topic."""
+
+    # Users, ACLs and quotas
+
+    deleted_user_stays_connected: bool = False
+    """Deleting a user or revoking a token ends no connection, and a user's tokens outlive it."""
+    stores_unusable_credentials: bool = False
+    """A SCRAM credential may lack a salt, or have a salted password of any length."""
+    stores_unusable_acls: bool = False
+    """An ACL may have a host that is no address, or a principal without a type."""
+    accepts_odd_quotas: bool = False
+    """A quota may be 2^63 or more, and one that has no such name may be removed."""
+
+    # Consumer groups and Streams groups
+
+    added_partition_has_no_offset: bool = False
+    """A group gets no offset 0 in an added partition, so its reset policy applies."""
+
+    # Share groups
+
+    share_groups_read_uncommitted: bool = False
+    """`share.isolation.level` is `read_uncommitted`, unless a group sets it."""
+
+    # Transactions
+
+    timed_out_commit_is_invalid: bool = False
+    """In transaction protocol 2, a commit after the timeout gets INVALID_TXN_STATE."""
+
+    @property
+    def is_on(self) -> bool:
+        """Whether the cluster emulates Kafka. A behaviour reads its own field instead."""
+        return self[0]
+
+
+NO_EMULATION: Final = Emulation()
+FULL_EMULATION: Final = Emulation._make([True] * len(Emulation._fields))
