@@ -1,11 +1,11 @@
 """Writes data with the installed release, to be kept for all that follow.
 
-    python -m tests.released.make tests/released/format-11
+    python -m tests.released.make tests/released/format-12
 
 The folder gets the directories of one node that was stopped, of one that was killed, and of three that were stopped,
-each with its bucket, a backup, a cluster with held records, an export, a converted quorum and a marked directory,
-all as archives; `expected.json` with what clients must find in the first four; and the release itself with its Helm
-chart, for the tests that upgrade a running cluster of it to the next release.
+each with its bucket, a backup, a cluster with held records, an export, a cluster with derived defaults, a converted
+quorum and a marked directory, all as archives; `expected.json` with what clients must find in the first four; and the
+release itself with its Helm chart, for the tests that upgrade a running cluster of it to the next release.
 """
 
 import json
@@ -17,7 +17,7 @@ from pathlib import Path
 
 import odradek.core.types
 from odradek.io.testing import Broker, Cluster
-from tests.released import exported, held_records, quorums
+from tests.released import derived, exported, held_records, quorums
 from tests.released.contents import Found
 from tests.released.contents_2 import back_up, restored
 from tests.released.contents_3 import BUCKET, restored_from_bucket
@@ -33,7 +33,7 @@ def make(folder: Path) -> None:
     folder.mkdir()
     with tempfile.TemporaryDirectory() as home:
         expected = keep_single_node(folder, Path(home, "single")) | keep_cluster(folder, Path(home, "cluster"))
-        for sample in (held_records, exported):
+        for sample in (held_records, exported, derived):
             pack(folder, sample.NAME, Path(home, sample.NAME), *sample.write(Path(home, sample.NAME)))
         for name, write in ((quorums.CONVERTED, quorums.write_converted), (quorums.MARKED, quorums.write_marked)):
             pack(folder, name, Path(home, name), *write(Path(home, name)))

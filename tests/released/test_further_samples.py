@@ -1,4 +1,4 @@
-"""These tests open the samples of released formats that need steps of their own: held records, an export, quorums."""
+"""These tests open the samples of released formats that need steps of their own, such as held records and quorums."""
 
 import shutil
 import subprocess
@@ -6,11 +6,14 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from confluent_kafka.admin import AdminClient
+from confluent_kafka import TopicPartition
+from confluent_kafka.admin import AdminClient, ConfigResource
 
 from odradek.io.testing import Broker, BrokerFailed, held_port
-from tests.released import exported, held_records, quorums
+from tests.released import derived, exported, held_records, quorums
+from tests.released.contents import ANSWER_S, reader
 from tests.released.contents_2 import command, records
+from tests.released.contents_3 import produce
 from tests.released.contents_7 import first_partition
 from tests.released.held_records import DAMAGED_RECORD, held_topics, segments_with_record, value_of
 from tests.support.releases import unpack
@@ -68,6 +71,28 @@ def test_an_export_goes_on_at_its_positions_and_notices_deleted_records(archive,
         rows = command(servers, "sql", f"select n from read_parquet('{lake}/*.parquet') order by n", "-o", "csv")
 
     assert list(map(int, rows.split()[1:])) == exported.SURVIVING_NUMBERS
+
+
+@in_each_format(derived.NAME)
+def test_a_cluster_keeps_its_derived_minimum_its_partition_counts_and_the_epochs_of_former_topics(archive, tmp_path):
+    unpack(archive.read_bytes(), tmp_path)
+    with derived.cluster_in(tmp_path) as cluster:
+        servers = cluster.bootstrap_servers
+        admin = AdminClient({"bootstrap.servers": servers})
+        described = admin.describe_configs([ConfigResource("TOPIC", topic) for topic in (derived.GROWN, derived.PAIR)])
+        minimums = {
+            topic.name: future.result(ANSWER_S)["min.insync.replicas"].value for topic, future in described.items()
+        }
+        assert minimums == {derived.GROWN: "2", derived.PAIR: "1"}
+
+        derived.grow(servers, 4)
+        assert derived.offsets(servers, 4) == [derived.COMMITTED_OFFSET, None, 0, 0]
+
+        command(servers, "topic", "create", derived.FORMER)
+        produce(servers, derived.FORMER, 1)
+        with closing(reader(servers, "namesake")) as consumer:
+            consumer.assign([TopicPartition(derived.FORMER, 0, 0)])
+            assert consumer.poll(ANSWER_S).leader_epoch() > 0
 
 
 @in_each_format(quorums.CONVERTED)

@@ -26,8 +26,8 @@ HERE = Path(__file__).parent
 FORMATS = [HERE / f"format-{number}" for number in range(1, level.NEWEST)]
 DIRECTORIES = ("cluster-stopped", "single-killed", "single-stopped")
 KEPT = [folder / f"{name}.tar.xz" for folder in FORMATS for name in DIRECTORIES]
-CONTENTS = (contents, contents_2, contents_3, contents_4, contents_5, contents_6, contents_7, *[contents_8] * 3)
-"""For each format, the module that stores and finds what it has. What formats 9 and 10 add needs samples of its own."""
+CONTENTS = (contents, contents_2, contents_3, contents_4, contents_5, contents_6, contents_7, *[contents_8] * 4)
+"""For each format, the module that stores and finds what it has. What formats 9 to 11 add needs samples of its own."""
 UNEXPIRING = {"offsets.retention.minutes": str(2**30)}
 """The samples grow old."""
 

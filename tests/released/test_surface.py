@@ -48,7 +48,7 @@ def test_every_command_has_the_options_that_it_had(earlier: Any) -> None:
 
 
 def test_brokers_of_tests_and_nodes_are_made_and_used_as_before(earlier: Any) -> None:
-    assert missing(earlier["calls"], PRESENT["calls"]) == ["Started(links)", "Started(releases)"]  # See the changelog.
+    assert missing(earlier["calls"], PRESENT["calls"]) == []
     assert sorted({*earlier["members"]} - {*PRESENT["members"]}) == []
 
 

@@ -1,6 +1,6 @@
 """The chart and the built image, under Kubernetes' own API server and controllers.
 
-One node, and in a second series three nodes, are installed with the chart of 0.10.0. They then go through a series of
+One node, and in a second series three nodes, are installed with the chart of 0.11.0. They then go through a series of
 changes under load, while the names of pods lag as long as real ones do.
 """
 
@@ -80,7 +80,7 @@ def key_pair(authority, names=()):
 
 
 class SecuredRelease(Release):
-    """A release with every feature of the chart. Its values are at first valid for the chart of 0.10.0."""
+    """A release with every feature of the chart. Its values are at first valid for the chart of 0.11.0."""
 
     def __init__(self, plane, home, replicas, bucket_port):
         super().__init__(plane, f"secured-{replicas}", DNS_LAG_S)
@@ -158,11 +158,11 @@ class SecuredRelease(Release):
 
 @pytest.fixture(scope="module", params=[1, 3], ids="from-{}".format)
 def secured(plane, request, tmp_path_factory):
-    """Three nodes that were installed with the chart and the code of 0.10.0, as one node or as three."""
+    """Three nodes that were installed with the chart and the code of 0.11.0, as one node or as three."""
     home = tmp_path_factory.mktemp("secured")
     unpack((PREVIOUS_FORMAT / "chart.tar.xz").read_bytes(), home)
     with seaweed.seaweed(warm=False) as port, closing(SecuredRelease(plane, home, request.param, port)) as release:
-        release.images["odradek:0.10.0.dev0"] = images.of_release(PREVIOUS_CODE, home / "release")
+        release.images["odradek:0.11.0.dev0"] = images.of_release(PREVIOUS_CODE, home / "release")
         release.apply(release.values, home / "chart")
         release.odradek("produce", TOPIC, stdin="first\n")
         assert release.odradek("consume", TOPIC, "--group", "readers", "-n", "1") == "first\n"

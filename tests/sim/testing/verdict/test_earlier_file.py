@@ -9,6 +9,7 @@ import pytest
 from odradek.sim.main import main
 from odradek.sim.testing.command.setup.approvals import read_approvals
 from tests.sim.testing.verdict.table import SERVICES
+from tests.support.releases import PREVIOUS_FORMAT
 
 pytestmark = pytest.mark.usefixtures("one_core")
 
@@ -40,7 +41,7 @@ def test_an_older_file_passes_after_one_approval(tmp_path, capsys):
 
 
 def test_the_file_of_the_previous_release_passes_even_under_strict(tmp_path, capsys):
-    shutil.copy(RELEASED / "format-10" / "billing.outcomes", tmp_path)
+    shutil.copy(PREVIOUS_FORMAT / "billing.outcomes", tmp_path)
 
     code = sim(tmp_path, "call-refused,node-outage", "--strict")
 
