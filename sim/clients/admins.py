@@ -4,9 +4,10 @@ deletes records.
 Invariant: a created topic is listed until the client deletes it, and a deleted topic does not reappear.
 """
 
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Mapping
 from typing import Any, Final
 
+from odradek.core.config.topic import SMALL_SEGMENTS
 from odradek.core.errors import ErrorCode
 from odradek.core.types import MS
 from odradek.core.wire.configs import (
@@ -42,10 +43,16 @@ Operation = Generator[ClientOperation, Any]
 OTHER_PARTITIONS_MAX: Final = 4
 
 
+def topic_settings(client: Client, config: Mapping[str, str]) -> tuple[CreatableTopicConfig, ...]:
+    """Return the settings of a new topic. Where Kafka's minimum holds, small segments need their internal setting."""
+    renamed = {"segment.bytes": SMALL_SEGMENTS.name} if client.cluster_emulates_kafka else {}
+    return tuple(CreatableTopicConfig(name=renamed.get(name, name), value=value) for name, value in config.items())
+
+
 def creation(client: Client, topic: TopicPlan) -> CreateTopicsRequest:
     """Build the CreateTopics request for a topic, with as many replicas as there are nodes, but at most three."""
     replicas = min(REPLICAS_MAX, len(client.nodes))
-    configs = tuple(CreatableTopicConfig(name=name, value=value) for name, value in sorted(topic.config.items()))
+    configs = topic_settings(client, dict(sorted(topic.config.items())))
     creatable = CreatableTopic(
         name=topic.name, num_partitions=topic.partitions, replication_factor=replicas, configs=configs
     )

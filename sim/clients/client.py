@@ -128,6 +128,8 @@ class Client:
         """The node that gets the next request for a leader or a coordinator, after the reaction `RETRY_ELSEWHERE`."""
         self.channels: dict[str, Channel] = {}
         """The open connections, by node."""
+        self.cluster_emulates_kafka = False
+        """The value of `Plan.emulates_kafka`."""
         self.login: Login | None = None
         self.accounts: tuple[Account, ...] = ()
         """The accounts of records, which observe every request and response of this client."""

@@ -18,6 +18,7 @@ from odradek.core.replica.leader import Leader
 from odradek.core.wire import configs, placement, quotas, topics
 from odradek.sim.checkers.model import Payload
 from odradek.sim.clients import messages
+from odradek.sim.clients.admins import topic_settings
 from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Program, Sleep
 from odradek.sim.clients.contents import codes
 from odradek.sim.world import Violation
@@ -137,7 +138,7 @@ class Operator:
         them."""
         config = {"segment.bytes": str(SEGMENT_BYTES), "durability": "sync", "min.insync.replicas": "1", **settings}
         topic = topics.CreatableTopic(name=self.topic, num_partitions=-1, replication_factor=-1)
-        topic.configs = tuple(topics.CreatableTopicConfig(name=key, value=value) for key, value in config.items())
+        topic.configs = topic_settings(self.client, config)
         if isinstance(replicas, int):
             topic.num_partitions, topic.replication_factor = 1, replicas
         else:

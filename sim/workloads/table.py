@@ -36,6 +36,7 @@ from odradek.sim.workloads import (
     dense,
     distance,
     durability_changes,
+    emulation,
     erasure,
     error_responses,
     fast_ending,
@@ -187,6 +188,7 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "durability-changes": Workload(
         durability_changes.extend, durability_changes.attach, share=0.15, fits=durability_changes.fits, is_last=True
     ),
+    "emulation": Workload(emulation.extend, share=0.1, is_background=True),
     "erasure": Workload(erasure.extend, erasure.attach, share=0.1, fits=erasure.fits),
     "error-responses": Workload(error_responses.extend, share=0.3, fits=error_responses.fits),
     "fast-ending": Workload(fast_ending.extend, fast_ending.attach, share=0.85),

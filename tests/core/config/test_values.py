@@ -102,7 +102,7 @@ def test_every_topic_setting_has_a_broker_setting_of_its_type_and_range_behind_i
 def test_every_setting_has_a_field_or_is_folded_into_another() -> None:
     extra = {"properties", "without_effect", "alone", "controller_listeners", "advertised_controller_listeners"}
     expected = {row.field for name, row in BROKER.items() if name not in configs._WITHOUT_OWN_FIELD}
-    assert set(BrokerConfig._fields) - extra - {"secured", "ignored", "warnings", "adjusted"} == expected
+    assert set(BrokerConfig._fields) - extra - {"secured", "ignored", "warnings", "adjusted", "defaults"} == expected
     topic_fields = set(TopicConfig._fields) - {"schema_validation"}
     assert {row.field for row in TOPIC.values()} <= topic_fields <= {row.field for row in ACCEPTED.values()}
 

@@ -3,7 +3,7 @@
 import argparse
 import sys
 
-from tests.jvm.twin.differences import PATTERNS
+from tests.jvm.twin.differences import expected_patterns
 from tests.jvm.twin.pair import Pair
 from tests.jvm.twin.stories import STORIES
 
@@ -17,11 +17,12 @@ def main():
     parser = argparse.ArgumentParser(prog="python -m tests.jvm.twin", description=__doc__)
     parser.add_argument("seeds", type=seed_range, help="N, or FIRST..LAST")
     parser.add_argument("stories", nargs="*", help=f"of {', '.join(STORIES)}; default: all")
+    parser.add_argument("--emulate", action="store_true", help="run Odradek with emulate.kafka")
     parser.add_argument("-v", "--verbose", action="store_true", help="print each request and its answers")
     options = parser.parse_args()
     if unknown := set(options.stories) - STORIES.keys():
         parser.error(f"no such story: {', '.join(sorted(unknown))}")
-    with Pair() as pair:
+    with Pair(options.emulate) as pair:
         return run(pair, options.seeds, options.stories, options.verbose)
 
 
@@ -35,8 +36,10 @@ def run(pair, seeds, stories, verbose):
                     if line not in reported:
                         reported.add(line)
                         print(f"{seed} {story}: {line}\n    {request}", flush=True)
-    for pattern in () if stories else PATTERNS:
-        if not pair.matched[pattern]:
+    for pattern in expected_patterns(pair.emulates):
+        if stories and pair.matched[pattern]:
+            print(f"matched: {pattern}")
+        elif not stories and not pair.matched[pattern]:
             print(f"never matched: {pattern}")
     apis = {api for api, _ in pair.asked}
     print(f"{pair.asked.total()} requests of {len(apis)} APIs in {len(pair.asked)} versions", end="; ")

@@ -14,15 +14,13 @@ ONLY_ON_REQUEST = {"auto.leader.rebalance.enable": "false", "broker.session.time
 
 
 @contextmanager
-def running(nodes):
+def running(nodes, emulates):
     """Yield the `Side` of Kafka and that of Odradek, each with this number of nodes."""
     settings = SHARED if nodes == 1 else SHARED | ONLY_ON_REQUEST
     with ExitStack() as stack:
         kafka = _start_kafka(stack, nodes, settings)
-        if nodes == 1:
-            odradek = [stack.enter_context(Broker(config=kafka[0].portable_config))]
-        else:
-            odradek = _start_odradek(stack, [node.portable_config for node in kafka])
+        configs = [node.portable_config | ({"emulate.kafka": "true"} if emulates else {}) for node in kafka]
+        odradek = [stack.enter_context(Broker(config=configs[0]))] if nodes == 1 else _start_odradek(stack, configs)
         yield tuple(Side(first.bootstrap_servers, dict(enumerate(others, 2))) for first, *others in (kafka, odradek))
 
 

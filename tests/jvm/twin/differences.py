@@ -14,6 +14,7 @@ class Difference(NamedTuple):
     kafka: str
     here: str
     why: str
+    emulated: str | bool = False
     minor: bool = False
     lines: Sequence[str] = ()
     sometimes: Sequence[str] = ()
@@ -25,12 +26,18 @@ TABLE = {
 }
 """The entries by their subject."""
 
-PATTERNS = [pattern for entries in TABLE.values() for entry in entries for pattern in entry.lines]
-"""Those that every run of the pinned seeds must match."""
 
-_ACCEPTED = PATTERNS + [pattern for entries in TABLE.values() for entry in entries for pattern in entry.sometimes]
+def remaining(emulates):
+    """The differences of a broker with `emulate.kafka`, or of one without it."""
+    return [entry for entries in TABLE.values() for entry in entries if not (emulates and entry.emulated)]
 
 
-def accepted_by(line):
+def expected_patterns(emulates):
+    """The patterns that every run of the pinned seeds must match."""
+    return [pattern for entry in remaining(emulates) for pattern in entry.lines]
+
+
+def accepted_by(line, emulates=False):
     """The patterns that match this line of a comparison from its start."""
-    return [pattern for pattern in _ACCEPTED if re.match(pattern, line)]
+    patterns = [pattern for entry in remaining(emulates) for pattern in (*entry.lines, *entry.sometimes)]
+    return [pattern for pattern in patterns if re.match(pattern, line)]

@@ -24,10 +24,14 @@ DYNAMIC_SOURCES = {"1": 2, "": 3}
 
 
 class Pair(contextlib.ExitStack):
-    """Kafka and Odradek, with as many nodes as a story needs. They start when they are first needed."""
+    """Kafka and Odradek, with as many nodes as a story needs. They start when they are first needed.
 
-    def __init__(self):
+    `emulates` is Odradek's `emulate.kafka`.
+    """
+
+    def __init__(self, emulates):
         super().__init__()
+        self.emulates = emulates
         self._sides_by_size = {}
         self.asked = Counter()
         """The requests so far, by API and version."""
@@ -36,7 +40,7 @@ class Pair(contextlib.ExitStack):
 
     def _sides(self, nodes):
         if nodes not in self._sides_by_size:
-            sides = self.enter_context(running(nodes))
+            sides = self.enter_context(running(nodes, self.emulates))
             for side in sides:
                 self.callback(side.disconnect)
                 _clean(side)
@@ -56,7 +60,7 @@ class Pair(contextlib.ExitStack):
 
     def _run(self, story, seed, show):
         sides = self._sides(STORIES[story].nodes)
-        twin = Twin(*sides, f"{story} {seed}", show)
+        twin = Twin(*sides, f"{story} {seed}", self.emulates, show)
         try:
             with contextlib.suppress(Diverged):
                 STORIES[story].run(twin)
@@ -64,8 +68,9 @@ class Pair(contextlib.ExitStack):
             for side in sides:
                 _clean(side)
         self.asked += twin.asked
-        self.matched.update(pattern for line in twin.differences for pattern in accepted_by(line))
-        return {line: request for line, request in twin.differences.items() if not accepted_by(line)}
+        accepting = {line: accepted_by(line, self.emulates) for line in twin.differences}
+        self.matched.update(pattern for patterns in accepting.values() for pattern in patterns)
+        return {line: request for line, request in twin.differences.items() if not accepting[line]}
 
 
 def _has_succeeded(answer):

@@ -6,16 +6,16 @@ import pytest
 
 from odradek.core.features.installed import CLIENT_APIS
 from odradek.core.wire.registry import APIS, OWN_KEYS
-from tests.jvm.twin.differences import PATTERNS
+from tests.jvm.twin.differences import expected_patterns
 from tests.jvm.twin.pair import Pair
 from tests.jvm.twin.stories import STORIES
 
 PINNED = [(name, seed) for name, story in STORIES.items() for seed in range(story.seeds)]
 
 
-@pytest.fixture(scope="module")
-def pair():
-    with Pair() as running:
+@pytest.fixture(scope="module", params=[False, True], ids=["default", "emulating"])
+def pair(request):
+    with Pair(emulates=request.param) as running:
         yield running
 
 
@@ -33,10 +33,11 @@ def after_all_stories(pair, unexplained):
 
 
 @pytest.mark.parametrize(("story", "seed"), PINNED)
-def test_odradek_answers_as_kafka_does(unexplained, story, seed):
+def test_odradek_answers_as_kafka_does(pair, unexplained, story, seed):
     found = [f"{line}\n    {request}" for line, request in unexplained(story, seed).items()]
 
-    assert not found, "\n".join([*found, f"To see all requests: python -m tests.jvm.twin {seed} {story} -v"])
+    command = f"python -m tests.jvm.twin {seed} {story} -v{' --emulate' * pair.emulates}"
+    assert not found, "\n".join([*found, f"To see all requests: {command}"])
 
 
 def test_every_served_api_is_compared(after_all_stories):
@@ -48,6 +49,7 @@ def test_every_served_api_is_compared(after_all_stories):
 
 
 def test_every_accepted_difference_still_occurs(after_all_stories):
-    unmatched = [pattern for pattern in PATTERNS if not after_all_stories.matched[pattern]]
+    patterns = expected_patterns(after_all_stories.emulates)
+    unmatched = [pattern for pattern in patterns if not after_all_stories.matched[pattern]]
 
     assert unmatched == [], "remove it from differences.toml, or add a request that shows it to stories/examples.py"

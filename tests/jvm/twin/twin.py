@@ -47,8 +47,9 @@ class Diverged(Exception):
 class Twin:
     """One run of a story.  `show` gets every request and its answers as text."""
 
-    def __init__(self, kafka, odradek, seed, show=None):
+    def __init__(self, kafka, odradek, seed, emulates, show=None):
         self.sides = kafka, odradek
+        self.emulates = emulates
         self.random = random.Random(seed)
         self.prefix = f"{PREFIX}{uuid.uuid4().hex[:8]}-"
         self.differences = {}
@@ -165,8 +166,9 @@ class Twin:
         self.request("DeleteTopics", version=5, topic_names=[self.prefix + name], timeout_ms=30_000)
         self.catch_up()
         self.create(name)
-        for side in self.sides:
-            side.count_epochs_from_now(self.prefix + name)
+        if not self.emulates:
+            for side in self.sides:
+                side.count_epochs_from_now(self.prefix + name)
 
     def learn_ids(self, answer):
         for topic in answer["topics"]:
