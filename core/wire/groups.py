@@ -72,7 +72,7 @@ class ListGroupsResponse:
     groups: tuple[ListedGroup, ...] = array(ListedGroup)
     hidden_count: int = int32(since=3, default=-1, tag=1010, ignorable=True)
     """How many groups are left out for lack of permission. It is -1 unless the request has `report_hidden`, and always
-    from Kafka and from nodes before 0.11."""
+    from Kafka."""
 
 
 @body_of(ApiKey.DELETE_GROUPS)

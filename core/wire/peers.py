@@ -34,8 +34,6 @@ class LinkReport:
     """From the active controller: the name of the fault for which it blames the receiver, if it does."""
     is_full: bool = boolean(tag=0)
     """Whether a limit of the sender has recently turned away a connection that may have been a node's."""
-    needs_witness: bool = boolean(tag=1)
-    """Always true. Without it, a voter of release 0.10 that starts with a new disk would not report its links."""
 
 
 @struct
@@ -52,7 +50,7 @@ class PeerStatus:
     silent_nodes: tuple[int, ...] = array(int32)
     """The nodes that did not respond to the sender's last check."""
     cannot_reach_receiver: bool = boolean()
-    """Always false. The field has no tag, so a node of release 0.10 expects its byte."""
+    """Always false. The field has no tag, so the nodes of the previous release expect its byte."""
     metadata_offset: int = int64()
     """The offset below which the sender has applied the metadata."""
     fenced_receiver_epoch: int = int64(default=-1)

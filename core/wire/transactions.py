@@ -291,4 +291,4 @@ class ListTransactionsResponse:
         ListTransactionsResponseTransactionState
     )
     hidden: HiddenTransactions | None = nested(HiddenTransactions, tag=1010)
-    """None unless the request has `report_hidden`, and always from Kafka and from nodes before 0.11."""
+    """None unless the request has `report_hidden`, and always from Kafka."""

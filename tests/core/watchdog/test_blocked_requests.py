@@ -179,7 +179,7 @@ def test_followers_that_are_away_together_do_not_blame_their_coordinator(restart
 
 
 def test_a_voter_gives_way_by_its_own_verdict_if_the_others_do_not_know_the_state(monkeypatch):
-    """Voters of release 0.9.0 take the state for a pending test."""
+    """A voter takes a state that it does not know, as one of a later release, for a pending test."""
     monkeypatch.delitem(network.STATES, LinkState.BLOCKED_REQUESTS.value)
     cluster = Cluster()
     cluster.firewall(cluster.coordinator, inbound=False, resets=False)
