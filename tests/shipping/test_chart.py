@@ -3,8 +3,6 @@
 import json
 import re
 import shutil
-import sys
-from pathlib import Path
 
 import pytest
 import yaml
@@ -263,15 +261,6 @@ def test_a_value_says_that_a_proxy_protects_the_passwords():
     server = {"enabled": True, "plainHttp": True}
 
     assert all("--plain-http" in script for script in web_scripts(SASL | {"registry": server, "console": server}))
-
-
-def test_a_server_does_not_start_in_an_image_that_would_ask_for_no_login():
-    def run_with(program):
-        script = f"{(CHART / 'files/client.bash').read_text('utf-8')}\nodradek() {{ {program}; }}\n"
-        return output_of("bash", "-c", f"{script}require_cluster_logins 2>&1 && echo starts || true")
-
-    assert run_with(f'{Path(sys.executable).with_name("odradek")} "$@"').strip() == "starts"
-    assert "0.11 or later" in run_with("echo --users")
 
 
 def test_the_admin_stays_a_super_user():

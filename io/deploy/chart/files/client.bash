@@ -39,13 +39,6 @@ restart_on_change() {
     done
 }
 
-# Fails in an image of 0.10, whose registry and console would give the admin's permissions to everyone without a login.
-require_cluster_logins() {
-    [[ $(odradek registry --help) == *--no-login* ]] && return
-    echo "This image cannot log visitors in to the cluster: use one of 0.11 or later, or list the server's users." >&2
-    return 1
-}
-
 # Prints a line NAME:PASSWORD for each of these users.
 logins_of() {
     local user password

@@ -1,6 +1,5 @@
 {{/*
-The file for `odradek apply`: the declarations of the values.  It is empty if they have none.
-It has JSON lines, because during an update, or with an earlier image.tag, a release that knows no YAML reads it.
+The file for `odradek apply`: the declarations of the values, as JSON lines.  It is empty if they have none.
 */}}
 {{- define "odradek.declarations" -}}
 {{- $hasGrown := include "odradek.hasGrown" . }}

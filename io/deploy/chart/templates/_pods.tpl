@@ -172,8 +172,6 @@ set -- "$@" --https-cert=/etc/odradek/tls/tls.crt --https-key=/etc/odradek/tls/t
 {{- if (last .).users }}
 logins_of {{ prepend (last .).users $values.sasl.admin | uniq | join " " }} >/tmp/users
 set -- "$@" --users=/tmp/users
-{{- else if $values.sasl.existingSecret }}
-require_cluster_logins
 {{- end }}
 {{- if and (last .).plainHttp (not (last .).users) }}
 set -- "$@" --plain-http
