@@ -8,6 +8,7 @@ from importlib import import_module
 
 import pytest
 
+from odradek.core.wire.node_state import DescribeNodeStateRequest
 from odradek.io.client import Client, link, tasks
 from tests.support.lab_cluster import BROKERS, CONTROLLERS, LabCluster
 from tests.support.patches import patch_for_own_threads
@@ -119,3 +120,11 @@ def connect(monkeypatch: pytest.MonkeyPatch, cluster: LabCluster) -> Client:
     brokers = ",".join(f"127.0.0.1:{BROKERS + node}" for node, roles in cluster.roles.items() if "broker" in roles)
     monkeypatch.setenv("ODRADEK_BROKERS", brokers)
     return Client(brokers)
+
+
+def hide_node_state(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let every broker seem to lack DescribeNodeState, as Apache Kafka does."""
+    has = link.Link.has
+    monkeypatch.setattr(
+        link.Link, "has", lambda self, request: request is not DescribeNodeStateRequest and has(self, request)
+    )

@@ -1,8 +1,8 @@
 """This module reads what the nodes know of their clients' activity: the progress of groups, the last fetches of
 consumers, and the open connections.
 
-The request is DescribeNodeState from version 2 on. Apache Kafka and Odradek 0.10 lack it: then these functions raise
-`Unsupported` unless they say otherwise. Nothing is retried.
+The request is DescribeNodeState. Apache Kafka lacks it: then these functions raise `Unsupported` unless they say
+otherwise. Nothing is retried.
 
 Invariant: texts of clients are passed on unchanged, so the caller must escape them. Times are converted to this
 machine's clock, unless a field says otherwise.
@@ -185,8 +185,8 @@ def _pages[T](link: Link, read: Callable[[Mapping[str, Any]], T], **fields: Any)
 
 
 def _request[T](link: Link, read: Callable[[Mapping[str, Any]], T], **fields: Any) -> T:
-    if not link.has(DescribeNodeStateRequest) or link.version(DescribeNodeStateRequest) < node_state.SUBJECT_SINCE:
-        raise Unsupported(f"the broker at {link.address} does not report on its clients: that needs Odradek 0.11")
+    if not link.has(DescribeNodeStateRequest):
+        raise Unsupported(f"the broker at {link.address} does not report on its clients: it is not Odradek")
     response = link.ask(DescribeNodeStateRequest(about_clients=True, **fields), timeout_s=RESPONSE_TIMEOUT_S)
     check(response.error_code, f"the clients of {link.address}")
     try:

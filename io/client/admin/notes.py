@@ -12,7 +12,7 @@ from types import MappingProxyType
 from typing import Any, Final, NamedTuple
 
 from odradek.core.base.client_notes import MAY_BE_COMMIT, NO_PARTITION, NOT_REPLACED, NoteKind, OffsetChange
-from odradek.core.wire.node_state import ABOUT_CLIENTS_SINCE, DescribeNodeStateRequest
+from odradek.core.wire.node_state import DescribeNodeStateRequest
 from odradek.io.client import Client, missing
 from odradek.io.client.admin.fenced import note_fenced
 from odradek.io.client.errors import ClientError, check
@@ -143,17 +143,17 @@ def describe_notes(
 
 def hides_topics(client: Client) -> bool:
     """Whether the cluster has topics that this user may not describe, which Metadata leaves out without a word. Only
-    Odradek reports that, since release 0.11; for other brokers this is false. Raises `ClientError`."""
+    Odradek reports that; for other brokers this is false. Raises `ClientError`."""
 
     def attempt() -> bool:
         link = client.any()
-        if not _keeps_notes(link):
+        if not link.has(DescribeNodeStateRequest):
             return False
         response = link.ask(DescribeNodeStateRequest(about_clients=True, topics=()))
         check(response.error_code, "hidden topics")
         try:
-            return bool(json.loads(bytes(response.state)).get("hides_topics"))
-        except (ValueError, AttributeError) as error:
+            return bool(json.loads(bytes(response.state))["hides_topics"])
+        except (ValueError, LookupError, TypeError) as error:
             raise ClientError(f"{link.address} sent notes that cannot be read: {error}") from None
 
     return client.retry(attempt)
@@ -165,12 +165,8 @@ def note_hidden_topics(client: Client) -> None:
         missing.note_hidden("topics")
 
 
-def _keeps_notes(link: Link) -> bool:
-    return link.has(DescribeNodeStateRequest) and link.version(DescribeNodeStateRequest) >= ABOUT_CLIENTS_SINCE
-
-
 def _of_node(link: Link, node: int, request: DescribeNodeStateRequest) -> NodeNotes | None:
-    if not _keeps_notes(link):
+    if not link.has(DescribeNodeStateRequest):
         return None
     response = link.ask(request, timeout_s=RESPONSE_TIMEOUT_S)
     check(response.error_code, f"the notes of broker {node}")

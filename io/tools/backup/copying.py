@@ -110,8 +110,7 @@ class LogCopy:
         if log.bytes:
             self._sync()
             log = log._replace(sha256=self._digest.hexdigest())
-        # Without a last batch, release 0.10 takes over no file of the log, and so not the provisional one.
-        return log._replace(last_offset=-1, last_crc=0) if self.is_provisional else log
+        return log
 
     def _sync(self) -> None:
         with self._path.open("ab") as file:

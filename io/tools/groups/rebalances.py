@@ -101,8 +101,6 @@ class Turnover(NamedTuple):
     """The reason that the last member to leave gave; many clients give none."""
     successor_stays_ms: Sequence[int]
     """For each member that has joined in place of a removed one, and has then left too: how long it stayed."""
-    joined_at: Mapping[str, int]
-    """When each member joined that has not been removed, by member id. It covers the whole history."""
 
 
 def turnover(history: Explanation) -> Turnover:
@@ -129,7 +127,7 @@ def turnover(history: Explanation) -> Turnover:
             if is_recent and event.event == LEFT:
                 reason = str(event.details.get("reason") or "")
                 stays += [event.at - since] if since is not None and event.member in successors else []
-    return Turnover(dict(removals.most_common()), returns, reason, stays, joined_at)
+    return Turnover(dict(removals.most_common()), returns, reason, stays)
 
 
 def _recent_events(history: Explanation) -> Iterator[HistoryEvent]:

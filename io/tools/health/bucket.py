@@ -36,7 +36,7 @@ def unreadable_records(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:
     finding for each partition whose unreadable records are on no broker's disk either, and a `bucket-unconfirmed`
     finding for each broker that keeps such records on its disk, or that takes long to read records back."""
     buckets = {node.id: node.state.bucket for node in nodes if node.state and node.state.bucket}
-    urls = {node: bucket.url for node, bucket in buckets.items() if bucket.url is not None}
+    urls = {node: bucket.url for node, bucket in buckets.items()}
     mismatch = ""
     if len(set(urls.values())) > 1:
         listed = ", ".join(f"node {node} has {url or 'none'}" for node, url in urls.items())

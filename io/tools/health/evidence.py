@@ -94,8 +94,8 @@ class BucketState(NamedTuple):
     stranded: Sequence[TopicPartition] = ()
     """The partitions that the broker leads, and that are held because they conflict with the bucket."""
     unreadable: Sequence[UnreadableOffsets] = ()
-    url: str | None = None
-    """The broker's setting `remote.storage.url`; None if the broker runs a release that does not report it."""
+    url: str = ""
+    """The broker's setting `remote.storage.url`; empty if it has none."""
     hold_reasons: Sequence[str] = ()
     """The reason for each entry of `stranded`; empty if the broker runs a release that does not report them."""
     unreconciled: Sequence[TopicPartition] = ()
@@ -186,21 +186,18 @@ def parse_state(text: str) -> NodeState | None:
             _certificates(fields),
             [ReplicaShortfall(str(topic), int(has), int(wanted)) for topic, has, wanted in fields["shortfalls"]],
             _bucket(fields["bucket"]) if fields.get("bucket") else None,
-            losses=[Loss._make(loss[: len(Loss._fields)]) for loss in fields.get("losses", ())],
-            unlisted_losses=int(fields.get("unlisted_losses", 0)),
-            waiting=[(TopicPartition(topic, number), nodes) for topic, number, nodes in fields.get("waiting", ())],
-            stalled=[
-                (TopicPartition(str(topic), int(number)), int(node))
-                for topic, number, node in fields.get("stalled", ())
-            ],
-            invalid_defaults=[str(text) for text in fields.get("invalid_defaults", ())],
-            stalled_leaders=[int(node) for node in fields.get("stalled_leaders", ())],
+            losses=[Loss._make(loss[: len(Loss._fields)]) for loss in fields["losses"]],
+            unlisted_losses=int(fields["unlisted_losses"]),
+            waiting=[(TopicPartition(topic, number), nodes) for topic, number, nodes in fields["waiting"]],
+            stalled=[(TopicPartition(str(topic), int(number)), int(node)) for topic, number, node in fields["stalled"]],
+            invalid_defaults=[str(text) for text in fields["invalid_defaults"]],
+            stalled_leaders=[int(node) for node in fields["stalled_leaders"]],
             holds=[_held_records(*hold[: len(HeldRecords._fields)]) for hold in fields.get("holds", ())],
-            load_failures=[(str(name), str(key), str(why)) for name, key, why, *_ in fields.get("load_failures", ())],
-            topic_defaults={str(name): str(value) for name, value in dict(fields.get("topic_defaults", ())).items()},
+            load_failures=[(str(name), str(key), str(why)) for name, key, why, *_ in fields["load_failures"]],
+            topic_defaults={str(name): str(value) for name, value in dict(fields["topic_defaults"]).items()},
             observations=[
                 Observation(int(node), str(kind), str(detail), str(advice))
-                for node, kind, detail, advice, *_ in fields.get("observations", ())
+                for node, kind, detail, advice, *_ in fields["observations"]
             ],
         )
     except ValueError, TypeError, LookupError, OverflowError, RecursionError:
@@ -213,7 +210,7 @@ def _certificates(fields: Any) -> list[Certificate]:
     ]
     return own + [
         Certificate(str(listener), int(begins), int(expires), str(subject))
-        for listener, begins, expires, subject, *_ in fields.get("issuers", ())
+        for listener, begins, expires, subject, *_ in fields["issuers"]
     ]
 
 
@@ -226,13 +223,13 @@ def _held_records(*fields: Any) -> HeldRecords:
 def _bucket(fields: Any) -> BucketState:
     failing = [(str(operation), str(why), str(detail)) for operation, why, detail in fields["failing"]]
     behind_ms = None if fields["behind_ms"] is None else int(fields["behind_ms"])
-    stranded = [TopicPartition(str(topic), int(number)) for topic, number in fields.get("stranded", ())]
-    disputed = bool(fields.get("disputed"))
+    stranded = [TopicPartition(str(topic), int(number)) for topic, number in fields["stranded"]]
+    disputed = bool(fields["disputed"])
     unreadable = [
         UnreadableOffsets(str(topic), int(number), int(first), int(end), str(why), str(name), bool(is_local))
-        for topic, number, first, end, why, name, is_local in fields.get("unreadable", ())
+        for topic, number, first, end, why, name, is_local in fields["unreadable"]
     ]
-    url = str(fields["url"]) if "url" in fields else None
+    url = str(fields["url"])
     incarnation, pending = str(fields["incarnation"]), int(fields["pending"])
     return BucketState(
         incarnation,
@@ -243,15 +240,15 @@ def _bucket(fields: Any) -> BucketState:
         stranded,
         unreadable,
         url,
-        hold_reasons=[str(why) for why in fields.get("hold_reasons", ())],
-        unreconciled=[TopicPartition(str(topic), int(number)) for topic, number in fields.get("unreconciled", ())],
-        unserved=[str(folder) for folder in fields.get("unserved", ())],
-        starts=[(str(topic), int(number), int(start)) for topic, number, start in fields.get("starts", ())],
+        hold_reasons=[str(why) for why in fields["hold_reasons"]],
+        unreconciled=[TopicPartition(str(topic), int(number)) for topic, number in fields["unreconciled"]],
+        unserved=[str(folder) for folder in fields["unserved"]],
+        starts=[(str(topic), int(number), int(start)) for topic, number, start in fields["starts"]],
         overdue=[
             OverdueOffsets(str(topic), int(number), str(purpose), int(first), int(end), int(waited_ms))
-            for topic, number, purpose, first, end, waited_ms in fields.get("overdue", ())
+            for topic, number, purpose, first, end, waited_ms in fields["overdue"]
         ],
-        overdue_count=int(fields.get("overdue_count", 0)),
+        overdue_count=int(fields["overdue_count"]),
     )
 
 

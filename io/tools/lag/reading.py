@@ -58,7 +58,7 @@ class Reading(NamedTuple):
     unreadable: Mapping[str, str] = MappingProxyType({})
     """Why a group could not be read at all, or why its coordinator has not reported its activity."""
     activity: Mapping[str, GroupActivity] = MappingProxyType({})
-    """What their coordinators have seen of the groups. Apache Kafka and Odradek 0.10 report nothing."""
+    """What their coordinators have seen of the groups. Apache Kafka reports nothing."""
     fetches: Mapping[Key, Fetching] = MappingProxyType({})
     """What the members have fetched, in the partitions where records may wait."""
 

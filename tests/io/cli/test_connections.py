@@ -5,7 +5,7 @@ from contextlib import ExitStack
 from confluent_kafka import Producer
 
 from odradek.io.client import Client
-from odradek.io.client.admin import activity
+from tests.support.lab_sockets import hide_node_state
 from tests.support.waiting import BOUND_S
 
 
@@ -37,8 +37,8 @@ def test_a_client_that_leaks_connections_comes_first_and_its_id_stays_text(odrad
 
 
 def test_brokers_that_do_not_report_connections_are_an_error(odradek, at_broker, monkeypatch):
-    monkeypatch.setattr(activity.node_state, "SUBJECT_SINCE", 99)
+    hide_node_state(monkeypatch)
 
     done = odradek("broker", "connections")
 
-    assert (done.code, done.out, "needs Odradek 0.11" in done.err) == (1, "", True)
+    assert (done.code, done.out, "it is not Odradek" in done.err) == (1, "", True)

@@ -43,7 +43,7 @@ def producer(broker, odradek):
 
 @pytest.fixture
 def silent_broker(monkeypatch):
-    """Drop the report of hidden ids from each response, which then is that of Kafka, or of a node before 0.11."""
+    """Drop the report of hidden ids from each response, which then is that of Kafka."""
     listing_of = txns.listing_of
     monkeypatch.setattr(txns, "listing_of", lambda *args, **more: listing_of(*args, **more)._replace(hidden=None))
 

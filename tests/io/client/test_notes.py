@@ -16,22 +16,19 @@ WRITER = {"topic": "t", "user": "User:a", "host": "127.0.0.1", "client_id": "sho
 
 
 class Node:
-    """A link to a broker that serves DescribeNodeState up to `highest`, or not at all with None."""
+    """A link to a broker that serves DescribeNodeState unless it is Apache Kafka."""
 
     address = "broker:9092"
 
-    def __init__(self, highest=1, notes=(), writers=(), state=None):
-        self.highest = highest
+    def __init__(self, is_kafka=False, notes=(), writers=(), state=None):
+        self.is_kafka = is_kafka
         self.state = state or json.dumps({"notes": notes, "writers": writers, "hidden_writers": [], "partial": False})
 
     def has(self, request):
-        return self.highest is not None
-
-    def version(self, request):
-        return self.highest
+        return not self.is_kafka
 
     def ask(self, request, timeout_s):
-        assert self.highest >= 1
+        assert not self.is_kafka
         return DescribeNodeStateResponse(state=self.state.encode())
 
 
@@ -44,9 +41,7 @@ def cluster(*nodes):
     return SimpleNamespace(nodes=lambda: dict.fromkeys(range(len(nodes))), node=link)
 
 
-@pytest.mark.parametrize(
-    "other", [Node(None), Node(0), None, Node(state="[]")], ids=["Kafka", "release 0.9", "down", "garbled"]
-)
+@pytest.mark.parametrize("other", [Node(is_kafka=True), None, Node(state="[]")], ids=["Kafka", "down", "garbled"])
 def test_a_broker_without_notes_omits_its_own_and_fails_nothing(other):
     assert describe_notes(cluster(other), writers=True)[:3] == ([], [], ())
     found = describe_notes(cluster(other, Node(writers=[WRITER])), writers=True)

@@ -3,7 +3,6 @@
 import pytest
 
 from odradek.io.client import Client, Cluster, Topic, TopicPartition
-from odradek.io.client.admin import activity
 from odradek.io.client.admin.groups import Group, Member
 from odradek.io.client.admin.topics import grow_topic
 from odradek.io.client.fetcher import fetch_batches
@@ -14,7 +13,7 @@ from odradek.io.tools.lag.verdict import CRASH_LOOP_ENDS_MS, FIRST_INTERVAL_MS, 
 from odradek.io.tools.lag.window import FLOORS_MAX, WINDOW
 from tests.io.web.console.console_scene import record, topic, write
 from tests.support.lab_cluster import LabCluster
-from tests.support.lab_sockets import connect, wall_ms
+from tests.support.lab_sockets import connect, hide_node_state, wall_ms
 
 PARTITION = TopicPartition("t", 0)
 READING_MS = 10_000
@@ -190,7 +189,7 @@ def test_the_verdict_on_a_member_whose_fetches(scene, case, has_committed):
 
 
 def test_without_the_nodes_facts_a_group_that_never_commits_is_unknown(scene, monkeypatch):
-    monkeypatch.setattr(activity.node_state, "SUBJECT_SINCE", 99)
+    hide_node_state(monkeypatch)
     scene.join()
 
     group = scene.watch(lambda number: scene.write())

@@ -56,7 +56,7 @@ class State:
         """The producer ids with which registry instances have announced in the topic that they write to it, oldest
         first. An id is removed when a later leader fences it."""
         self.leader = Announcement()
-        """The latest announcement. It is empty if the instance that made it runs release 0.10."""
+        """The latest announcement. It is empty in a topic that was last written before release 0.11."""
         self.protoc_order = False
         """True if an earlier release has written to the topic. That release served the entry message of a `map<>` at
         the position where protoc has it. Records depend on those positions, so the schemas without `maps_last` are

@@ -104,7 +104,7 @@ def test_polling_is_blamed_only_if_successors_leave_right_after_their_poll_inter
     left = ClientNote(NoteKind.MEMBER_LEFT, numbers={"rebalance_timeout_ms": 300_000})
     group = GroupLag(Group("g", "Stable", "", "", ()), {})
     restless = Rebalances(6, 0, 0, 6, True, {}, {}, {})
-    evidence = GroupEvidence(restless, Turnover({"member left": 3}, 3, "", stays_ms, {}))
+    evidence = GroupEvidence(restless, Turnover({"member left": 3}, 3, "", stays_ms))
 
     found = observe(group, evidence, [left], Transactions(), NO_BOUNDS, 0)
 

@@ -22,7 +22,7 @@ from odradek.io.tools.lag.verdict import Status
 from odradek.io.tools.lag.window import WINDOW
 from tests.io.web.console.console_scene import record, topic, write
 from tests.support.lab_cluster import LabCluster
-from tests.support.lab_sockets import connect, wall_ms
+from tests.support.lab_sockets import connect, hide_node_state, wall_ms
 
 PARTITION = TopicPartition("t", 0)
 
@@ -41,8 +41,7 @@ def admin(monkeypatch, cluster):
 
 @pytest.fixture
 def without_notes(monkeypatch):
-    """The nodes seem to be of a release that keeps no notes."""
-    monkeypatch.setattr(notes, "ABOUT_CLIENTS_SINCE", 99)
+    hide_node_state(monkeypatch)
 
 
 @pytest.fixture

@@ -23,13 +23,12 @@ def started(settings, roles=None):
     return cluster
 
 
-def differences(cluster, older=()):
-    """Return the end of the text of each finding. The nodes in `older` report no defaults, as in release 0.8."""
+def differences(cluster):
+    """Return the end of the text of each finding."""
     nodes = {}
     for node, roles in cluster.roles.items():
         response = cluster.request(node, DescribeNodeStateRequest(), among_nodes="broker" not in roles)
-        text = bytes(response.state).decode()
-        state = parse_state(text.replace('"topic_defaults"', '"unknown"') if node in older else text)
+        state = parse_state(bytes(response.state).decode())
         nodes[node] = NodeEvidence(node, None, state=state)
     findings = judge(Evidence(0, nodes=nodes)).findings
     return [finding.text.partition(" in ")[2] for finding in findings if finding.kind is DEFAULTS_DIFFER]
@@ -45,11 +44,10 @@ def differences(cluster, older=()):
         ("offsets.topic.num.partitions", "9", "offsets.topic.num.partitions: 9 on nodes 1 and 2; 3 on node 3"),
     ],
 )
-def test_a_node_whose_file_lacks_a_default_is_named_unless_it_is_older(setting, value, expected):
+def test_a_node_whose_file_lacks_a_default_is_named(setting, value, expected):
     cluster = started({1: {setting: value}, 2: {setting: value}})
 
     assert differences(cluster) == [expected]
-    assert differences(cluster, older=[3]) == []
 
 
 def test_files_that_differ_without_an_effect_are_not_reported():

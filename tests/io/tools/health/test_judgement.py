@@ -7,6 +7,7 @@ import pytest
 
 from odradek.core.config.address import Address
 from odradek.core.maintenance.compaction.backlog import BEHIND
+from odradek.core.wire.node_state import DescribeNodeStateRequest
 from odradek.io.client import Partition, Topic, TopicPartition
 from odradek.io.client.admin.cluster import Feature, Quorum, Replica
 from odradek.io.tools.health.evidence import (
@@ -25,6 +26,7 @@ from odradek.io.tools.health.findings import KINDS
 from odradek.io.tools.health.judgement import judge
 from odradek.io.tools.mirror.status import Standing
 from tests.docs.markdown import ROOT
+from tests.support.exchanges import booted
 
 NOW = 1_000_000
 NOW_MS = 1000 * NOW
@@ -140,8 +142,7 @@ def test_the_manual_has_each_kind_and_its_page(kind):
 
 
 def test_a_state_with_wrong_fields_is_none_and_never_an_error():
-    good = {"node": 1, "directory": "00", "controller": True, "machine": None, "leader": 1, "voters": [[1, "h:1"]]}
-    good |= {"disk_full": False, "disk": ["/d", 2, 1], "quarantined": [], "certificates": [], "shortfalls": []}
+    good = json.loads(bytes(booted()[1].request(DescribeNodeStateRequest()).state)) | {"voters": [[1, "h:1"]]}
     junk, chance = [None, -1, "x", [], [[]], [[None, None, None]], {}, {"a": 1}, float("inf"), float("nan")], Random(1)
     assert parse_state(json.dumps({**good, "later": 1})).voters == {1: Address("h", 1)}
 
