@@ -31,6 +31,7 @@ from odradek.core.replica.leader import Leader
 from odradek.core.types import Offset, TopicId, TopicPartition
 
 if TYPE_CHECKING:
+    from odradek.core.features.share_partitions.aborted_deliveries import OpenDeliveries
     from odradek.core.features.share_partitions.ports import SharePartitionServices
 
 SETTINGS_KEPT: Final = 1_000
@@ -64,6 +65,7 @@ class Shares:
         "letters",
         "memory_budget",
         "newest",
+        "open_deliveries",
         "partitions",
         "pauses_over",
         "peers",
@@ -94,6 +96,8 @@ class Shares:
         """The unused share partitions that were dropped from memory after all their pauses had ended, each with its
         leader epoch. When one is loaded again in that epoch, its records do not pause a second time. Otherwise a worker
         that runs only briefly would never get them."""
+        self.open_deliveries: OpenDeliveries = {}
+        """With `emulate.kafka`, the delivered records whose transactions may still be aborted."""
         self.acknowledged = [0] * 5
         """A metric: acknowledged records, indexed by the type of acknowledgement."""
         self.delivered = 0
@@ -123,7 +127,7 @@ class Shares:
         broker, image = self.broker, self.broker.metadata.image
         if self._settings_for is not broker.config or len(self._settings) > SETTINGS_KEPT:
             self._settings_for, self._settings = broker.config, {}
-        cache_key = (*image.features.items(), *image.settings(GROUP_RESOURCE, group).items())
+        cache_key = (image.emulation.is_on, *image.features.items(), *image.settings(GROUP_RESOURCE, group).items())
         settings = self._settings.get(cache_key)
         if settings is None:
             settings = self._settings[cache_key] = settings_of(ClusterView(image, lambda: broker.config), group)

@@ -3,10 +3,10 @@
 from typing import NamedTuple
 
 from odradek.core.config import shares as names
-from odradek.core.config.groups import GROUP
 from odradek.core.config.setting import INT_MAX
 from odradek.core.controller.brokers.features import SHARE_VERSION
 from odradek.core.controller.state.image import GROUP_RESOURCE
+from odradek.core.controller.topics.group_settings import default_of
 from odradek.core.features.groups.context.cluster_view import ClusterView
 from odradek.core.features.groups.context.settings import (
     SHARE_DELIVERY_COUNT_LIMIT,
@@ -27,6 +27,8 @@ class ShareSettings(NamedTuple):
     auto_offset_reset: str = "latest"
     """Where a share partition without a start offset begins (`share.auto.offset.reset`)."""
     read_committed: bool = True
+    reports_aborted: bool = False
+    """Whether the group gets aborted records without having chosen to, which only `emulate.kafka` causes."""
     may_renew: bool = True
     """Whether members may renew their locks."""
     dead_letter_topic: str = ""
@@ -50,13 +52,15 @@ class ShareSettings(NamedTuple):
 def settings_of(cluster: ClusterView, group: str) -> ShareSettings:
     """Return the current settings of a group. Dead letters need level 2 of `share.version` (KIP-1191)."""
     stored = cluster.image.settings(GROUP_RESOURCE, group)
-    texts = {name: stored.get(name, GROUP[name].default or "").strip() for name in names.SHARE_TEXTS}
+    texts = {name: stored.get(name, default_of(cluster.image, name) or "").strip() for name in names.SHARE_TEXTS}
+    read_committed = texts[names.ISOLATION].lower() == "read_committed"
     return ShareSettings(
         lock_ms=cluster.setting(group, SHARE_RECORD_LOCK_DURATION_MS),
         delivery_limit=cluster.setting(group, SHARE_DELIVERY_COUNT_LIMIT),
         locks_max=cluster.setting(group, SHARE_PARTITION_MAX_RECORD_LOCKS),
         auto_offset_reset=texts[names.RESET],
-        read_committed=texts[names.ISOLATION].lower() == "read_committed",
+        read_committed=read_committed,
+        reports_aborted=not read_committed and names.ISOLATION not in stored,
         may_renew=texts[names.RENEW].lower() == "true",
         dead_letter_topic=texts[names.DEAD_LETTERS] if cluster.image.features.get(SHARE_VERSION, 0) >= 2 else "",
         dead_letters_have_copies=texts[names.COPY].lower() == "true",
