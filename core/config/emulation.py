@@ -72,6 +72,32 @@ class Emulation(NamedTuple):
 
     added_partition_has_no_offset: bool = False
     """A group gets no offset 0 in an added partition, so its reset policy applies."""
+    overdue_offsets_expire: bool = False
+    """Offsets expire after the default retention too, unless `offsets.retention.overdue.groups` is set."""
+    retention_has_one_start: bool = False
+    """An offset's retention counts from when its classic group became empty, and otherwise from its commit."""
+    unused_group_stays: bool = False
+    """A classic group without members and offsets stays until the next check for expired offsets."""
+    static_member_keeps_old_topics: bool = False
+    """A static member of a classic group that restarts with other topics causes no rebalance."""
+    static_member_keeps_old_settings: bool = False
+    """A static member of a consumer group inherits what its first heartbeat omits, such as a pattern or an assignor."""
+    static_member_cannot_join_twice: bool = False
+    """A heartbeat with epoch 0 gets UNRELEASED_INSTANCE_ID even from the member that holds the instance id."""
+    range_assignor_is_not_sticky: bool = False
+    """The assignor `range` always gives consecutive ranges, whoever had the partitions before."""
+    assignors_ignore_racks: bool = False
+    """A member's rack affects neither its assignment nor the group epoch."""
+    group_of_other_type_is_not_found: bool = False
+    """A heartbeat with a positive epoch gets GROUP_ID_NOT_FOUND from a group of another type."""
+    user_data_prevents_upgrade: bool = False
+    """A classic group with any user data in its assignments, even librdkafka's, does not become a consumer group."""
+    sync_group_needs_protocol: bool = False
+    """SyncGroup 5 must have the type and the name of the protocol."""
+    empty_group_keeps_topology: bool = False
+    """A streams group refuses another topology even while it has no members."""
+    vanished_task_is_invalid: bool = False
+    """A member gets INVALID_REQUEST for a task that no longer exists, even if it was given that task."""
 
     # Share groups
 

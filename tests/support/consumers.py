@@ -149,7 +149,10 @@ class ClassicConsumer(ScriptedClassicMember):
                 self.id, self.owned = self.id if code == ErrorCode.ILLEGAL_GENERATION else "", set()
         elif hasattr(response, "leader"):
             self.on_joined(response)
-            self._send(self.sync_request(self._assignments(response.members)))
+            request = self.sync_request(self._assignments(response.members))
+            request.protocol_type = response.protocol_type
+            request.protocol_name = response.protocol_name
+            self._send(request)
         elif hasattr(response, "assignment"):
             topics = decode_versioned(ConsumerProtocolAssignment, response.assignment)[0].assigned_partitions
             given = {(item.topic, index) for item in topics for index in item.partitions}

@@ -256,6 +256,11 @@ class Group:
         """Whether the group has neither members nor pending member ids."""
         return self.state is GroupState.EMPTY and not self.pending_members
 
+    @property
+    def was_abandoned(self) -> bool:
+        """Whether the group has had members, and has none now."""
+        return self.protocol_type is not None and self.state is GroupState.EMPTY
+
     def retained_topics(self) -> tuple[str, ...] | None:
         """The topics whose offsets must not expire now; None for all topics (KIP-211)."""
         if self.protocol_type is None or self.state is GroupState.EMPTY:
@@ -269,8 +274,7 @@ class Group:
         Kafka counts only from when the group became empty, so in Kafka an offset that an operator has just reset can
         expire at once.
         """
-        was_abandoned = self.protocol_type is not None and self.state is GroupState.EMPTY
-        return max(committed, self.state_timestamp) if was_abandoned else committed
+        return max(committed, self.state_timestamp) if self.was_abandoned else committed
 
     def topics(self) -> tuple[str, ...] | None:
         """Return the topics that the members subscribe to, sorted. Returns None if the protocol type is not "consumer",

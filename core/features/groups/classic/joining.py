@@ -252,7 +252,8 @@ def _replace(ctx: ShardContext, group: Group, attempt: Join, member: GroupMember
     fail_sync(ctx, member, ErrorCode.FENCED_INSTANCE_ID)
     ctx.disarm(Timer(SESSION, group.id, old_id))
     group.rename(member, new_id(ctx, attempt))
-    same_topics = _same_topics(group, member, attempt.protocols)
+    ignores_topics = ctx.cluster.image.emulation.static_member_keeps_old_topics
+    same_topics = ignores_topics or _same_topics(group, member, attempt.protocols)
     ctx.report(group, events.REPLACED, member=member.id, old=old_id, instance=member.instance_id)
     _refresh(ctx, group, attempt, member)
     note_member(ctx, group, member, events.REPLACED)

@@ -39,6 +39,16 @@ from odradek.core.wire.membership import (
 BATCHED_LEAVE_SINCE = 3
 """From this version of LeaveGroup on, a request can name several members, also by their static ids (KIP-345)."""
 
+PROTOCOL_SINCE = 5
+"""From this version on, SyncGroup has the type and the name of the protocol (KIP-559)."""
+
+
+def check_sync(ctx: ShardContext, request: SyncGroupRequest, version: int) -> None:
+    """Raise `Refused` for a SyncGroup that is invalid whatever the state of its group."""
+    lacks_protocol = version >= PROTOCOL_SINCE and None in (request.protocol_type, request.protocol_name)
+    if lacks_protocol and ctx.cluster.image.emulation.sync_group_needs_protocol:
+        raise Refused(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
+
 
 def sync(ctx: ShardContext, group: Group, request: SyncGroupRequest, waiting: ParkedRequest) -> None:
     """Handle a SyncGroup: send the member its assignment, or park the request until the leader has sent the assignments

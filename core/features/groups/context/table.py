@@ -6,18 +6,29 @@ Invariant: an id has one group.  A group that is not in the table has no timers,
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from odradek.core.base.client_notes import NAME_BYTES_MAX
 from odradek.core.errors import BoundExceeded, ErrorCode
-from odradek.core.features.groups.context.kinds import AnyGroup, GroupRules
+from odradek.core.features.groups.context.kinds import CLASSIC, AnyGroup, GroupRules
 from odradek.core.features.groups.history import events
 from odradek.core.features.groups.history.histories import ShardHistories
 from odradek.core.features.groups.stored.memory_budget import GroupMemory, empty_weight
 from odradek.core.types import Offset, WallMs
 
 if TYPE_CHECKING:
+    from odradek.core.features.groups.context.cluster_view import ClusterView
     from odradek.core.features.groups.context.shard_context import ShardContext
+
+
+UNUSED_GROUPS_DIVISOR: Final = 10
+"""A group without members and offsets stays only while less than a tenth of the limits on groups is used, so that such
+groups never take more than that from new ones."""
+
+
+def keeps_unused_groups(cluster: ClusterView) -> bool:
+    """Return whether a classic group without members and offsets stays until the next check for expired offsets."""
+    return cluster.image.emulation.unused_group_stays
 
 
 class GroupTable:
@@ -66,6 +77,20 @@ class GroupTable:
             self.remove(ctx, group)
             if not group.history.events:  # It has only the progress in offsets that are gone.
                 self.memory_budget.histories.forget(self.histories, group_id)
+
+    def drop_soon_if_unused(self, ctx: ShardContext, group_id: str) -> None:
+        """Do `drop_if_unused` for a group that may have lost its last member or offset, or leave that to the next check
+        for expired offsets (see `keeps_unused_groups`)."""
+        group = self.groups.get(group_id)
+        may_stay = (
+            keeps_unused_groups(ctx.cluster)
+            and group is not None
+            and group.kind == CLASSIC
+            and len(self.groups) * UNUSED_GROUPS_DIVISOR <= self.groups_max
+            and self.memory_budget.used * UNUSED_GROUPS_DIVISOR <= self.memory_budget.bytes_max
+        )
+        if not may_stay:
+            self.drop_if_unused(ctx, group_id)
 
     def identify(self, group_id: str, member_id: str, user: str) -> None:
         """Record the principal of a member. Every heartbeat does so, because a new coordinator does not know it."""

@@ -10,6 +10,7 @@ from odradek.core.coordinator.out import ProducerIdAndEpoch, Ticket
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
 from odradek.core.features.groups.context.kinds import CLASSIC, AnyGroup
 from odradek.core.features.groups.context.shard_context import ShardContext
+from odradek.core.features.groups.stored.added_partitions import count_to_store
 from odradek.core.features.groups.stored.memory_budget import empty_weight
 from odradek.core.features.groups.stored.schema import OffsetCommitValue, OffsetKey, StoredChange, offset_change
 from odradek.core.features.groups.stored.stored_groups import GroupOffsets, TopicAndPartition, weight_of
@@ -149,7 +150,7 @@ def _commit_partition(
         commit_timestamp=ctx.now.wall,
         expire_timestamp=expires,
         topic_id=topic_id,
-        partition_count=ctx.cluster.partition_count(topic),
+        partition_count=count_to_store(ctx.cluster.image, committed, topic_partition),
     )
     key = OffsetKey(request.group_id, *topic_partition)
     extra_bytes = weight_of(key, value) - weight_of(key, old if growth.replaces else None)

@@ -8,7 +8,7 @@ cannot be read, nor while an open transaction may replace it.
 
 from odradek.core.base.client_notes import ClientEvent, NoteKind, OffsetChange
 from odradek.core.coordinator.out import Budget
-from odradek.core.features.groups.context.config import GroupConfig
+from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.context.kinds import AnyGroup
 from odradek.core.features.groups.context.shard_context import ShardContext
 from odradek.core.features.groups.stored.memory_budget import empty_weight
@@ -72,6 +72,7 @@ class ExpiryRound:
             if group is not None:
                 budget.spend(len(group.members))
                 changes += self._check(ctx, group, partitions)
+                ctx.table.drop_if_unused(ctx, group.id)
         if self._keeps_overdue and not self._groups and not self._partitions:
             self._keeps_overdue = False
             overdue = ctx.table.memory_budget.overdue
@@ -89,7 +90,7 @@ class ExpiryRound:
             if ctx.now.may_expire
             and where in committed
             and where not in pending
-            and _is_due(ctx.config, group, committed[where], ctx.now.wall)
+            and _is_due(ctx, group, committed[where])
         ]
         if not self._keeps_overdue:
             return _expired(ctx, group, due)
@@ -105,6 +106,14 @@ class ExpiryRound:
         return _expired(ctx, group, requested)
 
 
+def keeps_overdue(ctx: ShardContext) -> bool:
+    """Return whether any group may keep its offsets beyond their retention."""
+    cluster = ctx.cluster
+    if cluster.image.emulation.overdue_offsets_expire and cluster.config().offsets_retention_overdue_groups is None:
+        return False
+    return ctx.config.overdue_groups_max > 0
+
+
 def _expired(ctx: ShardContext, group: AnyGroup, partitions: list[TopicAndPartition]) -> list[StoredChange]:
     """Return tombstones for the offsets of `partitions`. The group itself gets tombstones too if it has no offset,
     member or pending member id left."""
@@ -117,10 +126,10 @@ def _expired(ctx: ShardContext, group: AnyGroup, partitions: list[TopicAndPartit
     return changes
 
 
-def overdue_topics(config: GroupConfig, group: AnyGroup, offsets: GroupOffsets, now: WallMs) -> set[str]:
+def overdue_topics(ctx: ShardContext, group: AnyGroup, offsets: GroupOffsets) -> set[str]:
     """Return the topics in which all offsets of a group are overdue, so that Kafka would have expired them."""
     candidates = _candidates(group, list(offsets.committed))
-    overdue = {where: None for where in candidates if _is_due(config, group, offsets.committed[where], now)}
+    overdue = {where: None for where in candidates if _is_due(ctx, group, offsets.committed[where])}
     in_use = {where[0] for where in offsets.committed if where not in overdue} | {topic for topic, _ in offsets.pending}
     return {topic for topic, _ in overdue} - in_use
 
@@ -167,9 +176,15 @@ def _candidates(group: AnyGroup, partitions: list[TopicAndPartition]) -> list[To
     ]
 
 
-def _is_due(config: GroupConfig, group: AnyGroup, value: OffsetCommitValue, now: WallMs) -> bool:
+def _is_due(ctx: ShardContext, group: AnyGroup, value: OffsetCommitValue) -> bool:
     """Whether the retention of an offset has passed.  An expiry time that the client requested takes precedence
     (OffsetCommit 2 to 4)."""
     if value.expire_timestamp != NO_TIMESTAMP:
-        return now >= value.expire_timestamp
-    return now - group.retention_start(value.commit_timestamp) >= config.offsets_retention_ms
+        return ctx.now.wall >= value.expire_timestamp
+    return ctx.now.wall - _retention_start(ctx, group, value.commit_timestamp) >= ctx.config.offsets_retention_ms
+
+
+def _retention_start(ctx: ShardContext, group: AnyGroup, committed: WallMs) -> WallMs:
+    if not ctx.cluster.image.emulation.retention_has_one_start:
+        return group.retention_start(committed)
+    return group.state_timestamp if isinstance(group, Group) and group.was_abandoned else committed

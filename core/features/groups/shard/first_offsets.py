@@ -8,7 +8,7 @@ from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.context.cluster_view import ClusterView
 from odradek.core.features.groups.context.kinds import AnyGroup
 from odradek.core.features.groups.context.shard_context import ShardContext
-from odradek.core.features.groups.stored.added_partitions import AddedPartitions, NewOffset
+from odradek.core.features.groups.stored.added_partitions import AddedPartitions, NewOffset, gives_first_offsets
 from odradek.core.features.groups.stored.offset_deletion import SKIMMED_PER_WORK
 from odradek.core.features.groups.stored.schema import OffsetCommitValue, OffsetKey, StoredChange, offset_change
 from odradek.core.features.groups.stored.stored_groups import GroupOffsets, weight_of
@@ -24,7 +24,7 @@ def write_queued(ctx: ShardContext, added: AddedPartitions, deleting: Collection
         group_id = next(iter(added.queue))
         offsets = ctx.stored_groups.group_offsets(group_id)
         changes: list[StoredChange] = []
-        if group_id not in deleting:
+        if group_id not in deleting and gives_first_offsets(ctx.cluster.image):
             changes = _within_limits(ctx, group_id, islice(added.first_offsets(offsets), budget.left))
             changes += _changes(group_id, islice(added.renewed_offsets(offsets), budget.left - len(changes)))
         if len(changes) < budget.left:
@@ -78,7 +78,7 @@ def with_assigned_partitions(
         for partition in requested.partition_indexes
         if partition >= count and (requested.name, partition) not in offsets.committed
     ]
-    if not unknown or not isinstance(group, Group):
+    if not unknown or not isinstance(group, Group) or not gives_first_offsets(cluster.image):
         return offsets
     assigned = {where for member in group.members.values() for where in assigned_partitions(member.assignment)}
     topics = {name for name, _ in offsets.committed}

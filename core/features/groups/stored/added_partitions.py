@@ -8,11 +8,16 @@ tell the two apart, also one that did not serve when the topic grew. It writes t
 group's other offsets again with the present number, so that a first offset stays away once it is deleted. An offset of
 an earlier release, which has no number, gets the present one in the same way.
 
-Invariant: an offset gets a higher number of partitions only after the first offsets below that number are written.
+A cluster that emulates Kafka writes no first offsets. Its offsets keep their old number until the group has committed
+in the added partitions, or deletes an offset of the topic. So it can still tell which partitions were added, and if the
+emulation ends, a group gets the first offsets that it would have had without it.
+
+Invariant: without emulation, an offset gets a higher number of partitions only after the first offsets below that
+number are written.
 """
 
 from collections import OrderedDict
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from copy import copy
 
 from odradek.core.controller.state.image import Image, TopicImage
@@ -21,6 +26,25 @@ from odradek.core.features.groups.stored.stored_groups import GroupOffsets, Stor
 from odradek.core.types import NO_EPOCH
 
 NewOffset = tuple[TopicAndPartition, OffsetCommitValue]
+
+
+def gives_first_offsets(image: Image) -> bool:
+    """Return whether groups begin at offset 0 in added partitions."""
+    return not image.emulation.added_partition_has_no_offset
+
+
+def count_to_store(
+    image: Image, committed: Mapping[TopicAndPartition, OffsetCommitValue], where: TopicAndPartition
+) -> int:
+    """Return the number of partitions for a new commit at `where`, in a group that has the offsets `committed`."""
+    topic = image.topics.get(where[0])
+    if topic is None:
+        return 0
+    count = len(topic.partitions)
+    old = None if gives_first_offsets(image) else committed.get(where)
+    if old is None or old.topic_id != topic.topic_id or old.partition_count == NO_PARTITION_COUNT:
+        return count
+    return next((added for added in range(old.partition_count, count) if (topic.name, added) not in committed), count)
 
 
 class AddedPartitions:
@@ -58,6 +82,8 @@ class AddedPartitions:
 
     def first_offsets(self, offsets: GroupOffsets, names: Collection[str] | None = None) -> Iterator[NewOffset]:
         """Yield the first offsets that a group lacks, in the topics with these names or in all."""
+        if not gives_first_offsets(self._image):
+            return
         for topic, values in self._grown_topics(offsets, names):
             counts = [value.partition_count for value in values if value.partition_count != NO_PARTITION_COUNT]
             # It has the times of the group's last commit, so that it neither expires first nor keeps the group alive.
@@ -70,6 +96,14 @@ class AddedPartitions:
                 where = (topic.name, partition)
                 if where not in offsets.committed and where not in offsets.pending:
                     yield where, first
+
+    def was_added(self, offsets: GroupOffsets, name: str, partition: int) -> bool:
+        """Return whether a group has no offset in a partition that is newer than its offsets in that topic."""
+        return (name, partition) not in offsets.committed and any(
+            value.partition_count != NO_PARTITION_COUNT and value.partition_count <= partition < len(topic.partitions)
+            for topic, values in self._grown_topics(offsets, (name,))
+            for value in values
+        )
 
     def _grown_topics(
         self, offsets: GroupOffsets, names: Collection[str] | None

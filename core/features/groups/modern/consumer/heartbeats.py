@@ -4,6 +4,7 @@ The caller has authorized the request. Members of the classic protocol are serve
 Invariant: an epoch or an assignment is sent only after its record is committed. A rejected heartbeat changes nothing.
 """
 
+from copy import copy
 from functools import partial
 from typing import Final, NamedTuple
 from uuid import UUID
@@ -13,6 +14,7 @@ from odradek.core.coordinator.out import Ticket
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.context.classic_requests import Client
 from odradek.core.features.groups.context.cluster_view import Viewer
+from odradek.core.features.groups.context.kinds import AnyGroup
 from odradek.core.features.groups.context.shard_context import ShardContext
 from odradek.core.features.groups.modern import epochs
 from odradek.core.features.groups.modern.consumer import members, migration, regexes, targets
@@ -85,7 +87,7 @@ def heartbeat(ctx: ShardContext, incoming: ConsumerHeartbeat) -> None:
     if request.member_epoch == 0:
         _join(ctx, incoming)
     elif not isinstance(group, ConsumerGroup):
-        raise epochs.no_group(CONSUMER, request.group_id, group is not None, request.member_epoch)
+        raise epochs.no_group_for_member(ctx, CONSUMER, request.group_id, request.member_epoch)
     elif request.member_epoch in (LEAVING, PAUSED):
         _leave(ctx, group, epochs.find(group, request.member_id, request.instance_id), incoming)
     else:
@@ -146,7 +148,8 @@ def _join(ctx: ShardContext, incoming: ConsumerHeartbeat) -> None:
     """
     request = incoming.request
     member_id = request.member_id or str(UUID(int=ctx.rng.getrandbits(128), version=4))
-    group, metadata = ctx.table.groups.get(request.group_id), _updated_metadata(NO_METADATA, incoming)
+    group = ctx.table.groups.get(request.group_id)
+    metadata = _updated_metadata(_inherited_metadata(ctx, group, request.instance_id), incoming)
     if isinstance(group, ConsumerGroup):
         _check_regex(group, metadata)
         draft = Draft(ctx, group)
@@ -155,6 +158,18 @@ def _join(ctx: ShardContext, incoming: ConsumerHeartbeat) -> None:
         draft, group = migration.upgraded(ctx, request.group_id, group)
     epochs.check_join(draft, group, member_id, request.instance_id)
     _advance(draft, group, member_id, metadata, incoming)
+
+
+def _inherited_metadata(
+    ctx: ShardContext, group: AnyGroup | None, instance_id: str | None
+) -> schema.ConsumerGroupMemberMetadataValue:
+    """Return the metadata that fills the null fields of a first heartbeat. In Kafka, that of a static predecessor."""
+    predecessor = group.holder_of(instance_id) if isinstance(group, ConsumerGroup) else None
+    if predecessor is None or not ctx.cluster.image.emulation.static_member_keeps_old_settings:
+        return NO_METADATA
+    metadata = copy(predecessor.metadata)
+    metadata.classic_member_metadata = None
+    return metadata
 
 
 def _advance(

@@ -47,7 +47,7 @@ class ConsumerMembership(ExclusiveMembership[ConsumerGroup, ConsumerMember, Cons
             self.begin_epoch(draft, group, why, member=member.id)
         elif assignor := _new_assignor(cluster, group, old_metadata.server_assignor, member.metadata.server_assignor):
             self.begin_epoch(draft, group, "assignor changed", member=member.id, assignor=assignor)  # KAFKA-20434
-        elif not is_new and old_metadata.rack_id != member.metadata.rack_id and cluster.has_racks:
+        elif not is_new and old_metadata.rack_id != member.metadata.rack_id and targets.reads_racks(cluster):
             self.begin_epoch(draft, group, "member changed its rack", member=member.id)
 
     def _epoch_record(self, ctx: ShardContext, group: ConsumerGroup, epoch: int) -> schema.ConsumerGroupMetadataValue:

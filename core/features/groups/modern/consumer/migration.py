@@ -194,7 +194,7 @@ def _read(
         raise _cannot_upgrade(ctx, old, "the embedded consumer protocol is malformed") from None
     # librdkafka returns the data of a subscription in the assignment; any other data would be lost (KAFKA-18134).
     data = b"" if given is None else bytes(given.user_data or b"")
-    if data and data not in bytes(stored.subscription):
+    if data and (data not in bytes(stored.subscription) or ctx.cluster.image.emulation.user_data_prevents_upgrade):
         raise _cannot_upgrade(ctx, old, "an unsupported custom assignor is in use")
     held = resolve_partitions(ctx, given.assigned_partitions if given is not None else ())
     return member.id, metadata, held, resolve_partitions(ctx, subscription.owned_partitions)

@@ -52,6 +52,11 @@ def assignor_of(cluster: ClusterView, votes: Counter[str]) -> str:
     return max(assignors_named(cluster.config().group_consumer_assignors), key=votes.__getitem__)
 
 
+def reads_racks(cluster: ClusterView) -> bool:
+    """Return whether the racks of members affect their target assignment."""
+    return cluster.has_racks and not cluster.image.emulation.assignors_ignore_racks
+
+
 def matched(cluster: ClusterView, group: ConsumerGroup, member: ConsumerMember) -> tuple[str, ...]:
     """Return the topics that a member subscribes to by its regular expression.
 
@@ -85,14 +90,17 @@ def _assign(draft: Draft, group: ConsumerGroup) -> None:
     ctx = draft.ctx
     members = sorted(group.members.values(), key=_rank)
     unions: dict[tuple[frozenset[str], tuple[str, ...]], frozenset[str]] = {}
+    name = assignor_of(ctx.cluster, group.votes)
+    is_sticky = name != "range" or not ctx.cluster.image.emulation.range_assignor_is_not_sticky
+    has_racks = reads_racks(ctx.cluster)
     subscribers = []
     for member in members:
         key = (member.by_name, matched(ctx.cluster, group, member))
         topics = unions.get(key) or unions.setdefault(key, member.by_name.union(key[1]) if key[1] else member.by_name)
-        subscribers.append(Subscriber(topics, member.metadata.rack_id, member.target))
+        rack = member.metadata.rack_id if has_racks else None
+        subscribers.append(Subscriber(topics, rack, member.target if is_sticky else {}))
     names = [*group.names, *[name for _, matches in unions for name in matches]]
     shapes = {name: shape for name in dict.fromkeys(names) if (shape := ctx.cluster.topic(name)) is not None}
-    name = assignor_of(ctx.cluster, group.votes)
     for member, partitions in zip(members, ASSIGNORS[name](subscribers, shapes), strict=True):
         if schema.TARGET not in member.record_kinds or dict.fromkeys(partitions) != member.target:
             draft.put(schema.TARGET, member.id, schema.target_value(partitions))

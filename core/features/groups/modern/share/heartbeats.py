@@ -74,7 +74,7 @@ def heartbeat(ctx: ShardContext, incoming: ShareHeartbeat) -> ShareGroup:
         return group
     found = ctx.table.groups.get(request.group_id)
     if not isinstance(found, ShareGroup):
-        raise epochs.no_group(SHARE, request.group_id, found is not None, request.member_epoch)
+        raise epochs.no_group_for_member(ctx, SHARE, request.group_id, request.member_epoch)
     member = epochs.find(found, request.member_id, None)
     if request.member_epoch == epochs.LEAVING:
         response = wire.ShareGroupHeartbeatResponse(member_id=member.id, member_epoch=epochs.LEAVING)

@@ -75,7 +75,7 @@ def heartbeat(ctx: ShardContext, incoming: StreamsHeartbeat) -> StreamsGroup:
         return _join(ctx, incoming)
     group = ctx.table.groups.get(request.group_id)
     if not isinstance(group, StreamsGroup):
-        raise epochs.no_group(STREAMS, request.group_id, group is not None, request.member_epoch)
+        raise epochs.no_group_for_member(ctx, STREAMS, request.group_id, request.member_epoch)
     member = epochs.find(group, request.member_id, request.instance_id)
     if request.member_epoch in (LEAVING, PAUSED):
         _leave(ctx, group, member, incoming)
@@ -104,9 +104,10 @@ def _check_owned(ctx: ShardContext, group: StreamsGroup, member: StreamsMember, 
     A member may still hold tasks of a topic that was created again with fewer partitions.
     """
     targets.refresh_layout(ctx.cluster, group)
+    excuses_held = not ctx.cluster.image.emulation.vanished_task_is_invalid
     for role_task in () if group.layout.problem else owned:
         subtopology, partition = role_task[1]
-        held = role_task in member.assigned or role_task in member.revoking
+        held = excuses_held and (role_task in member.assigned or role_task in member.revoking)
         if not held and not 0 <= partition < group.layout.tasks.get(subtopology, 0):
             why = f"Task {partition} of subtopology {subtopology[:255]} does not exist in the topology."
             raise Refused(ErrorCode.INVALID_REQUEST, why)
@@ -163,10 +164,13 @@ def _take_topology(draft: Draft, group: StreamsGroup, request: StreamsGroupHeart
     assert request.topology is not None
     parts = tuple(sorted(request.topology.subtopologies, key=attrgetter("subtopology_id")))
     sent = schema.StreamsGroupTopologyValue(epoch=request.topology.epoch, subtopologies=parts)
-    if group.topology is NO_TOPOLOGY or (not group.members and sent != group.topology):
+    is_permanent = draft.ctx.cluster.image.emulation.empty_group_keeps_topology
+    if group.topology is NO_TOPOLOGY or (not is_permanent and not group.members and sent != group.topology):
         draft.put(schema.TOPOLOGY, "", sent)
     elif sent.epoch >= group.topology.epoch and sent != group.topology:
         why = "The group's members have another topology: stop all of them before this version starts."
+        if is_permanent:
+            why = "As on Kafka, a group's topology cannot change: delete the group, or use another application.id."
         raise Refused(ErrorCode.INVALID_REQUEST, why)
 
 
