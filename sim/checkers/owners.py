@@ -4,10 +4,11 @@ Invariant: no partition has two owners in one generation. A fetched offset is no
 acknowledged before the fetch was sent, unless a commit of another generation went back on purpose.
 """
 
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Iterable
 from typing import Protocol
 
 from odradek.core.controller.state.names import OFFSETS_TOPIC
+from odradek.core.types import MS, Instant
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.world import Violation, World
 
@@ -35,6 +36,11 @@ class Owners:
         self.generations: dict[tuple[str, int], int] = {}
         self.acked: dict[tuple[str, NamedPartition], tuple[int, int]] = {}
         """By group and partition: (generation, offset) of the newest acknowledged commit."""
+        self.retention_from_commit_ms = 0
+        """The retention of offsets, in a plan that emulates Kafka and sets it; otherwise 0. In a consumer group it then
+        counts from the commit, so an old offset expires even if the group is empty for only a moment."""
+        self.expires_at: dict[tuple[str, NamedPartition], Instant] = {}
+        """The earliest time at which an acknowledged offset may expire by that rule."""
         self.floating: dict[tuple[str, NamedPartition], dict[int, None]] = {}
         """The offsets that were sent in some commit, and so may be in force."""
         self.unsure: dict[tuple[str, NamedPartition], dict[int, None]] = {}
@@ -152,6 +158,12 @@ class Owners:
         for partition, offset in offsets.items():
             self.acked[group, partition] = (generation, offset)
 
+    def retention_began(self, group: str, partitions: Iterable[NamedPartition], sent_at: Instant) -> None:
+        """Record when a member of a consumer group has sent a commit that was acknowledged."""
+        if self.retention_from_commit_ms:
+            for partition in partitions:
+                self.expires_at[group, partition] = sent_at + self.retention_from_commit_ms * MS
+
     def commit_unknown(self, group: str, offsets: dict[NamedPartition, int]) -> None:
         """The outcome of a commit is unknown: it may take effect at any later time."""
         for partition, offset in offsets.items():
@@ -170,6 +182,9 @@ class Owners:
         if offset >= 0 and offset not in self.floating.get((group, partition), {}):
             raise Violation("OffsetWasCommitted", f"{offset} of {partition} in {group}, but no client committed that")
         if self.beyond and self.is_at_risk(group, partition):
+            return
+        expires_at = self.expires_at.get((group, partition))
+        if offset < 0 and expires_at is not None and self.world.now >= expires_at:
             return
         least = known.get(partition, -1)
         if offset < least and offset not in self.unsure.get((group, partition), {}):

@@ -18,7 +18,7 @@ from odradek.core.records.batch import check_crc, scan
 from odradek.core.types import MS, Instant, made
 from odradek.core.wire.fetch import FetchResponse
 from odradek.core.wire.keys import ApiKey
-from odradek.core.wire.membership import FindCoordinatorRequest
+from odradek.core.wire.membership import FindCoordinatorRequest, SyncGroupRequest
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.share import ShareFetchResponse
 from odradek.sim.checkers.account.accounting import Account
@@ -248,6 +248,13 @@ class Client:
     def _limited(self, timeout_ms: int) -> int:
         """Apply the option `timeout_ms_max`, with which a client retries soon for as long as the faults last."""
         return timeout_ms if self.final else min(timeout_ms, int(self.plan.options.get("timeout_ms_max", timeout_ms)))
+
+    def with_protocol(self, request: SyncGroupRequest) -> SyncGroupRequest:
+        """Name the usual protocol in a request that omits it, if the cluster demands that as Kafka does."""
+        if self.cluster_emulates_kafka:
+            request.protocol_type = "consumer"
+            request.protocol_name = "range"
+        return request
 
     def disconnect_all(self) -> None:
         """Close all connections."""

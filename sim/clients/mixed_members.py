@@ -79,10 +79,11 @@ class Reading:
         if self._consumer is not None:
             client.world.count(POLLS, (yield from self._consumer.poll(messages.FetchLimits(50, 1, 2000))))
 
-    def committed(self, epoch: int, offsets: dict[NamedPartition, int], code: int | None) -> None:
+    def committed(self, epoch: int, offsets: dict[NamedPartition, int], code: int | None, sent_at: Instant) -> None:
         """Report the error code of a commit to `Owners`, or None if no response came. `Holders` judges its epoch."""
         if code == 0:
             self.owners.commit_acked(GROUP, epoch, offsets, newest=epoch)
+            self.owners.retention_began(GROUP, offsets, sent_at)
         elif code not in NOT_COMMITTED and code != ErrorCode.STALE_MEMBER_EPOCH:
             self.owners.commit_unknown(GROUP, offsets)
 
@@ -173,10 +174,11 @@ class Process(ABC):
         lost = partitions if late else self.holders.overtaken(self.name, epoch)
         membership = messages.Membership(self.group, self.id, epoch, self.instance)
         request = messages.commit(membership, offsets, grouped=self.client.combines())
+        sent_at = self.client.world.now
         response = yield from self.request(request, version=9)
         code = None if response is None else max(codes(response), default=0)
         if reading is not None:
-            reading.committed(epoch, offsets, code)
+            reading.committed(epoch, offsets, code, sent_at)
         if code is None:
             return
         if self.accepted(code, "commit"):
@@ -362,9 +364,8 @@ class ClassicProcess(Process):
             for at, member in enumerate(members)
         )
         sent_at = self.client.world.now
-        response = yield from self.request(
-            self._from(SyncGroupRequest, generation_id=joined.generation_id, assignments=shares)
-        )
+        sync = self._from(SyncGroupRequest, generation_id=joined.generation_id, assignments=shares)
+        response = yield from self.request(self.client.with_protocol(sync))
         if self._may_continue(response, "sync"):
             self.epoch = joined.generation_id
             self.holders.given(Grant(self.name, self.epoch, sent_at), consumer_protocol.assigned(response.assignment))

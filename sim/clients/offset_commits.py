@@ -206,7 +206,7 @@ class OffsetCommitter:
                 sync = SyncGroupRequest(
                     group_id=self.group, generation_id=joined.generation_id, member_id=member, assignments=(part,)
                 )
-                synced = yield from self.request(sync)
+                synced = yield from self.request(client.with_protocol(sync))
                 yield from self.request(
                     LeaveGroupRequest(group_id=self.group, members=(MemberIdentity(member_id=member),))
                 )

@@ -185,12 +185,13 @@ class Zombie(Actor):
         if response.error_code:
             raise SceneOver
         identity = identity._replace(member=response.member_id, generation=response.generation_id)
-        yield from self.request_or_abort(identity.group, _sync(identity))
+        yield from self.request_or_abort(identity.group, self.client.with_protocol(_sync(identity)))
         return identity
 
     def _as_member(self, rule: str, why: str, old: Membership) -> Program:
         heartbeat = membership.HeartbeatRequest(**_named(old))
-        requests = [(heartbeat, None), (_sync(old), None), (messages.commit(old, {PARTITION: 1}), BY_NAME)]
+        sync = self.client.with_protocol(_sync(old))
+        requests = [(heartbeat, None), (sync, None), (messages.commit(old, {PARTITION: 1}), BY_NAME)]
         yield from self._expect_rejected(
             rule, why, [(old.group, *request) for request in self.client.rng.sample(requests, 3)]
         )

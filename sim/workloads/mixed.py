@@ -85,6 +85,9 @@ def members(plan: Plan, rng: Random, kind: str, prefix: str, session_ms: int) ->
 
 def attach(run: Simulation) -> None:
     """Give a run the program of the consumers, and its checkers."""
+    if run.plan.emulates_kafka:
+        minutes = run.plan.nodes[0].lives[0].config.get("offsets.retention.minutes", "0")
+        run.owners.retention_from_commit_ms = int(minutes) * 60_000
     attach_group(run, KIND, partial(mixed_member, model=run.model, owners=run.owners), GROUP, TOPICS)
 
 

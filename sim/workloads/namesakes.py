@@ -6,7 +6,7 @@ exists. The client reads offsets by the topic's name, as most clients do. It com
 that a late request cannot affect the next topic.
 
 In every other round the topic also grows. `AddedPartitionsBeginAtZero`: the group then has offset 0 in the new
-partition, whichever coordinator responds.
+partition, whichever coordinator responds. In a plan that emulates Kafka, it has no offset there.
 
 `NamesakeBeginsAbove`: the new topic's leader epoch is above that of the deleted one, so that running consumers rewind.
 """
@@ -123,7 +123,8 @@ def _grow(client: Client, operator: Operator, topic_id: TopicId, may_expire: boo
     if len(operator.evidence.image.topics_by_id[topic_id].partitions) == 1:
         return
     first = yield from _fetch(client, operator, topic_id, ADDED)
-    if first != 0 and not (first == NO_OFFSET and may_expire):
+    promised = NO_OFFSET if client.cluster_emulates_kafka else 0
+    if first != promised and not (first == NO_OFFSET and may_expire):
         raise Violation(GROWTH_RULE, f"{GROUP} has the offset {first} in the partition that was added to {TOPIC.name}")
     client.world.count(GROWTH_CHECKED)
 
