@@ -103,6 +103,7 @@ def _add_surroundings(group: argparse._ArgumentGroup) -> None:
     add = group.add_argument
     add("--partitions", type=count, default=3, metavar="N", help="partitions of each topic (3)")
     _repeated(group, "--cluster-address", "HOST:PORT", "a further address of the cluster, besides localhost:9092")
+    _repeated(group, "--override", "NAME=VALUE", "a setting of the brokers, such as emulate.kafka=false")
     _repeated(group, "--user", "NAME:PASSWORD", "a user of the cluster for SCRAM; PLAIN accepts any login")
 
     add("--postgres", metavar="URL", help="serve an empty PostgreSQL database at this URL")

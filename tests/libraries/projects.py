@@ -57,6 +57,7 @@ class Project:
             "MAVEN_OPTS": f"{os.environ.get('MAVEN_OPTS', '')} {QUICK_JVM}",
         }
         self.variables.pop("ODRADEK_EXECUTABLE", None)
+        self.variables.pop("ODRADEK_EMULATE_KAFKA", None)  # The projects get the default that a user gets.
 
     def output_of(self, command: str, *, fails: bool = False, **variables: str) -> str:
         """Run a command of the shell, check whether it fails, and return both its streams."""

@@ -18,7 +18,7 @@ def test_only_the_test_that_should_fail_does_and_it_shows_its_warnings(project):
     assert "Tests run: 11, Failures: 1, Errors: 0, Skipped: 0\n" in output, output
     assert "LibraryTest.failsOnPurpose" in output
     assert "name=of.failed.test" in output
-    assert "of.passed.test" not in output
+    assert "name=of.passed.test" not in output
     assert project.has_run_pinned_command()
     project.wait_until_no_broker_has_files()
 

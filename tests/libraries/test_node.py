@@ -37,7 +37,8 @@ def test_only_the_test_that_should_fail_does_and_it_shows_its_warnings(project):
     assert project.has_run_pinned_command()
     assert "name=of.failed.test" in output
     assert "name=of.no.test" in output
-    assert "of.passed.test" not in output
+    assert "name=of.passed.test" not in output
+    assert "Warning: the setting of.failed.test is ignored" in output
     project.wait_until_no_broker_has_files()
 
 

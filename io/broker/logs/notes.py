@@ -1,6 +1,6 @@
 """This module counts notes (the node's log messages), and writes them as log lines in text or JSON.
 
-Invariant: one note is one line of printable characters, whatever a client sent; no text is ever used as a format.
+Invariant: one note is one line of printable characters, whatever a client sent; no value is ever used as a format.
 """
 
 import math
@@ -10,16 +10,29 @@ import weakref
 from contextlib import suppress
 from typing import Any, TextIO
 
-from odradek.core.base.notes import AUDIT_LINE, LOG_LINES_DROPPED
+from odradek.core.base.notes import AUDIT_LINE, EMULATED_HAZARD, LOG_LINES_DROPPED
 from odradek.core.config.operating import LEVELS
 from odradek.io.base.errors import Failed
 from odradek.io.base.file_calls import file_calls
 from odradek.io.broker.logs.log_stream import LogStream
 from odradek.io.broker.logs.warning_rate import WarningRate
 from odradek.io.broker.startup.process import ERROR_LOG_VARIABLE
+from odradek.io.broker.startup.starter_warnings import FILE_VARIABLE, HAZARD, SETTING, WarningWriter
 
 VALUE_CHARS_MAX = 500
 ITEMS_MAX = 50
+STARTER_CHARS_MAX = 2000
+"""The bound for a value in a sentence for the starter. A hazard with long names must still end with its remedy."""
+
+SETTING_IGNORED = "setting is ignored"
+SETTING_ADJUSTED = "setting has another value than configured"
+
+FOR_STARTER = {
+    SETTING_IGNORED: (SETTING, "the setting {name} is ignored: {why}"),
+    SETTING_ADJUSTED: (SETTING, "the setting {name} is {value}, and not as configured: {why}"),
+    EMULATED_HAZARD: (HAZARD, "{message}"),
+}
+"""The notes that the starter of a node shows to its user, each with its kind and the template of its sentence."""
 
 LEVEL_CHANGED = "log level changed"
 """The text of the note with which a node changes the log level to the note's field `to`. This note is written at every
@@ -46,6 +59,7 @@ class Notes:
         self._source = ""
         """The name of this process in the error log, such as "node 1". It is needed because several processes share
         that file."""
+        self._starter = WarningWriter(path) if (path := os.environ.get(FILE_VARIABLE)) else None
 
     def open_error_log(self, source: str) -> None:
         """If ODRADEK_ERROR_LOG names a file, append each later ERROR line to it too, as JSON.  Raises `Failed`.
@@ -66,6 +80,10 @@ class Notes:
         """Count a note, and log it as one line if its level is shown. If the stream cannot be written to, logging stops
         and the node continues."""
         self.counts[text] = self.counts.get(text, 0) + 1
+        if self._starter is not None and text in FOR_STARTER:
+            kind, template = FOR_STARTER[text]
+            values = {name: _printable(_text(value)[:STARTER_CHARS_MAX]) for name, value in fields.items()}
+            self._starter.write(kind, template.format_map(values))
         if level == "warning" and text not in (LEVEL_CHANGED, AUDIT_LINE):
             if text not in self._rates:
                 self._rates[text] = WarningRate(text)
@@ -161,7 +179,10 @@ def quoted(value: Any) -> str:
 
 def harmless(text: str) -> str:
     """The text without line ends, terminal escapes and other characters that cannot be printed; long texts are cut."""
-    text = _cut(text)
+    return _printable(_cut(text))
+
+
+def _printable(text: str) -> str:
     if text.isprintable():
         return text
     return "".join(char if char.isprintable() else char.encode("unicode_escape").decode() for char in text)

@@ -43,8 +43,8 @@ def add_start_options(parser: argparse.ArgumentParser, defaults: Defaults, add_f
     add_for_node(
         "--ephemeral",
         action="store_true",
-        help="keep the data in a temporary directory that is removed at the end; durability is then 'replicated' "
-        "unless set",
+        help="keep the data in a temporary directory that is removed at the end; unless set, durability is then "
+        "'replicated', and emulate.kafka is true",
     )
     add_for_node(
         "--durability",

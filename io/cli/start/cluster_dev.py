@@ -11,7 +11,7 @@ import time
 from odradek.io.base.errors import Failed
 from odradek.io.cli.shared.terminal import Parser
 from odradek.io.cli.start.dev_control import VERBS, NodeControl, control
-from odradek.io.cli.start.local_brokers import add_options, new_cluster, owning, showing_warnings
+from odradek.io.cli.start.local_brokers import HazardPrinter, add_options, new_cluster, owning, showing_warnings
 from odradek.io.cli.start.starting import prepare, print_ready, provide, ready_json
 from odradek.io.testing import Broker, BrokerFailed, Cluster
 from odradek.io.tools.apply.declarations import Declared
@@ -82,11 +82,15 @@ def _stop(cluster: Cluster) -> int:
 
 
 def watch(nodes: tuple[Broker, ...], orders: NodeControl | None = None) -> None:
-    """Serve commands from the control socket `orders`, and report each node that exits by itself. Returns when the
-    last running node has exited in that way."""
+    """Serve commands from the control socket `orders`, and report hazards and each node that exits by itself.
+    Returns when the last running node has exited in that way."""
     wait = time.sleep if orders is None else orders.serve
+    hazards = HazardPrinter()
     while True:
-        wait(POLL_S)
+        try:
+            wait(POLL_S)
+        finally:  # Also after ^C.
+            hazards.print_new(nodes)
         for number, node in enumerate(nodes, 1):
             if node.exit_code is not None:
                 print(f"node {number} ended with exit code {node.exit_code}: {node.last_words()}", flush=True)

@@ -72,10 +72,10 @@ def _serve(args: argparse.Namespace, stack: ExitStack) -> None:
     from odradek.io.web.console.options import Options  # noqa: PLC0415
     from odradek.io.web.registry.client import RegistryClient  # noqa: PLC0415
 
-    if isinstance(brokers, Broker):
-        brokers.wait_until_ready()
-    else:
-        with showing_warnings():
+    with showing_warnings():
+        if isinstance(brokers, Broker):
+            brokers.wait_until_ready()
+        else:
             brokers.start()
     if args.data_dir:
         stack.callback(brokers.stop)

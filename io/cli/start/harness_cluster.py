@@ -96,7 +96,7 @@ class HarnessCluster:
             log = node.log()
             if len(log) > LOG_CHARS_SHOWN:
                 log = "(earlier lines are left out)\n" + log[-LOG_CHARS_SHOWN:].partition("\n")[2]
-            if lines := [*node.launch_warnings, *log.splitlines()]:
+            if lines := [*node.setting_warnings, *log.splitlines()]:
                 sections += [f"Odradek's node {_id_of(node)} on {node.bootstrap_servers} has logged:", *lines]
         return "\n".join(sections)
 

@@ -16,8 +16,9 @@ from odradek.io.base.errors import Failed, Usage, reason
 from odradek.io.base.private_files import private_opener
 from odradek.io.broker.startup.client_listener import apply_address_options
 from odradek.io.broker.startup.start_options import PORT_MAX, Defaults, add_start_options, settings_of
+from odradek.io.broker.startup.starter_warnings import abridged
 from odradek.io.cli.shared.terminal import int_range, properties_in, warn
-from odradek.io.testing import Broker, Cluster
+from odradek.io.testing import Broker, Cluster, SettingWarning
 
 NODES_MAX = 9
 
@@ -80,12 +81,25 @@ def owning(brokers: Broker | Cluster, args: argparse.Namespace) -> Iterator[None
 
 @contextmanager
 def showing_warnings() -> Iterator[None]:
-    """Print the warnings that `Broker` gives in this block, such as of a listener that it does not open. A command
+    """Print the warnings that `Broker` gives in this block, such as of a setting that it ignores. A command
     hides all other warnings of Python."""
     with warnings.catch_warnings(record=True) as caught:
-        warnings.filterwarnings("always", r"(advertised\.)?listeners: ", UserWarning)
+        warnings.simplefilter("always", SettingWarning)
         yield
     warn(dict.fromkeys(str(warning.message) for warning in caught))
+
+
+class HazardPrinter:
+    """It prints the hazards of brokers as they become known: each once, and only the first few."""
+
+    def __init__(self) -> None:
+        self._lines: list[str] = []
+
+    def print_new(self, nodes: Sequence[Broker]) -> None:
+        printed = len(self._lines)
+        self._lines = abridged([*self._lines, *(hazard for node in nodes for hazard in node.hazards())])
+        with suppress(OSError):
+            warn(self._lines[printed:])
 
 
 def _checked_settings(args: argparse.Namespace, defaults: Mapping[str, str], ports: int) -> dict[str, str]:

@@ -87,7 +87,8 @@ def _run(nodes: list[NodeSettings], cluster_id: str, args: argparse.Namespace, a
     first = nodes[0].config
     root, ids = first.log_dirs[0], [node.config.node_id for node in nodes]
     more = [] if args.busy_poll_us is None else [f"--busy-poll-us={args.busy_poll_us}"]
-    commands = {node_id: [*SERVE, f"--config={settings_file(root, node_id)}", "--owned=", *more] for node_id in ids}
+    options = ["--owned=", "--supervised", *more]
+    commands = {node_id: [*SERVE, f"--config={settings_file(root, node_id)}", *options] for node_id in ids}
 
     def ready() -> None:
         where = f"{','.join(node.address for node in nodes)}, nodes {' '.join(map(str, ids))}, data in {root}"
@@ -101,6 +102,7 @@ def _run(nodes: list[NodeSettings], cluster_id: str, args: argparse.Namespace, a
     notes.open_error_log("supervisor")
     for warning in address_warnings:
         notes.tell(single.CHECK_ADDRESSES, level="warning", why=warning)
+    single.warn_of_settings(first, notes)
     failure = trio.run(Supervisor(commands, notes, ready).run)
     if failure:
         raise Failed(failure)

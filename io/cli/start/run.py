@@ -16,7 +16,14 @@ from pathlib import Path
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.processes import processes
 from odradek.io.cli.shared.terminal import BROKERS_VARIABLE, SECURITY, Parser, run, warn
-from odradek.io.cli.start.local_brokers import add_options, new_brokers, nodes_of, owning, showing_warnings
+from odradek.io.cli.start.local_brokers import (
+    HazardPrinter,
+    add_options,
+    new_brokers,
+    nodes_of,
+    owning,
+    showing_warnings,
+)
 from odradek.io.cli.start.starting import prepare, print_ready, provide, ready_json
 from odradek.io.client import Client
 from odradek.io.testing import Broker, BrokerFailed, Cluster
@@ -74,6 +81,7 @@ def _run_with_brokers(command: list[str], args: argparse.Namespace, declared: De
     brokers = new_brokers(args, {})
     stack.enter_context(owning(brokers, args))
     nodes = nodes_of(brokers)
+    stack.callback(HazardPrinter().print_new, nodes)
     first_client_files = [stack.enter_context(_watching_for_clients(node)) for node in nodes]
     with showing_warnings():
         brokers.start()

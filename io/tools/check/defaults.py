@@ -7,6 +7,7 @@ or share group.  The resource of a finding is the name of the setting.
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from odradek.core.config.emulation import EMULATE_KAFKA
 from odradek.core.controller.state.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
 from odradek.io.base.text import plural
 from odradek.io.tools.check.evidence import DEFAULT_FACTOR, Evidence
@@ -74,6 +75,18 @@ def unclean_election(evidence: Evidence) -> Findings:
         text = f"a new topic will have {UNCLEAN}=true, the default {on_nodes(nodes)}"
         yield Gap(UNCLEAN, text, UNCLEAN_RISK, [_set_default(f"{UNCLEAN}=false")])
     yield from _unread(evidence, UNCLEAN)
+
+
+def emulation(evidence: Evidence) -> Findings:
+    """One broker that asks for emulation is a gap too: it comes into force if the others are replaced by its like."""
+    if nodes := evidence.emulating_brokers:
+        text = f"{EMULATE_KAFKA.name}=true {on_nodes(nodes)}"
+        advice = (
+            "This setting is for tests: groups may skip records or get aborted ones, as on Kafka. Set "
+            f"{EMULATE_KAFKA.name}=false in each node's file, and restart the nodes one at a time."
+        )
+        yield Gap(EMULATE_KAFKA.name, text, advice)
+    yield from evidence.unread_brokers()
 
 
 def _future_topics(evidence: Evidence) -> list[FutureTopic]:

@@ -10,6 +10,7 @@ from contextlib import suppress
 from functools import cached_property
 from uuid import uuid4
 
+from odradek.core.config.emulation import EMULATE_KAFKA
 from odradek.core.config.schemas import REGISTRY_TOPIC
 from odradek.core.security.acl import WILDCARD, Acl, ResourceType
 from odradek.core.wire.metadata import MetadataRequest
@@ -139,6 +140,13 @@ class Evidence:
             broker: {entry.name.lower(): entry.value for entry in entries}
             for broker, entries in self._broker_configs.succeeded.items()
         }
+
+    @property
+    def emulating_brokers(self) -> list[str]:
+        """The ids of the brokers on which `emulate.kafka` is true."""
+        return [
+            broker for broker, settings in self.broker_settings.items() if settings.get(EMULATE_KAFKA.name) == "true"
+        ]
 
     def unread_brokers(self) -> Iterator[Unchecked]:
         """Explain why brokers are missing from `broker_settings`."""

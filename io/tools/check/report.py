@@ -45,6 +45,7 @@ CHECKS = (
         [storage.unclean_election, defaults.unclean_election],
     ),
     Check("failover", "a failed node is replaced before producers give up", [failover.timeouts]),
+    Check("emulation", "no broker has the setting emulate.kafka, which is for tests", [defaults.emulation]),
     Check("racks", "no partition has all its replicas in one rack", [storage.racks]),
     Check("retention", "every topic sets its own retention", [storage.retention]),
     Check("partitions-per-broker", "no broker holds too many partitions", [storage.partitions_per_broker]),

@@ -5,6 +5,7 @@ from contextlib import AbstractContextManager, suppress
 from itertools import islice
 from typing import NamedTuple
 
+from odradek.core.config.emulation import EMULATE_KAFKA
 from odradek.core.controller.state import level
 from odradek.core.wire.trash import DescribeTrashRequest
 from odradek.core.wire.versions import QUORUM_FEATURE
@@ -87,12 +88,23 @@ def adding_partitions(client: Client, topics: Collection[str]) -> DestructiveSte
 
 
 def _groups_begin_at_zero(client: Client) -> bool:
-    """Return whether the cluster is known to commit offset 0 in added partitions. Odradek does, and Kafka does not."""
+    """Return whether the cluster is known to commit offset 0 in added partitions. Odradek does, unless it emulates
+    Kafka."""
     from odradek.io.client.admin.cluster import features_at  # noqa: PLC0415 - start-up time
 
     with suppress(ClientError), briefly(client):
         features = features_at(client.controller())[0]
-        return any(feature.name == level.FEATURE for feature in features)
+        if any(feature.name == level.FEATURE for feature in features):
+            return not _emulates_kafka(client)
+    return False
+
+
+def _emulates_kafka(client: Client) -> bool:
+    """A user who may not read the brokers' settings is taken to be on a cluster that keeps its data."""
+    with suppress(ClientError):
+        broker = str(min(client.nodes(), default=-1))
+        entries = describe_configs(client, BROKER, [broker], keys=(EMULATE_KAFKA.name,))[broker]
+        return any(entry.value == "true" for entry in entries)
     return False
 
 

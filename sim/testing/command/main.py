@@ -13,6 +13,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from odradek.core.config.emulation import EMULATE_KAFKA
 from odradek.sim.testing.command.campaign import Plan, name_of_run
 from odradek.sim.testing.command.profile.aiming import AIMED_KINDS, check_names, kinds_chosen
 from odradek.sim.testing.command.setup.isolation import (
@@ -25,7 +26,7 @@ from odradek.sim.testing.command.setup.mechanism import first_foreign_program, i
 from odradek.sim.testing.command.setup.options import approved_file_of
 from odradek.sim.testing.command.setup.samples import read_file
 from odradek.sim.testing.command.setup.sizes import sizes_of
-from odradek.sim.testing.command.setup.system import System, redaction_of, system_file_of, system_of
+from odradek.sim.testing.command.setup.system import System, assignments, redaction_of, system_file_of, system_of
 from odradek.sim.testing.command.trial import setup_problems
 from odradek.sim.testing.command.verdict.coverage import Coverage, labelled_line
 from odradek.sim.testing.command.verdict.junit import Case, junit_xml
@@ -36,11 +37,14 @@ from odradek.sim.testing.observing.observed import GROUP_PROMISES, LOGIN_REFUSED
 from odradek.sim.testing.reporting.redaction import Redact, with_secrets
 from odradek.sim.testing.reporting.report import headline
 from odradek.sim.testing.running.search import Findings, Search
+from odradek.sim.testing.running.simulated_stage import check_config
 from odradek.sim.testing.running.simulation import (
     NODES_MAX,
     UNREPEATABLE,
     failure_report,
+    hazard_lines,
     search_in_child,
+    with_default_emulation,
     write_timeline,
 )
 from odradek.sim.testing.scenarios.runs import Setup
@@ -71,6 +75,8 @@ class _Invocation(NamedTuple):
     """Masks the secrets of the service in a text that goes into a file."""
     read: Callable[[], System]
     """Reads the system, with the variables that this process has now."""
+    pinned: Sequence[str] = ()
+    """The options that make a repetition independent of ODRADEK_EMULATE_KAFKA."""
 
 
 def run(options: argparse.Namespace) -> int:
@@ -104,8 +110,11 @@ def _test_system(system: System, invocation: _Invocation) -> int:
     if options.aim:
         check_names(options.aim)
         aimed_kinds = tuple(AIMED_KINDS)
-    config = {"num.partitions": str(test.partitions)}
-    setup = Setup(kinds, test.seconds, full.nodes, config, LIMIT_S, stretches_short_waits=True)
+    overrides = _checked_overrides(options.override, full.nodes)
+    config = {"num.partitions": str(test.partitions), **overrides}
+    setup = with_default_emulation(Setup(kinds, test.seconds, full.nodes, config, LIMIT_S, stretches_short_waits=True))
+    if EMULATE_KAFKA.name not in overrides:
+        invocation = invocation._replace(pinned=["--override", f"{EMULATE_KAFKA.name}={str(setup.emulates()).lower()}"])
     setup = setup._replace(runs_commands_of_user=True, real_s_per_fault=REAL_S_PER_FAULT)
     setup = setup._replace(private_files=not options.shared_files)
     if setup.kinds and set(setup.kinds) <= set(OF_DATABASES) and not test.has_servers:
@@ -135,6 +144,16 @@ def _test_system(system: System, invocation: _Invocation) -> int:
     elif options.approve:
         print("Nothing was approved.")
     return code
+
+
+def _checked_overrides(settings: list[str], nodes: int) -> dict[str, str]:
+    """Return the settings of `--override`, and print what the nodes would warn of. Raises ValueError."""
+    overrides = dict(assignments("--override", settings))
+    if "num.partitions" in overrides:
+        raise ValueError("the test must know the partitions of each topic: give --partitions, and not num.partitions")
+    for warning in check_config(nodes, overrides, "--override") if overrides else ():
+        print(f"warning: {warning}", file=sys.stderr)
+    return overrides
 
 
 class _Printer:
@@ -177,6 +196,8 @@ class _Printer:
                 print(text)
             cases.append(failure._replace(text="\n".join([failure.text, *additions])))
             code = FAILED if failure.result == "failure" else NO_VERDICT
+        for line in hazard_lines(findings):
+            print(line)
         runs = filter(None, (*findings.passed, findings.failure, findings.shrunk))
         redact = with_secrets(self._invocation.redact, {secret for run in runs for secret in run.secrets})
         _write_junit(self._invocation._replace(redact=redact), [*cases, *notes])
@@ -253,7 +274,12 @@ def _failed(invocation: _Invocation, real: bool, findings: Findings) -> Case:
     end = words.index("--") if "--" in words else len(words)
     cells = coverage.cells.get(failure.seed, []) if coverage else []
     command = shlex.join(
-        [*_without_seeds(words[:end]), *(word for cell in cells for word in ("--aim", cell)), "--seed"]
+        [
+            *_without_seeds(words[:end]),
+            *invocation.pinned,
+            *(word for cell in cells for word in ("--aim", cell)),
+            "--seed",
+        ]
     )
     report = failure_report(findings, command, real=real, note=note, tail=f" {shlex.join(words[end:])}".rstrip())
     page = write_timeline(invocation.name, report, failure, with_secrets(invocation.redact, failure.secrets))

@@ -7,12 +7,13 @@ import asyncio
 import os
 import socket
 import tempfile
+import warnings
 from collections.abc import Callable, Generator, Sequence
 from functools import partial
 from typing import Final
 from urllib.parse import urlsplit
 
-from odradek.io.testing import Cluster
+from odradek.io.testing import Cluster, SettingWarning
 from odradek.sim.plans.plan import PORT
 from odradek.sim.testing.command.campaign import Plan
 from odradek.sim.testing.command.journeys.requests import steps_of
@@ -81,7 +82,11 @@ def search_in_real_time(
     show(f"warning: {reach_in_real_time(test)}")
     show(f"in real time, with these faults: {', '.join(dict.fromkeys((*kinds, *plan.aimed_kinds))) or 'none'}")
     setup = search.setup._replace(kinds=kinds)
-    with tempfile.TemporaryDirectory(prefix="odradek-stores-") as directory, Warden(directory):
+    with (
+        tempfile.TemporaryDirectory(prefix="odradek-stores-") as directory,
+        Warden(directory),
+        warnings.catch_warnings(action="ignore", category=SettingWarning),
+    ):  # The command has shown them.
         small, full = (
             size._replace(test=size.test._replace(cluster_addresses=addresses, shared_directory=directory))
             for size in (plan.small, plan.full)

@@ -43,6 +43,8 @@ class Learner:
         self._runner = runner
         self._show = show
         self._warn = warn
+        self.hazards: dict[str, str] = {}
+        """The `Run.hazards` of all references so far."""
         self._groups: dict[str, list[Partition]] = {}
 
     def start(self, nodes_max: int) -> Run | None:
@@ -102,4 +104,7 @@ class Learner:
         self._runner.setup = self._runner.setup._replace(nodes=size.nodes)
         self._runner.scenario = partial(scenario, size.test, profile, None)
         planned = [Run(int(reference), (), start_s=START_S.get(reference, 0)) for reference in references]
-        return list(self._runner.results(planned))
+        runs = list(self._runner.results(planned))
+        for run in runs:
+            self.hazards.update(run.hazards | self.hazards)
+        return runs

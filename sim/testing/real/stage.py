@@ -27,7 +27,7 @@ from odradek.sim.testing.observing.observed import Observed
 from odradek.sim.testing.real.owners import processes_of
 from odradek.sim.testing.real.warden import Warden
 from odradek.sim.testing.scenarios.kept import stem_of
-from odradek.sim.testing.scenarios.runs import CONFIG, Run, Scenario, Setup, failed
+from odradek.sim.testing.scenarios.runs import Run, Scenario, Setup, failed
 from odradek.sim.testing.scenarios.shipping import packed
 from odradek.sim.testing.scenarios.world import World
 from odradek.sim.testing.services.calls import Calls
@@ -61,6 +61,8 @@ class RealCluster(Protocol):
 
     @property
     def bootstrap_servers(self) -> str: ...
+
+    def hazards(self) -> list[str]: ...
 
 
 class ChildProcess:
@@ -231,7 +233,7 @@ def in_real_time(
     with (
         tempfile.TemporaryDirectory(prefix="odradek-scenario-") as home,
         Warden(home) as warden,
-        cluster(setup.nodes, config=CONFIG | setup.config) as running,
+        cluster(setup.nodes, config=setup.settings(run)) as running,
         ThreadPoolExecutor(1) as operator,
         closing(kind(running, Path(home), operator, warden)) as stage,
     ):
@@ -246,6 +248,7 @@ def in_real_time(
         return run._replace(
             events=tuple(stage.observed.events),
             output=output_tail,
+            hazards={hazard: hazard for hazard in running.hazards()},
             warnings=tuple(world.warnings),
             logs=stage.observed.logs if stage.sees_wire else {},
             is_complete=stage.observed.is_complete,

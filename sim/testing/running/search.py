@@ -64,6 +64,22 @@ class Findings(NamedTuple):
     """What a `Search.strategy` has found out besides."""
     suspicion: str = ""
     """In findings that are published early: a run that has failed, if its failure is still being checked."""
+    reference_hazards: dict[str, str] = {}  # noqa: RUF012 - it is never changed
+    """The `Run.hazards` of the runs without faults, with which `sim service` compares the others."""
+
+    @property
+    def hazards(self) -> list[str]:
+        """One warning for each key of `Run.hazards`. Those of the failed run come first."""
+        failure = self.shrunk or self.failure
+        first: dict[str, str] = {}
+        for hazards in (
+            failure.hazards if failure else {},
+            self.reference_hazards,
+            *(run.hazards for run in self.passed),
+        ):
+            for key, message in hazards.items():
+                first.setdefault(key, message)
+        return list(first.values())
 
     @property
     def took_other_steps(self) -> bool:

@@ -74,7 +74,9 @@ class Shrinker:
                     break
 
     def _passes_without_faults(self, records: int) -> bool:
-        (control,) = self._perform([Run(self._best.seed, (), records_max=records)])
+        (control,) = self._perform(
+            [Run(self._best.seed, (), records_max=records, emulates_kafka=self._best.emulates_kafka)]
+        )
         self._tried("records")
         return not control.failure
 

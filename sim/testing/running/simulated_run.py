@@ -15,7 +15,7 @@ from odradek.sim.testing.network.escapes import Escaped, Escapes
 from odradek.sim.testing.network.scheduler import scheduler
 from odradek.sim.testing.observing.observed import Observed
 from odradek.sim.testing.running.simulated_stage import VirtualStage
-from odradek.sim.testing.scenarios.runs import CONFIG, OUTPUT_FILE, Run, Scenario, Setup, failed
+from odradek.sim.testing.scenarios.runs import OUTPUT_FILE, Run, Scenario, Setup, failed
 from odradek.sim.testing.scenarios.world import World
 from odradek.sim.testing.services.faults import OF_DATABASES
 
@@ -47,7 +47,7 @@ def simulated(scenario: Scenario, setup: Setup, run: Run, home: str) -> Run:
     gc.disable()  # A finalizer would run in whichever thread holds the baton.
     began, escapes = time.process_time(), Escapes()
     lives, output_path = Lives(scenario, home, escapes), os.path.join(home, OUTPUT_FILE)
-    stage = VirtualStage(run.seed, setup.nodes, CONFIG | setup.config, escapes, lives, output_path, run.start_s)
+    stage = VirtualStage(run.seed, setup.nodes, setup.settings(run), escapes, lives, output_path, run.start_s)
     scheduler().stretches_short_waits = setup.stretches_short_waits
     stage.private_files = setup.private_files
     stage.runs_commands_of_user = setup.runs_commands_of_user
@@ -83,6 +83,7 @@ def simulated(scenario: Scenario, setup: Setup, run: Run, home: str) -> Run:
         records_produced=world.records_produced,
         result=world.result,
         digest=stage.digest,
+        hazards=stage.hazards,
         traced_on=stage.traced_on,
         warnings=(*escapes.warnings, *world.warnings),
         processor_s=time.process_time() - began + os.times().children_user + os.times().children_system,

@@ -13,9 +13,12 @@ from typing import Any, Final
 
 import attrs
 
+from odradek.core.base.emulation_notes import Hazard
+from odradek.core.base.notes import EMULATED_HAZARD
 from odradek.core.config.setting import ConfigError
 from odradek.core.config.values import parse_broker
 from odradek.core.controller.topics.defaults import violations
+from odradek.core.effects import Effect, Note
 from odradek.core.types import MS
 from odradek.sim.plans.draw import draw_deaths
 from odradek.sim.plans.plan import PORT, Plan, configured
@@ -46,6 +49,7 @@ from odradek.sim.world.randomness import chosen
 from odradek.sim.world.settled import is_fully_replicated, unsettled
 
 HAPPENINGS_MAX: Final = 20_000_000
+HAZARDS_MAX: Final = 100
 GATHER_NS: Final = 50_000
 """A node takes the appends that complete within this time in one step, as under the real driver."""
 BOOT_MS: Final = 20
@@ -69,25 +73,35 @@ NODE_FAULTS: Final[dict[str, tuple[str, dict[str, Any]]]] = {
 """For each name of a node fault in a scenario: the simulator's kind of fault that implements it, with its options."""
 
 
-class Unwatched:
-    """This watcher checks nothing: the broker is not under test here, and its checkers would double the time."""
+class HazardCollector:
+    """This watcher only collects hazards. The broker is not under test here, and its checkers would double the time."""
+
+    def __init__(self, hazards: dict[str, str]) -> None:
+        self._hazards = hazards
 
     def began(self, host: Host) -> None: ...
 
-    def stepped(self, host: Host, event: object, effects: object) -> None: ...
+    def stepped(self, host: Host, event: object, effects: Iterable[Effect]) -> None:
+        if EMULATED_HAZARD not in host.notes:
+            return
+        for effect in effects:
+            if type(effect) is Note and effect.text == EMULATED_HAZARD and len(self._hazards) < HAZARDS_MAX:
+                message = effect.fields["message"]
+                kinds = [hazard.name for hazard in Hazard if message.endswith(hazard.remedy)]
+                self._hazards.setdefault(repr((kinds, effect.fields["group"], effect.fields["topic"])), message)
 
     def dies(self, host: Host, power: bool) -> None: ...
 
 
-def check_config(nodes: int, config: Mapping[str, str]) -> list[str]:
+def check_config(nodes: int, config: Mapping[str, str], origin: str = "config") -> list[str]:
     """What the nodes would warn of at their start.  Raises ValueError if one would refuse these settings."""
     try:
         parsed = [parse_broker(node.lives[0].config) for node in _plan(0, nodes, config).nodes]
     except ConfigError as error:
-        raise ValueError(f"config: {error.name}: {error.message}") from None
+        raise ValueError(f"{origin}: {error.name}: {error.message}") from None
     if broken := violations(parsed[0]):
-        raise ValueError(f"config: {broken[0].message}")
-    return [f"config: {name}: {why}" for name, why in parsed[0].warnings]
+        raise ValueError(f"{origin}: {broken[0].message}")
+    return [f"{origin}: {name}: {why}" for name, why in (*parsed[0].warnings, *parsed[0].adjusted)]
 
 
 def _plan(seed: int, nodes: int, config: Mapping[str, str]) -> Plan:
@@ -116,7 +130,10 @@ class VirtualStage:
         self.world = World(plan.seed, hashed=False)
         self.world.now += start_s * SECOND
         self.net = Net(self.world, plan.net)
-        self._hosts = {node.name: Host(self.world, self.net, node, plan.disk, Unwatched()) for node in plan.nodes}
+        self.hazards: dict[str, str] = {}
+        """See `Run.hazards`."""
+        collector = HazardCollector(self.hazards)
+        self._hosts = {node.name: Host(self.world, self.net, node, plan.disk, collector) for node in plan.nodes}
         for host in self._hosts.values():
             host.gather_ns = GATHER_NS
         self._faults = Faults(self.world, self.net, self._hosts, plan)

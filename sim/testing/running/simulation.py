@@ -21,6 +21,8 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
+from odradek.io.broker.startup.starter_warnings import abridged, remember_hazards
+from odradek.io.broker.startup.temporary_data import EMULATE_VARIABLE, emulates_by_default
 from odradek.sim.testing.real.stage import LIMIT_S, RealCluster, in_real_time
 from odradek.sim.testing.real.warden import Warden
 from odradek.sim.testing.reporting.redaction import Redact, redaction
@@ -70,8 +72,9 @@ def simulate(
     """Run `scenario(world)` once for each seed, and return the runs.  Raises `ScenarioFailed` at the first that fails.
 
     `faults` names kinds, or the sets "all", "services", "nodes" and "none"; they come within `seconds`.  `config` has
-    settings of the nodes.  `shrink` reduces the faults, records and time of a failing seed.  With `real=Cluster` (of
-    `odradek.io.testing`) the scenario runs in real time on real processes.
+    settings of the nodes; `emulate.kafka` defaults to the variable ODRADEK_EMULATE_KAFKA, or else to true.  `shrink`
+    reduces the faults, records and time of a failing seed.  With `real=Cluster` (of `odradek.io.testing`) the
+    scenario runs in real time on real processes.
     """
     __tracebackhide__ = True
     if not hasattr(os, "fork"):
@@ -81,6 +84,7 @@ def simulate(
     if isinstance(seeds, int):
         raise TypeError(f"give the seeds as range({seeds}), or one seed as [{seeds}]")
     setup = Setup(kinds_named(faults), seconds, nodes, _checked(dict(config or {}), nodes, real is not None))
+    setup = with_default_emulation(setup)
     parcel = packed(scenario)
     test = getattr(seeds, "test", "")
     folder, stem = Path(parcel.file).with_name(FOLDER), stem_of(test.rpartition("/")[2] or _name(scenario))
@@ -99,14 +103,29 @@ def simulate(
     seen = [text for run in (*findings.passed, findings.repeated) if run is not None for text in run.warnings]
     for text in dict.fromkeys((*version_warnings, *seen)):
         warnings.warn(text, stacklevel=2)
+    remember_hazards(findings.hazards)  # They are no warnings of Python, which a filter could turn into a failure.
     if findings.failure is None:
+        for line in hazard_lines(findings):
+            print(line, file=sys.stderr)
         return findings.passed
     run = findings.shrunk or findings.failure
-    command = f"pytest {shlex.quote(test)} --kafka-seed" if test else ""
-    report = failure_report(findings, command, real=real is not None)
+    emulation = str(setup.emulates(run)).lower()
+    command = f"{EMULATE_VARIABLE}={emulation} pytest {shlex.quote(test)} --kafka-seed" if test else ""
+    tail = "" if test else f" with emulate.kafka={emulation}"
+    report = "\n".join([failure_report(findings, command, real=real is not None, tail=tail), *hazard_lines(findings)])
     page = write_timeline(test.rpartition("::")[2] or _name(scenario), report, run, redaction())
-    kept = f"\nkept:     {keep(folder, stem, run)}" if getattr(seeds, "keep", False) else ""
+    kept = f"\nkept:     {keep(folder, stem, run, setup.emulates(run))}" if getattr(seeds, "keep", False) else ""
     raise ScenarioFailed(f"{report}\ntimeline: {page.as_uri()}{kept}", run, page)
+
+
+def with_default_emulation(setup: Setup) -> Setup:
+    """Return the setup with the default of `emulate.kafka` that real brokers for tests have. Raises ValueError."""
+    return setup._replace(emulates_kafka=emulates_by_default(os.environ))
+
+
+def hazard_lines(findings: Findings) -> list[str]:
+    """Return the lines of a verdict that name the groups which got the wrong records, as they would on Kafka."""
+    return [f"warning:  {line}" for line in abridged(findings.hazards)]
 
 
 def _checked(config: dict[str, str], nodes: int, real: bool) -> dict[str, str]:
@@ -250,5 +269,5 @@ def failure_report(findings: Findings, command: str, *, real: bool = False, note
         lines.append("In real time a seed repeats the faults, not the run.")
     elif findings.took_other_steps:
         lines.append(UNREPEATABLE)
-    again = f"{command} {run.seed}{tail}" if command else f"simulate(…, [{run.seed}])"
+    again = f"{command} {run.seed}{tail}" if command else f"simulate(…, [{run.seed}]){tail}"
     return "\n".join([*lines, f"repeat:   {again}"])

@@ -35,13 +35,15 @@ def versions() -> dict[str, str]:
     return installed
 
 
-def keep(folder: Path, stem: str, run: Run) -> Path:
+def keep(folder: Path, stem: str, run: Run, emulates_kafka: bool = False) -> Path:
     """Store the seed and the faults of a failed run in a file in `folder`, so that later tests run it first, and return
     the path."""
     folder.mkdir(exist_ok=True)
     path = folder / f"{stem}-{run.seed}.json"
     kept_with = versions() | ({"processor": run.traced_on} if run.traced_on else {})
     content = {"seed": run.seed, "faults": [fault._asdict() for fault in run.faults], "versions": kept_with}
+    if emulates_kafka:
+        content["emulates_kafka"] = True
     if run.records_max is not None:
         content["records_max"] = run.records_max
     path.write_text(json.dumps(content, indent=1) + "\n", "utf-8")
@@ -65,7 +67,10 @@ def kept_runs(folder: Path, stem: str) -> tuple[list[Run], list[str]]:
             records_max = content.get("records_max")
             if records_max is not None and not (type(records_max) is int and records_max > 0):
                 raise ValueError(f"records_max is a number from 1 on, not {records_max!r}")
-            runs.append(Run(int(content["seed"]), faults, records_max=records_max))
+            emulates_kafka = content.get("emulates_kafka", False)
+            if type(emulates_kafka) is not bool:
+                raise ValueError(f"emulates_kafka is true or false, not {emulates_kafka!r}")
+            runs.append(Run(int(content["seed"]), faults, records_max=records_max, emulates_kafka=emulates_kafka))
             others = [f"{name} {was}" for name, was in content["versions"].items() if present.get(name) != was]
         except (ValueError, TypeError, KeyError, AttributeError) as error:
             raise ValueError(f"{path} is not a kept run ({error!r}): mend it or remove it") from None

@@ -7,6 +7,7 @@ import traceback
 from collections.abc import Callable, Coroutine
 from typing import Any, Final, NamedTuple
 
+from odradek.core.config.emulation import EMULATE_KAFKA
 from odradek.sim.testing.network.escapes import OWN_CODE
 from odradek.sim.testing.observing.observed import Event, LogRead, Partition
 from odradek.sim.testing.scenarios.world import PromiseBroken, World
@@ -47,6 +48,17 @@ class Setup(NamedTuple):
     that the user's shell would start."""
     real_s_per_fault: int = 0
     """How much each fault of a run extends the real time after which that run is ended."""
+    emulates_kafka: bool = False
+    """The default of `emulate.kafka`."""
+
+    def settings(self, run: Run | None = None) -> dict[str, str]:
+        """Return the settings of the nodes. A kept run has its own default of `emulate.kafka`."""
+        emulates = self.emulates_kafka if run is None or run.emulates_kafka is None else run.emulates_kafka
+        return CONFIG | {EMULATE_KAFKA.name: str(emulates).lower()} | self.config
+
+    def emulates(self, run: Run | None = None) -> bool:
+        """Return whether `emulate.kafka` is in force."""
+        return self.settings(run)[EMULATE_KAFKA.name].strip().lower() == "true"
 
 
 class Run(NamedTuple):
@@ -86,10 +98,21 @@ class Run(NamedTuple):
     """The name of the processor if the run has traced a program, whose steps may differ on another one; else empty."""
     secrets: frozenset[str] = frozenset()
     """See `Observed.secrets`."""
+    emulates_kafka: bool | None = None
+    """For a kept run, whether its cluster emulated Kafka when it failed."""
+    hazards: dict[str, str] = {}  # noqa: RUF012 - it is never changed
+    """The warnings that `emulate.kafka` has let a group get the wrong records. Those that differ only in their
+    partition and offsets, as they do from seed to seed, have the same key."""
 
     def planned(self) -> Run:
         """Return the input of this run, without its result."""
-        return Run(self.seed, self.faults, records_max=self.records_max, start_s=self.start_s)
+        return Run(
+            self.seed,
+            self.faults,
+            records_max=self.records_max,
+            start_s=self.start_s,
+            emulates_kafka=self.emulates_kafka,
+        )
 
 
 def failed(run: Run, error: BaseException) -> Run:

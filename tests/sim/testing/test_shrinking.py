@@ -40,6 +40,6 @@ def test_records_stay_if_the_scenario_would_fail_for_their_lack():
 
 def test_a_kept_run_has_its_number_of_records(tmp_path):
     run, _ = shrink(expects_all_records=False)
-    keep(tmp_path, "x", run)
+    keep(tmp_path, "x", run, emulates_kafka=True)
 
-    assert kept_runs(tmp_path, "x") == ([run.planned()], [])
+    assert kept_runs(tmp_path, "x") == ([run.planned()._replace(emulates_kafka=True)], [])

@@ -7,7 +7,7 @@ from odradek.io.client import Client
 from odradek.io.client.admin.configs import TOPIC
 from odradek.sim.plans.draw import draw_deaths
 from odradek.sim.plans.plan import PORT, Life, NodePlan
-from odradek.sim.testing.running.simulated_stage import LIMITS, Unwatched, VirtualStage
+from odradek.sim.testing.running.simulated_stage import LIMITS, HazardCollector, VirtualStage
 from odradek.sim.world.host import Host
 from tests.sim.commands.facts import Facts, cluster_facts, require_equal
 from tests.sim.commands.row import SETTINGS, Row, commit, create_topic, may_read, produce
@@ -61,7 +61,7 @@ def _start_source(stage: VirtualStage) -> Client:
     """Start a second cluster of one node."""
     own = {"node.id": "1", "listeners": f"PLAINTEXT://{SOURCE}", "offsets.topic.replication.factor": "1"}
     plan = NodePlan(name="old", lives=(Life(config=SETTINGS | own, limits=LIMITS),))
-    host = Host(stage.world, stage.net, plan, draw_deaths("source").disk, Unwatched())
+    host = Host(stage.world, stage.net, plan, draw_deaths("source").disk, HazardCollector({}))
     host.identity = host.identity._replace(cluster_id="the-source-cluster-id")
     stage.add_host(host.name, host.name)
     stage.world.soon(host.start)
