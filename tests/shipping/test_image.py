@@ -40,7 +40,7 @@ def start(tmp_path):
         yield started
 
 
-GITLAB = {"KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://kafka:9092"}
+GITLAB = {"KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://kafka:9092", "KAFKA_EMULATE_KAFKA": "true"}
 APACHE_DATA = "/var/lib/kafka/data"
 CONTAINERS = {
     "gitlab": (APACHE_DATA, "/opt/kafka/bin", [], {"variables": GITLAB}),

@@ -18,7 +18,7 @@ inputs:
     description: A file with topics, schemas and records, as for `odradek dev --init`.
     default: ""
   config:
-    description: Settings of the brokers, one NAME=VALUE on each line.
+    description: Settings of the brokers, one NAME=VALUE on each line. If you deploy on Odradek, give emulate.kafka=false.
     default: ""
   package:
     description: The requirement to install, with the extra `console`. The default is the source that this action is part of.
@@ -31,6 +31,9 @@ outputs:
   schema-registry-url:
     description: The URL of the schema registry, also in SCHEMA_REGISTRY_URL.
     value: ${{ steps.start.outputs.schema-registry-url }}
+  log-file:
+    description: The file with the servers' warnings, such as that a group has skipped records. Print it after the tests.
+    value: ${{ steps.start.outputs.log-file }}
   pid:
     description: The process that stops everything on SIGTERM. The runner ends it with the job.
     value: ${{ steps.start.outputs.pid }}

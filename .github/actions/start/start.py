@@ -49,6 +49,7 @@ def main(home: Path) -> None:
     registry = ready["schema_registry_url"]
     export("GITHUB_ENV", dict.fromkeys(BROKER_VARIABLES, brokers) | dict.fromkeys(REGISTRY_VARIABLES, registry))
     export("GITHUB_OUTPUT", {"bootstrap-servers": brokers, "schema-registry-url": registry, "pid": ready["pid"]})
+    export("GITHUB_OUTPUT", {"log-file": str(home / "errors.log")})
     print((home / "errors.log").read_text("utf-8", "replace"), end="")
     print(f"Odradek {ready['version']} is ready at {brokers}, with a schema registry at {registry}.")
 

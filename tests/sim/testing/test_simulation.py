@@ -40,7 +40,7 @@ def test_a_failure_names_its_command_is_shrunk_and_kept(tmp_path):
     content = json.loads(kept.read_text())
     again = run("--kafka-seeds", "0")
 
-    assert f"pytest test_mine.py::test_it --kafka-seed {content['seed']}" in first
+    assert f"ODRADEK_EMULATE_KAFKA=false pytest test_mine.py::test_it --kafka-seed {content['seed']}" in first
     assert "It needs 1 of its " in first
     assert "assert 2 == 1" in first
     assert [fault["kind"] for fault in content["faults"]] in (["kill"], ["stop"])
