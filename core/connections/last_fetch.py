@@ -13,10 +13,13 @@ from itertools import islice
 from typing import Final
 
 from odradek.core.connections.fetch_sessions import FetchSession, FetchSessions, Key
-from odradek.core.types import Instant, Offset
+from odradek.core.types import Instant, Offset, TopicPartition
 from odradek.core.wire.fetch import FetchRequest
 
 KEPT_MAX: Final = 64
+
+BEGUN_MAX: Final = 2_000
+"""The most partitions whose first fetch is reported for one connection."""
 
 TOPIC_CHARS_MAX: Final = 249
 """No topic has a longer name."""
@@ -28,7 +31,7 @@ FetchedOffset = tuple[Key, Offset, Instant]
 class LastFetch:
     """What the general path has recorded of the fetches on one connection."""
 
-    __slots__ = ("_kept", "is_partial", "session_id")
+    __slots__ = ("_begun", "_kept", "is_partial", "session_id")
 
     def __init__(self) -> None:
         self.session_id = 0
@@ -37,6 +40,16 @@ class LastFetch:
         """The oldest first."""
         self.is_partial = False
         """Whether an offset was dropped, so that the absence of a partition proves nothing."""
+        self._begun: set[TopicPartition] = set()
+        """The partitions that the connection has fetched at a valid offset. It is filled only with `emulate.kafka`."""
+
+    def is_first(self, partition: TopicPartition) -> bool:
+        """Whether a fetch of this partition is the connection's first, and must be reported to the features."""
+        return partition not in self._begun and len(self._begun) < BEGUN_MAX
+
+    def begin(self, partition: TopicPartition) -> None:
+        """Record the first fetch of a partition."""
+        self._begun.add(partition)
 
     def keep_forgotten(self, request: FetchRequest, sessions: FetchSessions) -> None:
         """Keep the offsets that a request is about to remove from the connection's fetch session."""

@@ -10,6 +10,7 @@ from odradek.core.features.groups.feature import GroupsFeature
 from odradek.core.features.mirroring.feature import MirroringFeature
 from odradek.core.features.schema_validation.feature import SchemaValidationFeature
 from odradek.core.features.share_partitions.feature import SharePartitionsFeature
+from odradek.core.features.skips.feature import SkipsFeature
 from odradek.core.features.telemetry.feature import TelemetryFeature
 from odradek.core.features.tiering.feature import TieringFeature
 from odradek.core.features.transactions.feature import TransactionsFeature
@@ -26,6 +27,7 @@ INSTALLED: Final[tuple[Feature[Any], ...]] = (
     TelemetryFeature(),
     AuditFeature(),
     SchemaValidationFeature(),
+    SkipsFeature(),
 )
 """The features of a node, in the order in which their hooks are called. The gate comes before the features that may
 empty a log. Mirroring comes before tiered storage, because it may reset a log, which tiered storage must then

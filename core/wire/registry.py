@@ -182,6 +182,7 @@ _TABLE: Final = (
     ApiSchema(ApiKey.RESTORE_TOPICS, "RestoreTopics", "trash", 0, 0, 0, BOTH),
     ApiSchema(ApiKey.EMPTY_TRASH, "EmptyTrash", "trash", 0, 0, 0, BOTH),
     ApiSchema(ApiKey.REPORT_COPIES, "ReportCopies", "gate", 0, 0, 0, CONTROLLER),
+    ApiSchema(ApiKey.REPORT_FIRST_FETCHES, "ReportFirstFetches", "first_fetches", 0, 0, 0, BROKER),
 )
 
 APIS: Final[dict[int, ApiSchema]] = {int(api.key): api for api in _TABLE}

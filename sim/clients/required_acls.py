@@ -108,7 +108,7 @@ FORMS: Final[dict[str, tuple[Form, ...]]] = {
     **_all("CreatePartitions", "ALTER TOPIC"),
     **_all("AlterMirrors", "CREATE TOPIC|CREATE CLUSTER", "ALTER TOPIC"),
     **_all("AppendMirrors", "WRITE TOPIC", "ALTER TOPIC"),
-    **_all("CheckpointMirrors CheckPeer", ACT),
+    **_all("CheckpointMirrors CheckPeer ReportFirstFetches", ACT),
     **_all("OffsetCommit", "READ GROUP", "READ TOPIC"),
     **_all("OffsetDelete", "DELETE GROUP", "READ TOPIC"),
     **_all("JoinGroup SyncGroup Heartbeat LeaveGroup ConsumerGroupHeartbeat StreamsGroupHeartbeat", "READ GROUP"),

@@ -12,7 +12,7 @@ from odradek.core.kernel.broker import Broker
 from odradek.core.replica.leader import Leader
 from odradek.core.requests.fetch.replica_view import FETCH_CONSUMER
 from odradek.core.requests.fetch.tail import TailFetch
-from odradek.core.requests.fetch.views import ANY_REPLICA_VIEW, ClientView, visible_end
+from odradek.core.requests.fetch.views import ANY_REPLICA_VIEW, ClientView, is_first_fetch, visible_end
 from odradek.core.types import NO_EPOCH, Now
 from odradek.core.wire.fetch import FetchRequest
 
@@ -34,7 +34,10 @@ class ConsumerTailFetch(TailFetch):
         )
 
     def new_slot(self, leader: Leader, cached: CachedPartition) -> Slot | None:
-        """Return a slot, unless the consumer names another leader epoch, or wants its last epoch to be compared."""
+        """Return a slot, unless the consumer names another leader epoch, wants its last epoch to be compared, or has
+        yet to be reported."""
+        if is_first_fetch(self.broker, self.call, leader):
+            return None
         requested = cached.partition
         if requested.current_leader_epoch not in (leader.epoch, NO_EPOCH) or requested.last_fetched_epoch != NO_EPOCH:
             return None

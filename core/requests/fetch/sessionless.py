@@ -35,7 +35,14 @@ from odradek.core.replica.view import divergence
 from odradek.core.requests.fetch.general import FetchCall
 from odradek.core.requests.fetch.replica_view import FETCH_CONSUMER
 from odradek.core.requests.fetch.tail import newest_batches
-from odradek.core.requests.fetch.views import ANY_REPLICA_VIEW, READ_COMMITTED, Replica, view_of, visible_end
+from odradek.core.requests.fetch.views import (
+    ANY_REPLICA_VIEW,
+    READ_COMMITTED,
+    Replica,
+    is_first_fetch,
+    view_of,
+    visible_end,
+)
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import MS, NO_EPOCH, Now, Offset
 from odradek.core.wire.fetch import FetchableTopicResponse, FetchRequest, FetchResponse, PartitionData
@@ -249,14 +256,15 @@ class SessionlessFetch:
         return None
 
     def _find_replica(self, position: Position) -> Replica | None:
-        """Return the replica of a position, unless the consumer gets an error, or may be directed to another node."""
+        """Return the replica of a position, unless the consumer gets an error, may be directed to another node, or has
+        yet to be reported."""
         broker = self.broker
         try:
             replica = self.view.find(broker, position.key, position.partition)
         except Refused:
             return None
         is_allowed = broker.authorizer.allows(self.call.session, _READ, _TOPIC, replica.name)
-        if not is_allowed or self.view.may_redirect(broker, replica):
+        if not is_allowed or self.view.may_redirect(broker, replica) or is_first_fetch(broker, self.call, replica):
             return None
         position.topic.traffic = broker.topics_by_id[replica.partition.topic_id].traffic
         return replica

@@ -153,3 +153,9 @@ def view_of(broker: Broker, call: Call[FetchRequest]) -> ClientView:
     if rack and broker.config.replica_selector_class == RACK_AWARE:
         return ClientView(at_followers=True, rack=rack)
     return ANY_REPLICA_VIEW
+
+
+def is_first_fetch(broker: Broker, call: Call[FetchRequest], replica: Replica) -> bool:
+    """Whether the features must learn where a consumer begins in this partition. Only the general path reports it."""
+    last_fetch = call.session.last_fetch
+    return broker.metadata.image.emulation.is_on and last_fetch is not None and last_fetch.is_first(replica.partition)

@@ -124,6 +124,7 @@ PLAIN: dict[int, Any] = {
     20040: DescribeTrashRequest(),
     20041: RestoreTopicsRequest(),
     20042: EmptyTrashRequest(),
+    20060: APIS[20060].request(),
 }
 EVERY = [(key, version) for key in CLIENT_APIS for version in range(served_range(key)[0], served_range(key)[1] + 1)]
 

@@ -1,0 +1,1 @@
+"""With `emulate.kafka`, this feature notices the consumer groups that skip the first records of a partition."""
