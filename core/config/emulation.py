@@ -10,6 +10,7 @@ So all nodes agree, and one added broker cannot take away the protections of a c
 Invariant: each field of `Emulation` is read in one place, and is named in `tests/jvm/twin/differences.toml`.
 """
 
+from collections.abc import Collection
 from typing import Final, NamedTuple
 
 from odradek.core.config.setting import ConfigType, ReadBy, Setting
@@ -37,17 +38,17 @@ class Emulation(NamedTuple):
     """`default.replication.factor` is 1, whatever the size of the cluster."""
     min_isr_of_one_by_default: bool = False
     """`min.insync.replicas` is 1, whatever the number of replicas."""
-    min_isr_is_a_cluster_setting: bool = False
-    """Even on a single node, `min.insync.replicas` is a dynamic default of the cluster, and not for one broker."""
+    describes_min_isr_for_cluster: bool = False
+    """`min.insync.replicas` is described as a dynamic default of the cluster, even if it is not stored."""
+    refuses_min_isr_for_one_broker: bool = False
+    """Even a single node refuses a dynamic `min.insync.replicas` for itself."""
     hides_own_settings: bool = False
-    """A Kafka client is not shown the settings that Kafka lacks, unless they are set."""
+    """A Kafka client is not shown the topic settings that Kafka lacks, unless they are set."""
     refuses_small_segments: bool = False
     """`segment.bytes` is at least 1 MiB."""
     recreated_topic_starts_at_epoch_zero: bool = False
-    """So a running consumer does not notice that its topic is new, and keeps its position."""
-    creates_colliding_topics: bool = False
-    """One request may create both `a.b` and `a_b`."""
-    metadata_does_not_await_creation: bool = False
+    """A running consumer then does not notice that its topic is new, and keeps its position."""
+    created_topic_is_first_unknown: bool = False
     """The Metadata request that creates a topic gets UNKNOWN_TOPIC_OR_PARTITION."""
 
     # Records
@@ -55,18 +56,20 @@ class Emulation(NamedTuple):
     refuses_list_offsets_v0: bool = False
     """ListOffsets begins at version 1."""
     idle_log_is_not_compacted: bool = False
-    """Only an append closes the active segment of a compacted topic."""
+    """Without a further append, neither `max.compaction.lag.ms` nor an expired tombstone causes a compaction."""
 
     # Users, ACLs and quotas
 
-    deleted_user_stays_connected: bool = False
-    """Deleting a user or revoking a token ends no connection, and a user's tokens outlive it."""
+    sessions_outlive_credentials: bool = False
+    """Deleting a SCRAM user or ending a delegation token closes no connection."""
+    tokens_outlive_users: bool = False
+    """The delegation tokens of a deleted SCRAM user stay valid."""
     stores_unusable_credentials: bool = False
     """A SCRAM credential may lack a salt, or have a salted password of any length."""
     stores_unusable_acls: bool = False
     """An ACL may have a host that is no address, or a principal without a type."""
     accepts_odd_quotas: bool = False
-    """A quota may be 2^63 or more, and one that has no such name may be removed."""
+    """A quota may exceed 2^63, and one that has no such name may be removed."""
 
     # Consumer groups and Streams groups
 
@@ -117,3 +120,8 @@ class Emulation(NamedTuple):
 
 NO_EMULATION: Final = Emulation()
 FULL_EMULATION: Final = Emulation._make([True] * len(Emulation._fields))
+
+
+def agreed_emulation(brokers: Collection[Collection[tuple[str, int, int]]]) -> Emulation:
+    """Return what a cluster emulates, given the features with which each of its brokers has registered."""
+    return FULL_EMULATION if brokers and all(EMULATES_KAFKA in features for features in brokers) else NO_EMULATION

@@ -82,7 +82,7 @@ class Revocations:
     def watch(self, session: Session, credential: StoredCredential | None) -> None:
         """Record the credential with which a session has logged in, in place of its earlier one."""
         self.forget(session)
-        if credential is None:
+        if credential is None or self._broker.metadata.image.emulation.sessions_outlive_credentials:
             return
         if credential not in self._by_credential:
             self._by_credential[credential] = CredentialSessions(self._broker, credential)

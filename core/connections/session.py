@@ -22,7 +22,7 @@ from odradek.core.connections.backlog import Backlog, RequestPool
 from odradek.core.connections.served import ServedApi
 from odradek.core.connections.throttling import QuotaState
 from odradek.core.effects import Chunks, Close, Pause, Resume, Send
-from odradek.core.types import ConnId, Instant, Now, made
+from odradek.core.types import NODE_SOFTWARE, ConnId, Instant, Now, made
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.schema import Body
 
@@ -254,6 +254,11 @@ class Session:
         """The authenticated identity of the client, as `User:NAME`."""
         self.by_token = False
         """Whether the client authenticated with a delegation token."""
+
+    @property
+    def is_own_client(self) -> bool:
+        """Whether the peer says that it is a node or a command of Odradek."""
+        return self.software[0].startswith(NODE_SOFTWARE)
 
     def log_fields(self, client_id: str | None) -> dict[str, str]:
         """Return the fields with which a log line names the client of this connection."""

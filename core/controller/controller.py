@@ -170,10 +170,14 @@ class Controller:
         return settings.change(self._view(), resources, validate_only)
 
     def describe_configs(
-        self, resources: Sequence[DescribeConfigsResource], synonyms: bool = False, documentation: bool = False
+        self,
+        resources: Sequence[DescribeConfigsResource],
+        synonyms: bool = False,
+        documentation: bool = False,
+        is_own_client: bool = False,
     ) -> tuple[DescribeConfigsResult, ...]:
         """Return the results of DescribeConfigs v1-4 for these resources."""
-        return settings.describe(self._view(), resources, synonyms, documentation)
+        return settings.describe(self._view(), resources, synonyms, documentation, is_own_client)
 
     def decide[Request, Reply](
         self, rule: Callable[[View, Request], Decision[Reply]], request: Request

@@ -14,6 +14,7 @@ from collections import deque
 from typing import Any
 
 from odradek.core.base.machine import Out
+from odradek.core.base.notes import REQUEST_NOT_SERVED
 from odradek.core.base.work import Interrupted, Sliced
 from odradek.core.connections.refusals import close_for_bound
 from odradek.core.connections.session import Call
@@ -27,6 +28,7 @@ from odradek.core.replica.leader import Leader
 from odradek.core.replica.view import check_leader_epoch
 from odradek.core.requests.committing import COMMIT_WAIT_MS, MARKER_WAIT_MS, after_markers, when_committed
 from odradek.core.requests.fetch.views import READ_COMMITTED, visible_end
+from odradek.core.requests.versions import lowest_list_offsets
 from odradek.core.types import MS, NO_EPOCH, NO_OFFSET, NO_TIMESTAMP, Now
 from odradek.core.wire.offsets import (
     EpochEndOffset,
@@ -254,6 +256,11 @@ def list_offsets(broker: Broker, call: Call[ListOffsetsRequest], now: Now, out: 
     A request whose result may depend on the latest records waits until those are committed. With read_committed it also
     waits for transaction markers that are on their way.
     """
+    if call.version < lowest_list_offsets(broker):
+        client, why = call.session.log_fields(call.client_id), "Kafka 4.0 has removed version 0 of ListOffsets"
+        out.note(REQUEST_NOT_SERVED, level="warning", **client, key=call.api_key, version=call.version, why=why)
+        call.session.close(out)
+        return
     body = call.body
     leaders = [
         broker.local_leader(topic.name, requested.partition_index)

@@ -15,7 +15,6 @@ from typing import Final
 from odradek.core.base.machine import Out
 from odradek.core.cluster.controllers import LANE as CONTROL
 from odradek.core.cluster.introduction import read_introduction
-from odradek.core.cluster.links import SOFTWARE
 from odradek.core.connections.session import Call, Handlers
 from odradek.core.controller.brokers.features import levels, supported
 from odradek.core.errors import ErrorCode
@@ -45,13 +44,19 @@ def served_range(key: int) -> tuple[int, int]:
     return APIS[key].lowest, APIS[key].settled
 
 
+def lowest_list_offsets(broker: Broker) -> int:
+    """Return the lowest version of ListOffsets that this node serves now. Kafka 4.0 has removed version 0."""
+    return 1 if broker.metadata.image.emulation.refuses_list_offsets_v0 else 0
+
+
 @lru_cache(8)
-def advertised(keys: tuple[int, ...]) -> tuple[ApiVersion, ...]:
+def advertised(keys: tuple[int, ...], list_offsets_min: int = 0) -> tuple[ApiVersion, ...]:
     """The version ranges for a client, by ascending key."""
+    lowest = ADVERTISED_MIN | {ApiKey.LIST_OFFSETS: list_offsets_min}
     ranges = []
     for key in sorted(keys):
         low, high = served_range(key)
-        ranges.append(ApiVersion(api_key=key, min_version=ADVERTISED_MIN.get(key, low), max_version=high))
+        ranges.append(ApiVersion(api_key=key, min_version=lowest.get(key, low), max_version=high))
     return tuple(ranges)
 
 
@@ -68,9 +73,9 @@ def serve(broker: Broker, call: Call[ApiVersionsRequest], now: Now, out: Out) ->
         call.session.software = (body.client_software_name, body.client_software_version)
     by_key = {served.key: served for served in handlers.values()}
     listed = [key for key, served in by_key.items() if served.advertised_if is None or served.advertised_if(broker)]
-    if not at_controllers and not body.client_software_name.startswith(SOFTWARE):
+    if not at_controllers and not call.session.is_own_client:
         listed = [key for key in listed if key < OWN_KEYS]  # Some proxies fail on keys that they do not know.
-    ranges = advertised(tuple(listed))
+    ranges = advertised(tuple(listed), lowest_list_offsets(broker))
     finalized = levels(broker.metadata.image)
     raft = broker.metadata.raft
     if raft is not None and raft.history.kraft_version:

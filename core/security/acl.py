@@ -133,11 +133,11 @@ class Acl(NamedTuple):
         own, other = network(self.host), network(peer)
         return own is not None and other is not None and own.contains(other)
 
-    def check(self) -> None:
+    def check(self, may_be_unusable: bool = False) -> None:
         """Raise INVALID_REQUEST if this ACL is invalid.
 
-        Unlike Kafka, this rejects a host that is not an address, because a DENY entry with such a host would never
-        apply.
+        Kafka accepts a host or a principal that no client can have, although a DENY entry then never applies. This
+        method does so only with `may_be_unusable`.
         """
         _check_codes(self, ResourceType.TOPIC, PatternType.LITERAL, Operation.ALL, Permission.DENY)
         kind, _, user = self.principal.partition(":")
@@ -147,6 +147,8 @@ class Acl(NamedTuple):
             why = "The resource name is empty: use * for all resources."
         elif self.resource_type == ResourceType.CLUSTER and self.name != CLUSTER_NAME:
             why = f"The name of the cluster resource is {CLUSTER_NAME}, not {self.name[:80]!r}."
+        elif may_be_unusable:
+            return
         elif not kind or not user:
             why = f"The principal {self.principal[:80]!r} has no type or no name: write User:NAME."
         elif self.host != WILDCARD and network(self.host) is None:

@@ -8,6 +8,7 @@ Invariant: each key is resolved on its own, and the most specific entity that ha
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from sys import float_info
 from typing import TYPE_CHECKING, Final, Protocol
 
 from odradek.core.errors import ErrorCode, Refused
@@ -60,17 +61,18 @@ def check_types(kinds: list[str]) -> None:
         raise _invalid(f"An entity is a user, a client-id, both, or an ip; not {named!r}.")
 
 
-def check(entity: Entity, key: str, value: float | None) -> None:
-    """Raise INVALID_REQUEST if a quota is invalid. A `value` of None means that the quota is being removed."""
+def check(entity: Entity, key: str, value: float | None, is_lenient: bool = False) -> None:
+    """Raise INVALID_REQUEST if a quota is invalid. A `value` of None means that the quota is being removed. With
+    `is_lenient`, any key may be removed, and a finite value has no maximum, as in Kafka."""
     for kind, name in entity:
         if name is not None and not 0 < len(name.encode()) <= TEXT_BYTES_MAX:
             raise _invalid(f"The name of a {kind} has 1 to {TEXT_BYTES_MAX} bytes.")
         if kind == IP and name is not None and address(name) is None:
             raise _invalid(f"{name[:80]!r} is not an IP address.")
     keys = (CONNECTION_RATE,) if entity[0][0] == IP else OF_CLIENTS
-    if key not in keys:
+    if key not in keys and not (is_lenient and value is None):
         raise _invalid(f"{key[:80]!r} is not a quota of this entity: use {', '.join(keys)}.")
-    if value is not None and not VALUE_MIN <= value <= VALUE_MAX:
+    if value is not None and not VALUE_MIN <= value <= (float_info.max if is_lenient else VALUE_MAX):
         raise _invalid(f"{key} must be greater than 0 and less than 2^63, not {value:g}.")
     if value is not None and key in (PRODUCE_RATE, FETCH_RATE, CONNECTION_RATE) and value != int(value):
         raise _invalid(f"{key} must be a whole number, not {value}.")

@@ -9,6 +9,7 @@ In every other round the topic also grows. `AddedPartitionsBeginAtZero`: the gro
 partition, whichever coordinator responds. In a plan that emulates Kafka, it has no offset there.
 
 `NamesakeBeginsAbove`: the new topic's leader epoch is above that of the deleted one, so that running consumers rewind.
+With `emulate.kafka`, it is not.
 """
 
 from collections.abc import Generator
@@ -77,7 +78,7 @@ def _recreate(client: Client, operator: Operator, may_expire: bool) -> Program:
     deleted_epoch = -1
     while True:
         topic_id = yield from _create(client, operator)
-        if (epoch := _leader_epoch(operator, topic_id)) <= deleted_epoch:
+        if (epoch := _leader_epoch(operator, topic_id)) <= deleted_epoch and not client.cluster_emulates_kafka:
             raise Violation(EPOCH_RULE, f"the new topic {TOPIC.name} has epoch {epoch}, a deleted one {deleted_epoch}")
         if (inherited := (yield from _fetch(client, operator, topic_id))) != NO_OFFSET:
             raise Violation(RULE, f"the new topic {TOPIC.name} has the offset {inherited} of a deleted one")

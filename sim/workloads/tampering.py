@@ -268,6 +268,9 @@ class Forger:
         if response is None or response.results[0].error_code:
             yield Sleep(PROPAGATION_MS)
             return False
+        if self.run.plan.emulates_kafka:  # As in Kafka, they outlive their user.
+            yield Sleep(PROPAGATION_MS)
+            return True
         end_ms = max(host.now.wall for host in self.run.hosts.values()) + DELETION_GRACE_MS
         yield Sleep(DELETION_GRACE_MS + PROPAGATION_MS)
         for node in nodes:

@@ -87,10 +87,11 @@ def check_scopes(view: View, broker: str, overrides: Mapping[str, str]) -> None:
     for name, text in overrides.items():
         if broker and name in BROKER and BROKER[name].scope is Scope.CLUSTER and text != old.get(name):
             raise Refused(ErrorCode.INVALID_CONFIG, f"{name} cannot be set for one broker: set it for all.")
-    if len(view.image.brokers) < 2:
-        return
+    is_alone = len(view.image.brokers) < 2
     for setting in _AGREED:
         name = setting.name
+        if is_alone and not (name == MIN_ISR and view.image.emulation.refuses_min_isr_for_one_broker):
+            continue
         if broker and name in overrides:
             raise Refused(
                 ErrorCode.INVALID_CONFIG, f"{name} cannot be set for one broker: set it for all, or for a topic."

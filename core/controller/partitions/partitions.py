@@ -21,6 +21,7 @@ from functools import partial
 from typing import NamedTuple
 
 from odradek.core.config.derived import MIN_ISR, min_isr_in_force
+from odradek.core.config.emulation import agreed_emulation
 from odradek.core.config.values import BrokerConfig, topic_config, with_dynamic
 from odradek.core.controller.partitions.gate import holds_reassignment
 from odradek.core.controller.state import records as r
@@ -31,6 +32,7 @@ from odradek.core.controller.state.image import (
     Image,
     PartitionImage,
     TopicImage,
+    feature_ranges,
 )
 from odradek.core.controller.state.view import View
 from odradek.core.types import NodeId, TopicId, TopicPartition, replication_factor
@@ -255,6 +257,17 @@ def election_settings_of(image: Image, overrides: Mapping[str, str], config: Bro
     )
 
 
+def _switches_emulation(image: Image, records: Sequence[r.MetadataRecord]) -> bool:
+    """Whether the registrations in `records` turn `emulate.kafka` on or off, and so change the default minimum ISR."""
+    features = {int(node_id): broker.features for node_id, broker in image.brokers.items()}
+    for record in records:
+        if isinstance(record, r.RegisterBrokerRecord):
+            features[record.broker_id] = feature_ranges(record.features)
+        elif isinstance(record, r.UnregisterBrokerRecord):
+            del features[record.broker_id]
+    return agreed_emulation(features.values()) != image.emulation
+
+
 def changes_for_min_isr(view: View, records: Sequence[r.MetadataRecord]) -> list[r.MetadataRecord]:
     """Return the partition changes that must be written together with the changed settings in `records`.
 
@@ -264,7 +277,8 @@ def changes_for_min_isr(view: View, records: Sequence[r.MetadataRecord]) -> list
     A higher value begins a new partition epoch, so a leader cannot change its ISR before it knows the value. Otherwise
     it would commit records under the old value, while a replica that lacks them stays eligible under the new one.
     """
-    if not any(isinstance(record, r.ConfigRecord) and record.name == MIN_ISR for record in records):
+    is_set = any(isinstance(record, r.ConfigRecord) and record.name == MIN_ISR for record in records)
+    if not is_set and not _switches_emulation(view.image, records):
         return []
     image = view.image.copy()
     for record in records:

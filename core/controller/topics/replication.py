@@ -10,7 +10,7 @@ from odradek.core.controller.state.view import View
 def default_factor(view: View) -> int:
     """Return the replication factor of a topic that is created without one."""
     config = view.config
-    if FACTOR in config.properties:
+    if FACTOR in config.properties or view.image.emulation.one_replica_by_default:
         return config.default_replication_factor
     return derived_factor(machine_count(view.image), view.voter_count, config.offsets_topic_replication_factor)
 

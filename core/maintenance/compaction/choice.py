@@ -36,9 +36,11 @@ class Dirtiness(NamedTuple):
 NOT_DIRTY: Final = Dirtiness([], ratio=0.0, late_ms=0, due=False)
 
 
-def dirtiness_of(replica: Leader | Follower, config: CompactionConfig, now: WallMs) -> Dirtiness:
-    """Measure how dirty a log is.  Unlike in Kafka, a log without new records needs a pass too, when all its tombstones
-    have expired."""
+def dirtiness_of(
+    replica: Leader | Follower, config: CompactionConfig, now: WallMs, purges_idle_log: bool = True
+) -> Dirtiness:
+    """Measure how dirty a log is.  With `purges_idle_log`, and unlike in Kafka, a log without new records needs a
+    pass too, when all its tombstones have expired."""
     cleaned = replica.log.cleaned
     segments = cleanable(replica, config, now)
     if not segments or segments[-1].next < cleaned.end:
@@ -46,7 +48,7 @@ def dirtiness_of(replica: Leader | Follower, config: CompactionConfig, now: Wall
     dirty = [segment for segment in segments if segment.next > cleaned.end]
     ratio = sum(segment.size for segment in dirty) / sum(segment.size for segment in segments)
     late_ms = max([0, *(lateness(segment, config, now) for segment in dirty)])
-    expired = 0 <= cleaned.horizon <= now and purge_end(replica) == cleaned.end
+    expired = purges_idle_log and 0 <= cleaned.horizon <= now and purge_end(replica) == cleaned.end
     return Dirtiness(segments, ratio, late_ms, ratio > config.dirty_ratio or late_ms > 0 or expired)
 
 

@@ -3,12 +3,12 @@
 from collections.abc import Iterator
 
 from tests.docs.markdown import table
-from tests.jvm.twin.differences import TABLE
+from tests.jvm.twin.differences import TABLE, Difference
 
 INTRODUCTIONS = {
     "Safer defaults": (
-        "With default settings, Odradek prevents these ways to skip, lose or leak records, and Kafka does not. If you "
-        "test with Odradek and deploy on Kafka, your tests will not reveal them."
+        "With default settings, a node that keeps its data prevents these ways to skip, lose or leak records, and "
+        "Kafka does not."
     ),
 }
 
@@ -22,9 +22,17 @@ def parts() -> Iterator[str]:
         "A [differential test](../../tests/jvm/twin/README.md) sends the same requests to both brokers, and fails if "
         "their responses differ in any other way. [Limits](limits.md) lists what Odradek does not support."
     )
+    yield (
+        "A broker whose data is thrown away [emulates Kafka](../using/integration-tests.md#kafkas-verdict). The column "
+        '"in tests" says whether such a broker behaves as Kafka does, or keeps the difference.'
+    )
     for subject, entries in TABLE.items():
-        if rows := [(entry.what, entry.kafka, entry.here, entry.why) for entry in entries if not entry.minor]:
+        if rows := [_row(entry) for entry in entries if not entry.minor]:
             yield f"## {subject}"
             if subject in INTRODUCTIONS:
                 yield INTRODUCTIONS[subject]
-            yield table(("what", "Kafka", "Odradek", "why"), rows)
+            yield table(("what", "Kafka", "Odradek", "why", "in tests"), rows)
+
+
+def _row(entry: Difference) -> tuple[str, ...]:
+    return entry.what, entry.kafka, entry.here, entry.why, "as Kafka" if entry.emulated else "differs"

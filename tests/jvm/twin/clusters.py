@@ -41,6 +41,8 @@ def _start_odradek(stack, configs):
     voter = first.config["controller.quorum.voters"].split(",")[0]
     for node, config in zip(cluster.nodes, configs, strict=True):
         node.config |= config | {"controller.quorum.voters": voter}
+        if "emulate.kafka" in config:  # Kafka's defaults must then hold without these settings.
+            del node.config["default.replication.factor"], node.config["min.insync.replicas"]
     for node in others:
         del node.config["listeners"]
     return stack.enter_context(cluster).nodes

@@ -41,6 +41,8 @@ def examples_of_topics(t):
     for setting, value in (("min.insync.replicas", "1"), ("log.cleaner.threads", "0")):
         entry = settings.resource(settings.BROKER, "1", configs=[{"name": setting, "value": value}])
         attempt(t, "IncrementalAlterConfigs", f"broker '1' {setting}={value}", resources=[entry], validate_only=True)
+    entry = settings.resource(settings.BROKER, "", configs=[{"name": "log.segment.bytes", "value": "2000"}])
+    attempt(t, "IncrementalAlterConfigs", "log.segment.bytes=2000", resources=[entry], validate_only=True)
     entry = settings.resource(settings.BROKER, "1", configuration_keys=["node.id"])
     attempt(t, "DescribeConfigs", "broker", resources=[entry], include_synonyms=True)
     attempt(t, "Metadata", "may_create", 1, topics=topics("g"))
@@ -63,6 +65,29 @@ def examples_of_records(t):
     t.request("Fetch", "session", 13, forgotten_topics_data=forgotten, session_id=emptied, session_epoch=1)
     t.create_again("a")
     t.request("Fetch", "session", 13, session_id=kept, session_epoch=1)
+
+
+@story()
+def example_of_a_recreated_topic(t):
+    """A running consumer asks where its epoch has ended. Unlike `create_again`, this compares the real epochs."""
+    topic = t.name("a")
+    t.create("a", partitions=1)
+    t.request("DeleteTopics", version=5, topic_names=[topic], timeout_ms=30_000)
+    t.create("a", partitions=1)
+    for _ in range(3):
+        produce(t, "", topic, 0, one_record())
+    t.request("Metadata", "recreated", 12, topics=[{"name": topic}], allow_auto_topic_creation=False)
+    partitions = [{"partition": 0, "current_leader_epoch": -1, "leader_epoch": 0}]
+    t.request(
+        "OffsetForLeaderEpoch", "recreated", 3, topics=[{"topic": topic, "partitions": partitions}], replica_id=-1
+    )
+
+
+@story(nodes=3)
+def example_of_default_replicas(t):
+    topic = {"name": t.name("a"), "num_partitions": 1, "replication_factor": -1}
+    t.request("CreateTopics", "default_factor", 7, topics=[topic], validate_only=True)
+    t.request("CreateTopics", "default_min_isr", 7, topics=[topic | {"replication_factor": 3}], validate_only=True)
 
 
 @story()
