@@ -156,7 +156,7 @@ def aborting_transaction(producer: str) -> DestructiveStep:
 def deleting_credentials(user: str, mechanisms: Collection[str] = ()) -> DestructiveStep:
     return DestructiveStep(
         f"This deletes {' and '.join(mechanisms) or 'all'} credentials of user {shown(user)}. Without any, its "
-        "connections and tokens end after five seconds. Its ACLs stay.",
+        "connections and tokens end after five seconds, but not on Kafka or with emulate.kafka. Its ACLs stay.",
         "The password cannot be restored.",
     )
 

@@ -17,11 +17,12 @@ async def read_events(producer):
         await consumer.getone()
 
 async def main():
-    async with AIOKafkaAdminClient() as admin:
-        await admin.create_topics([NewTopic("events", 1, 1)])
-        async with AIOKafkaProducer() as producer:
-            await read_events(producer)
-        await admin.create_partitions({"events": NewPartitions(2)})
+    admin = AIOKafkaAdminClient()
+    await admin.start()
+    await admin.create_topics([NewTopic("events", 1, 1)])
+    async with AIOKafkaProducer() as producer:
+        await read_events(producer)
+    await admin.create_partitions({"events": NewPartitions(2)})
     async with AIOKafkaProducer() as producer:
         await producer.send_and_wait("events", b"skipped", partition=1)
         await read_events(producer)
@@ -31,7 +32,8 @@ async def main():
 
 asyncio.run(main())
 """
-OPTIONS = "service audit.py --topic orders --count 4 --partitions 1 --quiet-seconds 3 --untraced --faults kill"
+OPTIONS = """service audit.py --topic orders --records orders.jsonl --count 4 --partitions 1 --quiet-seconds 3
+--untraced --faults kill"""
 
 
 @pytest.fixture
@@ -39,6 +41,7 @@ def project(tmp_path, monkeypatch):
     monkeypatch.delenv("ODRADEK_EMULATE_KAFKA")
     monkeypatch.chdir(tmp_path)
     (tmp_path / "audit.py").write_text(SERVICE)
+    (tmp_path / "orders.jsonl").write_text('{"id": "order-{n}"}\n')
 
 
 @pytest.mark.usefixtures("project")
@@ -52,8 +55,11 @@ def test_the_verdict_names_a_group_that_has_skipped_a_record_and_a_setting_that_
 
 @pytest.mark.usefixtures("project")
 @pytest.mark.parametrize("setting", ["emulate.kafka=maybe", "emulate.kafka", "num.partitions=2"])
-def test_an_override_that_cannot_work_is_refused(setting):
-    assert main([*OPTIONS.split(), "--override", setting]) == BAD_COMMAND
+def test_an_override_that_cannot_work_is_refused(setting, capsys):
+    with pytest.raises(SystemExit, match=str(BAD_COMMAND)):
+        main([*OPTIONS.split(), "--override", setting])
+
+    assert setting.partition("=")[0] in capsys.readouterr().err
 
 
 def test_a_setting_wins_over_a_kept_run_and_that_over_the_default():
