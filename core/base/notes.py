@@ -90,6 +90,8 @@ HAND_OVER_FORCED: Final = "a hand-over is forced: records with acks=1 that the n
 ACKNOWLEDGED_CUT: Final = "records with acks=1 are cut, because the new leader lacks them"
 EMPTIED_BY_RETENTION: Final = "retention has deleted all records of a partition"
 SHARE_LIMIT_REACHED: Final = "a share partition has reached a limit, and delivers no new records"
+SETTING_IGNORED: Final = "setting is ignored"
+"""The programs that start a broker show the fields `name` and `why` of this note."""
 EMULATED_HAZARD: Final = "a group gets the wrong records, as it would on Kafka"
 """The programs that start a broker for a test show the field `message` of this note (`emulation_notes.py`)."""
 

@@ -24,7 +24,7 @@ SKIPPED = "As on Kafka, the group 'billing' skipped offset 0 of orders-1"
 
 SKIPPING = """
 import os
-from confluent_kafka import Consumer, Producer
+from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
 
 def skip_a_record(brokers):
@@ -32,23 +32,22 @@ def skip_a_record(brokers):
     admin = AdminClient(kafka)
     admin.create_topics([NewTopic("orders", 1)])["orders"].result(60)
 
-    def consume(value, partition):
-        consumer = Consumer(kafka | {"group.id": "billing"})
+    def consume(last_partition):
+        consumer = Consumer(kafka | {"group.id": "billing", "fetch.wait.max.ms": 50})
         consumer.subscribe(["orders"])
-        for _ in range(300):
-            if consumer.poll(0.1):
+        for _ in range(600):  # Only a fetch fills the cache.
+            consumer.poll(0.1)
+            if consumer.get_watermark_offsets(TopicPartition("orders", last_partition), cached=True)[1] >= 0:
                 break
-            if consumer.assignment():
-                producer.produce("orders", value, partition=partition)
+        consumer.commit(offsets=[TopicPartition("orders", 0, 0)], asynchronous=False)
         consumer.close()
 
-    producer = Producer(kafka)
-    consume(b"before", 0)
+    consume(0)
     admin.create_partitions([NewPartitions("orders", 2)])["orders"].result(60)
     producer = Producer(kafka)
     producer.produce("orders", b"skipped", partition=1)
     assert producer.flush(60) == 0
-    consume(b"after", 0)
+    consume(1)
 
 def test_it(kafka_broker):
     skip_a_record(kafka_broker.bootstrap_servers)

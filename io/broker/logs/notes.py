@@ -10,7 +10,7 @@ import weakref
 from contextlib import suppress
 from typing import Any, TextIO
 
-from odradek.core.base.notes import AUDIT_LINE, EMULATED_HAZARD, LOG_LINES_DROPPED
+from odradek.core.base.notes import AUDIT_LINE, EMULATED_HAZARD, LOG_LINES_DROPPED, SETTING_IGNORED
 from odradek.core.config.operating import LEVELS
 from odradek.io.base.errors import Failed
 from odradek.io.base.file_calls import file_calls
@@ -24,7 +24,6 @@ ITEMS_MAX = 50
 STARTER_CHARS_MAX = 2000
 """The bound for a value in a sentence for the starter. A hazard with long names must still end with its remedy."""
 
-SETTING_IGNORED = "setting is ignored"
 SETTING_ADJUSTED = "setting has another value than configured"
 
 FOR_STARTER = {

@@ -143,3 +143,12 @@ def test_pauses_grow_to_a_bound_and_begin_anew_after_a_steady_run():
 
 def test_a_json_line_stays_json():
     assert json.loads(labelled(7, '{"node": 1}')) == {"from_node": 7, "node": 1}
+
+
+def test_a_misspelled_setting_is_logged_once_for_all_nodes(tmp_path):
+    with machine("--nodes", 2, "--port", 0, "--data-dir", tmp_path, "--override", "num.partitons=3") as process:
+        ready(process)
+        process.terminate()
+        log = process.communicate(timeout=PATIENCE_S)[1]
+
+    assert log.count("name=num.partitons") == 1
