@@ -244,10 +244,10 @@ def _short_sessions() -> list[Patch]:
 def _forgotten_early() -> list[Patch]:
     original = expiry._is_due
 
-    def is_over(config: Any, group: Any, value: Any, now: int) -> bool:
+    def is_over(ctx: Any, group: Any, value: Any) -> bool:
         kept_ms = value.expire_timestamp - value.commit_timestamp
-        early = value.expire_timestamp >= 0 and now >= value.commit_timestamp + kept_ms // 4
-        return early or original(config, group, value, now)
+        early = value.expire_timestamp >= 0 and ctx.now.wall >= value.commit_timestamp + kept_ms // 4
+        return early or original(ctx, group, value)
 
     return [Patch(expiry, "_is_due", is_over)]
 
