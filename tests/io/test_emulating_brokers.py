@@ -109,6 +109,14 @@ def test_the_tools_know_whether_a_broker_emulates(tmp_path, is_kept):
         assert broker.hazards() == []
 
 
+@pytest.mark.filterwarnings("ignore::odradek.io.testing.SettingWarning")
+def test_the_check_names_the_only_broker_that_asks_for_emulation():
+    cluster = Cluster(2)
+    cluster.nodes[0].config["emulate.kafka"] = "false"
+    with cluster, Client(cluster.bootstrap_servers) as client:
+        assert [gap.text for gap in emulation(Evidence(client, 1, None))] == ["emulate.kafka=true on node 2"]
+
+
 def test_a_cluster_warns_of_a_setting_once_and_not_of_one_that_tunes_kafka():
     config = {"num.partitons": "3", "num.io.threads": "2"}
     with pytest.warns(SettingWarning) as caught, Cluster(2, config=config, log_level="error") as cluster:

@@ -131,7 +131,7 @@ class Evidence:
 
     @cached_property
     def _broker_configs(self) -> Results[str, list[ConfigEntry]]:
-        return self._client.read_configs(BROKER, map(str, self.racks))
+        return self._client.read_configs(BROKER, map(str, self.racks), synonyms=True)
 
     @cached_property
     def broker_settings(self) -> dict[str, dict[str, str | None]]:
@@ -143,9 +143,13 @@ class Evidence:
 
     @property
     def emulating_brokers(self) -> list[str]:
-        """The ids of the brokers on which `emulate.kafka` is true."""
+        """The ids of the brokers that have `emulate.kafka=true`. If it is not in force, it is only a synonym."""
         return [
-            broker for broker, settings in self.broker_settings.items() if settings.get(EMULATE_KAFKA.name) == "true"
+            broker
+            for broker, entries in self._broker_configs.succeeded.items()
+            for entry in entries
+            if entry.name == EMULATE_KAFKA.name
+            if entry.value == "true" or any(value == "true" for _, _, value in entry.synonyms[1:] if entry.default)
         ]
 
     def unread_brokers(self) -> Iterator[Unchecked]:
