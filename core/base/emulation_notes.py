@@ -33,7 +33,12 @@ class Hazard(_Wording, Enum):
     )
     SHARE_GROUP_STARTS_LATE = _Wording(
         "skipped",
-        "the partition was created after the share group had subscribed",
+        "the topic was created after the share group had subscribed, and the group began at its first fetch",
+        "Set share.auto.offset.reset=earliest for the group.",
+    )
+    SHARE_GROUP_STARTS_AGAIN = _Wording(
+        "skipped",
+        "the share group's workers had stopped before they got a record, so its start offset was not stored",
         "Set share.auto.offset.reset=earliest for the group.",
     )
     ABORTED_RECORDS = _Wording(

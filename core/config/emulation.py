@@ -106,11 +106,35 @@ class Emulation(NamedTuple):
 
     share_groups_read_uncommitted: bool = False
     """`share.isolation.level` is `read_uncommitted`, unless a group sets it."""
+    share_group_resets_in_new_topic: bool = False
+    """`share.auto.offset.reset` also applies to a topic that is created after the group subscribed."""
+    share_start_is_stored_late: bool = False
+    """A start offset is stored only with the first change of a record, so until then it may be chosen again."""
+    share_start_passes_open_txn: bool = False
+    """With `read_committed` too, a share group's start offset may be beyond the last stable offset."""
+    acknowledges_finished_records: bool = False
+    """Acknowledging a record before the start offset succeeds, and one after the last delivered is INVALID_REQUEST."""
+    record_locks_limit_distance: bool = False
+    """`share.partition.max.record.locks` also counts the finished records behind an unfinished one."""
+    gives_up_dead_letters: bool = False
+    """A record is archived without its dead letter if that topic stays unavailable."""
 
     # Transactions
 
     timed_out_commit_is_invalid: bool = False
     """In transaction protocol 2, a commit after the timeout gets INVALID_TXN_STATE."""
+    fencing_init_must_retry: bool = False
+    """The InitProducerId that aborts an open transaction gets CONCURRENT_TRANSACTIONS."""
+    producer_id_zero_is_an_id: bool = False
+    """InitProducerId with producer id 0 and epoch 0 is fenced if its transactional id is known."""
+    deletes_open_transactions: bool = False
+    """DeleteRecords may pass the last stable offset."""
+    max_timestamp_sees_open_txn: bool = False
+    """With `read_committed`, ListOffsets finds nothing if the largest timestamp is beyond the last stable offset."""
+    first_txn_offset_is_not_listed: bool = False
+    """An OffsetFetch of all partitions leaves out one whose only offset is in an open transaction."""
+    overwritten_txn_offset_is_unstable: bool = False
+    """An offset in an open transaction keeps its partition unstable, even after a later commit."""
 
     @property
     def is_on(self) -> bool:

@@ -71,6 +71,8 @@ class DeleteRecordsCall:
             if leader.log.mirrored:  # Its log start follows the source until the promotion.
                 raise Refused(*leader.log.mirrored)
             stable = leader.log.last_stable_offset(leader.high_watermark)
+            if self.broker.metadata.image.emulation.deletes_open_transactions and not leader.log.config.tiered:
+                stable = leader.high_watermark
             upto = stable if requested.offset == HIGH_WATERMARK else requested.offset
             start = leader.log.earliest
             if leader.log.config.tiered:

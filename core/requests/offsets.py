@@ -89,6 +89,7 @@ class ListOffsetsCall:
         "partial",
         "reading",
         "response",
+        "stable_ends",
         "unexamined",
     )
 
@@ -102,6 +103,8 @@ class ListOffsetsCall:
         """The lookups by time that are not finished. The first is in progress."""
         self.catching_up_leaders: dict[Leader, None] = {}
         """The leaders that were still catching up when their partitions were examined (KIP-207)."""
+        self.stable_ends: dict[Leader, int] = {}
+        """With `emulate.kafka`, the offsets from which the results of lookups are withheld."""
         self.reading: tuple[int, Probe] | None = None
         """The ticket and the range of the file read in progress."""
         self.is_timed_out = False
@@ -194,7 +197,8 @@ class ListOffsetsCall:
             out.note(OVER_BUDGET, level="warning", log=leader.log.name, offset=step.header.base_offset)
             result.error_code = ErrorCode.REQUEST_TIMED_OUT
         elif step is not None:
-            _set_result(result, step.offset, step.timestamp, step.leader_epoch, self.call.version)
+            if leader not in self.stable_ends or step.offset < self.stable_ends[leader]:
+                _set_result(result, step.offset, step.timestamp, step.leader_epoch, self.call.version)
         elif leader in self.catching_up_leaders:
             # The leader was still catching up when the lookup began, even if it is not any more.
             result.error_code = not_available(self.call.version)
@@ -338,6 +342,9 @@ def _resolve_partition(
         if timestamp in (LATEST, MAX_TIMESTAMP):
             raise Refused(not_available(call.version))
         task.catching_up_leaders[leader] = None
+    if timestamp == MAX_TIMESTAMP and broker.metadata.image.emulation.max_timestamp_sees_open_txn:
+        task.stable_ends[leader] = end
+        end = leader.high_watermark
     if timestamp == LATEST:
         _end(result, end, leader, requested, call.version)
     elif log.config.tiered and timestamp in (EARLIEST, LATEST_TIERED, EARLIEST_PENDING_UPLOAD) and call.version:

@@ -1,7 +1,7 @@
 """This module decides how many more records a share partition may deliver, and which limit says so.
 
-Only unfinished records count. Up to `share.partition.max.paused.records` of them may wait for a retry for free, and all
-others count against `share.partition.max.record.locks`.
+Only unfinished records count, except with `emulate.kafka`. Up to `share.partition.max.paused.records` of them may wait
+for a retry for free, and all others count against `share.partition.max.record.locks`.
 """
 
 from typing import Final, NamedTuple
@@ -39,6 +39,8 @@ def capacity_of(in_flight: InFlightRecords, settings: ShareSettings, memory: Coo
     # Without `paused_max`, a retry has its lock already, even if its batch has exceeded the limit.
     records = min(ACQUIRED_MAX, free_locks if settings.paused_max else free_locks + ACQUIRED_MAX)
     by_settings = free_locks - max(0, waiting - settings.paused_max)
+    if settings.locks_limit_distance:
+        by_settings = settings.locks_max - (in_flight.end - in_flight.start)
     by_memory = max((memory.bytes_max - memory.used) // RECORD_BYTES, LOCKS_GUARANTEED - in_flight.unfinished)
     if by_memory < by_settings:
         return Capacity(records, by_memory, "limits.shares.bytes")

@@ -22,7 +22,17 @@ from odradek.core.features.share_partitions import state_pages, states
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare
 from odradek.core.records.batch import Header
 from odradek.core.records.read import Record as LogRecord
-from odradek.core.types import MS, NO_EPOCH, NO_OFFSET, NO_TOPIC_ID, Instant, Now, Offset, TopicId
+from odradek.core.types import (
+    MS,
+    NO_EPOCH,
+    NO_OFFSET,
+    NO_TOPIC_ID,
+    UNCHOSEN_IN_NEW_TOPIC,
+    Instant,
+    Now,
+    Offset,
+    TopicId,
+)
 
 if TYPE_CHECKING:
     from odradek.core.wire.share_state import (
@@ -78,7 +88,8 @@ def initialize(
         return stored
     if stored is not None and entry.state_epoch < stored.state_epoch:
         raise Refused(ErrorCode.FENCED_STATE_EPOCH)
-    return StoredShare(entry.state_epoch, now.wall, max(entry.start_offset, NO_OFFSET))
+    start = NO_OFFSET if entry.start_offset < UNCHOSEN_IN_NEW_TOPIC else entry.start_offset
+    return StoredShare(entry.state_epoch, now.wall, start)
 
 
 def read(

@@ -5,7 +5,7 @@ copy of the key and the value. While the original waits for its letter, it is in
 
 Invariant: a letter is written only after ARCHIVING is stored, and its record is archived only after the letter is
 committed. So each such record has at least one letter. The only exception, as in Kafka, is a topic that cannot take
-letters at all.
+letters at all. With `emulate.kafka`, so is a topic that stays unavailable.
 """
 
 from __future__ import annotations
@@ -40,6 +40,9 @@ RECORD_OVERHEAD: Final = 64
 RETRY_MS: Final = 500
 COMMIT_MS: Final = 5_000
 
+EMULATED_RETRIES_MAX: Final = 60
+"""How often a batch is retried with `emulate.kafka`. That takes about as long as the five attempts of Kafka."""
+
 BY_CLIENT: Final = "Offset rejected by client."
 BY_LIMIT: Final = "Offset delivery count exceeded the threshold."
 
@@ -70,7 +73,7 @@ class DeadRecord(NamedTuple):
 class DeadLetters:
     """The writer of the dead letters of one share partition. It has one batch in flight at a time."""
 
-    __slots__ = ("batch", "is_reading", "logged_reason", "omissions", "partition", "reading", "stored")
+    __slots__ = ("batch", "is_reading", "logged_reason", "omissions", "partition", "reading", "retries", "stored")
 
     def __init__(self, partition: SharePartition) -> None:
         self.partition = partition
@@ -83,6 +86,8 @@ class DeadLetters:
         """For each letter of the current batch that lacks the copy of its record, the reason."""
         self.logged_reason = ""
         """The last reason of a failure that was logged, so that it is not logged again."""
+        self.retries = 0
+        """How often the current batch was retried."""
         self.is_reading = False
         """Whether the current batch waits for a read or a download of its original records. A download that is no
         longer needed may still complete."""
@@ -246,6 +251,11 @@ class DeadLetters:
         self._retry("the leader of the topic does not answer", now, out)
 
     def _retry(self, why: str, now: Now, out: Out) -> None:
+        gives_up = self.partition.shares.broker.metadata.image.emulation.gives_up_dead_letters
+        if gives_up and self.retries >= EMULATED_RETRIES_MAX:
+            self._finish(f"{why or 'the topic was not created'}, and Kafka would not retry again", now, out)
+            return
+        self.retries += 1
         self._log_failure("dead letters wait for their topic", "warning", why, out)
         self.partition.shares.broker.timers.set(self, now.mono + RETRY_MS * MS)
 
@@ -260,6 +270,7 @@ class DeadLetters:
         for dead in self.batch:
             partition.in_flight_records.archive(dead.offset, dead.offset + 1)
         self.batch = []
+        self.retries = 0
         partition.changed(now, out)
 
     def _report_omissions(self, out: Out) -> None:

@@ -182,17 +182,24 @@ class InFlightRecords(SpanTable):
 
     # Ending a delivery -------------------------------------------------------------------------------------------
 
-    def check(self, member: str, batches: Sequence[AcknowledgementBatch]) -> list[AckRun]:
+    def check(
+        self, member: str, batches: Sequence[AcknowledgementBatch], ignored_before: Offset | None = None
+    ) -> list[AckRun]:
         """Return acknowledgement batches as runs of equal type. The handler of the request has already checked their
         order, and the number and values of their types.
 
         Raises `Refused` unless the member holds every record. Kafka differs: it reports success for records before the
-        start offset, whatever became of them.
+        start offset, whatever became of them. `ignored_before` is that offset, if Kafka's rules are to apply.
         """
         runs = []
         for batch in batches:
             first, after, types = batch.first_offset, batch.last_offset + 1, batch.acknowledge_types
-            if after > self.end and first < self.end and self.spans:
+            if ignored_before is not None and first < ignored_before:
+                if after <= ignored_before:
+                    continue
+                types = types if len(types) == 1 else types[ignored_before - first :]
+                first = ignored_before
+            if after > self.end and (first < self.end or ignored_before is not None) and self.spans:
                 raise Refused(ErrorCode.INVALID_REQUEST, "The last offset in request is past acquired records.")
             if first < self.start or after > self.end or not self._holds(member, first, after):
                 why = f"The member does not hold offsets {first} to {after - 1}: their lock may have expired."

@@ -8,18 +8,19 @@ from odradek.core.base.facts import ResultReceiver
 from odradek.core.base.machine import Out
 from odradek.core.cluster.ports import ClusterServices
 from odradek.core.connections.fetch_sessions import Key
-from odradek.core.connections.session import Call
+from odradek.core.connections.session import Call, Session
 from odradek.core.coordinator.ports import CoordinatorServices
 from odradek.core.features.feature import FeatureServices
 from odradek.core.metadata.metadata_log import MetadataLog
 from odradek.core.replica.leader import Leader
-from odradek.core.types import Now
+from odradek.core.types import ConnId, Now
 
 
 class SharePartitionServices(CoordinatorServices, ClusterServices, FeatureServices, Protocol):
     """All that share partitions may use of a node.  Only the request handlers get the whole `Broker`."""
 
     metadata: MetadataLog
+    sessions: dict[ConnId, Session]
 
     def leader_by_key(self, key: Key) -> Leader:
         """The leader of a partition, which must be on this node.  Raises `Refused`."""

@@ -28,7 +28,7 @@ from odradek.core.features.share_partitions.sessions import ShareSessions
 from odradek.core.features.share_partitions.settings import ShareSettings, settings_of
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare
 from odradek.core.replica.leader import Leader
-from odradek.core.types import Offset, TopicId, TopicPartition
+from odradek.core.types import ConnId, Offset, TopicId, TopicPartition
 
 if TYPE_CHECKING:
     from odradek.core.features.share_partitions.aborted_deliveries import OpenDeliveries
@@ -48,6 +48,16 @@ class StateWritten(NamedTuple):
     """The entry of the request that caused the record."""
     stored: StoredShare | None
     """The state of the share partition after the record."""
+
+
+class UnstoredStart(NamedTuple):
+    """A start offset that was chosen and not stored. Kafka forgets it when the last worker has disconnected."""
+
+    start: Offset
+    state_epoch: int
+    leader_epoch: int
+    conn: ConnId | None
+    """The connection of the last session that began to use the share partition."""
 
 
 class Shares:
@@ -72,6 +82,7 @@ class Shares:
         "persister",
         "sessions",
         "shards",
+        "unstored_starts",
     )  # fmt: skip
 
     letters_of = DeadLetters
@@ -96,6 +107,8 @@ class Shares:
         """The unused share partitions that were dropped from memory after all their pauses had ended, each with its
         leader epoch. When one is loaded again in that epoch, its records do not pause a second time. Otherwise a worker
         that runs only briefly would never get them."""
+        self.unstored_starts: dict[ShareKey, UnstoredStart] = {}
+        """With `emulate.kafka`, the share partitions that were dropped before their start offsets were stored."""
         self.open_deliveries: OpenDeliveries = {}
         """With `emulate.kafka`, the delivered records whose transactions may still be aborted."""
         self.acknowledged = [0] * 5
@@ -149,6 +162,14 @@ class Shares:
         self.pauses_over[partition.key] = partition.leader.epoch
         if len(self.pauses_over) > self.broker.limits.share_partitions_max:
             del self.pauses_over[next(iter(self.pauses_over))]
+
+    def note_unstored_start(self, partition: SharePartition, start: Offset) -> None:
+        """Add a share partition to `unstored_starts`. If that table is full, its oldest entry is dropped."""
+        self.unstored_starts[partition.key] = UnstoredStart(
+            start, partition.state_epoch, partition.leader.epoch, partition.last_conn
+        )
+        if len(self.unstored_starts) > self.broker.limits.share_partitions_max:
+            del self.unstored_starts[next(iter(self.unstored_starts))]
 
     def forget(self, partition: SharePartition) -> None:
         """Remove a share partition that has ended."""

@@ -122,6 +122,7 @@ class ShareSessions:
         if entry is None:
             partition = self._shares.partition_of(session.group, topic_partition)
             partition.users += 1
+            partition.last_conn = session.conn
             self.entries += 1
             self._members.setdefault(partition, {})[session.member] = None
             entry = session.used[topic_partition] = (partition, partition.last_request_sent + 1)

@@ -24,6 +24,8 @@ class ShareSettings(NamedTuple):
     """The maximum number of delivery attempts for a record (`share.delivery.count.limit`)."""
     locks_max: int = 2_000
     """The maximum number of locked records in one share partition (`share.partition.max.record.locks`)."""
+    locks_limit_distance: bool = False
+    """Whether `locks_max` also counts the finished records behind an unfinished one, as in Kafka."""
     auto_offset_reset: str = "latest"
     """Where a share partition without a start offset begins (`share.auto.offset.reset`)."""
     read_committed: bool = True
@@ -54,10 +56,12 @@ def settings_of(cluster: ClusterView, group: str) -> ShareSettings:
     stored = cluster.image.settings(GROUP_RESOURCE, group)
     texts = {name: stored.get(name, default_of(cluster.image, name) or "").strip() for name in names.SHARE_TEXTS}
     read_committed = texts[names.ISOLATION].lower() == "read_committed"
+    paused_max = int(stored.get(names.PAUSED_MAX, 0))
     return ShareSettings(
         lock_ms=cluster.setting(group, SHARE_RECORD_LOCK_DURATION_MS),
         delivery_limit=cluster.setting(group, SHARE_DELIVERY_COUNT_LIMIT),
         locks_max=cluster.setting(group, SHARE_PARTITION_MAX_RECORD_LOCKS),
+        locks_limit_distance=cluster.image.emulation.record_locks_limit_distance and not paused_max,
         auto_offset_reset=texts[names.RESET],
         read_committed=read_committed,
         reports_aborted=not read_committed and names.ISOLATION not in stored,
@@ -67,5 +71,5 @@ def settings_of(cluster: ClusterView, group: str) -> ShareSettings:
         backoff_ms=int(stored.get(names.RETRY_BACKOFF, 0)),
         backoff_max_ms=int(stored.get(names.RETRY_BACKOFF_MAX, 0)),
         delay_ms=int(stored.get(names.DELIVERY_DELAY, 0)),
-        paused_max=int(stored.get(names.PAUSED_MAX, 0)),
+        paused_max=paused_max,
     )

@@ -30,9 +30,10 @@ class StartLookup:
         entry = ListOffsetsPartition(
             partition_index=leader.partition.partition, timestamp=LATEST if time is None else time
         )
+        passes_open = shares.broker.metadata.image.emulation.share_start_passes_open_txn
         request = ListOffsetsRequest(
             replica_id=-1,
-            isolation_level=int(self.partition.settings.read_committed),
+            isolation_level=int(self.partition.settings.read_committed and not passes_open),
             topics=(ListOffsetsTopic(name=leader.name, partitions=(entry,)),),
         )
         shares.peers.send_request(leader.context.id, request, self, now, out)

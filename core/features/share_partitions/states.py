@@ -83,7 +83,7 @@ class StoredShare(NamedTuple):
     state_epoch: int
     created: WallMs
     start: Offset = NO_OFFSET
-    """The start offset: every record before it is finished. It is -1 until a leader has chosen it."""
+    """The start offset: every record before it is finished. It is negative until a leader has chosen it."""
     leader_epoch: int = NO_EPOCH
     """The epoch of the last leader that has read this state; -1 if none has."""
     ranges: tuple[StateRange, ...] = ()

@@ -28,6 +28,8 @@ class TxnInitRequest(NamedTuple):
     timeout_ms: int
     fresh_id: int = NO_PRODUCER
     """An unused producer id, supplied after a response with `TxnResponse.needs_id`."""
+    waits_for_abort: bool = True
+    """Whether the request waits while the transaction that it has aborted ends. Otherwise the client must retry."""
 
 
 class TxnAddRequest(NamedTuple):
@@ -49,6 +51,8 @@ class TxnEndRequest(NamedTuple):
     """Whether the client takes a new epoch from the response (version 2 of the transaction protocol)."""
     fresh_id: int = NO_PRODUCER
     """An unused producer id, supplied after a response with `TxnResponse.needs_id`."""
+    late_is_invalid: bool = False
+    """Whether a commit of a transaction that the coordinator has aborted gets INVALID_TXN_STATE, as in Kafka 4.4."""
 
 
 TxnRequest = TxnInitRequest | TxnAddRequest | TxnEndRequest
@@ -109,7 +113,8 @@ def init(entry: TxnEntry | None, request: TxnInitRequest, wall: WallMs, epoch_ma
     if not is_repeated and request.producer_id != NO_PRODUCER and request[:2] != entry[:2]:
         raise Refused(ErrorCode.PRODUCER_FENCED)
     if entry.state is ONGOING:
-        return TxnDecision(fenced(entry, request.epoch, wall), None)
+        response = None if request.waits_for_abort else TxnResponse(ErrorCode.CONCURRENT_TRANSACTIONS)
+        return TxnDecision(fenced(entry, request.epoch, wall), response)
     empty = entry._replace(
         epoch=entry.epoch if is_repeated else entry.epoch + 1,
         timeout_ms=request.timeout_ms,
@@ -148,7 +153,8 @@ def end(entry: TxnEntry, request: TxnEndRequest, wall: WallMs, epoch_max: int) -
         if not same_outcome:
             # A correct producer's commit can meet the coordinator's abort after a timeout. INVALID_TXN_STATE would end
             # its application, whereas a fenced one begins again (KAFKA-20785).
-            raise Refused(ErrorCode.INVALID_TXN_STATE if state in COMMITTING else ErrorCode.PRODUCER_FENCED)
+            is_invalid = state in COMMITTING or (request.commit and request.late_is_invalid)
+            raise Refused(ErrorCode.INVALID_TXN_STATE if is_invalid else ErrorCode.PRODUCER_FENCED)
         if entry.epoch <= epoch_max or entry.next_id != NO_PRODUCER:
             return TxnDecision(None, _next_epoch(entry))
         # It timed out in its last epoch.

@@ -27,7 +27,7 @@ from odradek.core.features.groups.modern.share import heartbeats, targets
 from odradek.core.features.groups.modern.share.group import SHARE, ShareGroup
 from odradek.core.features.groups.modern.share.members import MEMBERSHIP
 from odradek.core.features.groups.stored.consumer_schema import by_topic
-from odradek.core.types import NO_OFFSET, Now, Offset, TopicId, TopicPartition
+from odradek.core.types import NO_OFFSET, UNCHOSEN_IN_NEW_TOPIC, Now, Offset, TopicId, TopicPartition
 from odradek.core.wire import share_state as wire
 from odradek.core.wire.membership import HeartbeatResponse
 
@@ -125,9 +125,15 @@ class ShareStateChange:
     def _completing(self, ctx: ShardContext) -> Draft:
         group = heartbeats.group_to_change(ctx, self.group_id)
         draft = Draft(ctx, group)
+        new_topics: set[TopicId] = set()
+        if ctx.cluster.image.emulation.share_group_resets_in_new_topic:
+            # Kafka begins at 0 only in the added partitions of a topic that has state (KAFKA-20742).
+            new_topics = group.topic_names.keys() - {topic_id for topic_id, _ in group.initialized}
         for partition in group.initializing:
-            from_start = group.topic_names[partition.topic_id] in group.read_from_start
-            self.starts[partition] = 0 if from_start else NO_OFFSET
+            if group.topic_names[partition.topic_id] not in group.read_from_start:
+                self.starts[partition] = NO_OFFSET
+            else:
+                self.starts[partition] = UNCHOSEN_IN_NEW_TOPIC if partition.topic_id in new_topics else 0
         if 0 in self.starts.values() and group.epoch <= group.used_state_epoch:
             # A request with a start offset replaces state of its own epoch.  With a new epoch, a delayed request of an
             # earlier attempt is fenced, and cannot undo acknowledgements.

@@ -4,12 +4,15 @@ import pytest
 
 from odradek.core.base.notes import EMULATED_HAZARD
 from odradek.core.config.shares import ISOLATION
-from odradek.core.controller.state.image import GROUP_RESOURCE
+from odradek.core.controller.state.image import BROKER_RESOURCE, GROUP_RESOURCE
+from odradek.core.errors import ErrorCode
 from odradek.core.features.share_partitions.aborted_deliveries import RANGES_MAX
+from odradek.core.features.share_partitions.dead_letters import EMULATED_RETRIES_MAX, RETRY_MS
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource
-from tests.support.exchanges import coordinating
-from tests.support.sharing import RELEASE, delivered, fill, queue
+from odradek.core.wire.topics import CreatePartitionsRequest, CreatePartitionsTopic
+from tests.support.exchanges import alter, booted, coordinating, create, find
+from tests.support.sharing import ACCEPT, REJECT, RELEASE, SMALL, Sharer, delivered, fill, positions, queue
 from tests.support.transacting import ONE_SHARD, another
 
 both_modes = pytest.mark.parametrize("emulates", [False, True])
@@ -98,3 +101,115 @@ def test_the_reports_about_one_transaction_are_bounded():
     assert producer.end(commit=False) == 0
 
     assert len(hazards(lab)) == RANGES_MAX
+
+
+@both_modes
+def test_a_group_that_is_older_than_its_topic_skips_the_first_records_only_with_emulation(emulates):
+    lab, client = booted(config=SMALL | config(emulates))
+    find(client, "g")
+    member = Sharer(lab, b"")
+    assert member.beat("t").error_code == 0
+    topic_id = create(client, "t")
+    fill(client, 3)
+    member = Sharer(lab, topic_id).join()
+    assert positions(client) == {("t", 0): (-1, -1) if emulates else (0, 3)}
+
+    assert member.take() == ([] if emulates else [(0, 2, 1)])
+
+    assert hazards(lab) == [(0, 2)] * emulates
+
+
+def test_a_group_that_is_younger_than_its_topic_skips_without_a_report():
+    lab, _, member = queue(3, config=config(), share_auto_offset_reset="latest")
+
+    assert (member.take(), hazards(lab)) == ([], [])
+
+
+def test_an_added_partition_begins_at_zero_as_on_kafka():
+    lab, client, member = queue(config=config(), share_auto_offset_reset="latest")
+    client.request(CreatePartitionsRequest(topics=(CreatePartitionsTopic(name="t", count=2, assignments=None),)))
+    fill(client, 2, index=1)
+
+    added = Sharer(lab, member.topic_id, "b", indexes=(1,)).join()
+
+    assert (added.take(), hazards(lab)) == ([(0, 1, 1)], [])
+
+
+@both_modes
+@pytest.mark.parametrize("disconnects", [False, True])
+def test_a_worker_that_restarts_before_its_first_record_skips_only_with_emulation(emulates, disconnects):
+    lab, client, member = queue(1, config=config(emulates), share_auto_offset_reset="latest")
+    assert member.take() == []
+    member.leave()
+    if disconnects:
+        member.client.close()
+    fill(client, 2)
+    skips = emulates and disconnects
+
+    assert Sharer(lab, member.topic_id, "b").join().take() == ([] if skips else [(1, 2, 1)])
+
+    assert hazards(lab) == [(1, 2)] * skips
+
+
+def test_a_start_offset_lasts_while_the_group_has_another_session():
+    lab, client, member = queue(1, config=config(), share_auto_offset_reset="latest")
+    other = Sharer(lab, member.topic_id, "b", indexes=(1,)).join()
+    other.fetch()
+    assert member.take() == []
+    member.leave()
+    member.client.close()
+    fill(client, 2)
+
+    assert Sharer(lab, member.topic_id, "c").join().take() == [(1, 2, 1)]
+
+
+@both_modes
+def test_a_group_that_begins_in_a_transaction_skips_its_first_records_only_with_emulation(emulates):
+    settings = {"share_isolation_level": "read_committed", "share_auto_offset_reset": "latest"}
+    _, _, member, producer = with_transactions(emulates, **settings)
+    producer.write(b"a")
+    assert member.take() == []
+    producer.write(b"b")
+    assert producer.end() == 0
+
+    assert delivered(member.fetch()) == ([b"b"] if emulates else [b"a", b"b"])
+
+
+@both_modes
+def test_finished_records_may_be_acknowledged_again_only_with_emulation(emulates):
+    _, client, member = queue(4, config=config(emulates))
+    member.take()
+    assert member.ack((0, 0, ACCEPT)) == 0
+    refused = ErrorCode.INVALID_RECORD_STATE
+
+    assert member.ack((0, 0, REJECT)) == (0 if emulates else refused)
+    assert member.ack((9, 9, ACCEPT)) == (ErrorCode.INVALID_REQUEST if emulates else refused)
+    assert member.ack((0, 2, RELEASE, ACCEPT, RELEASE)) == (0 if emulates else refused)
+    assert member.ack((2, 2, ACCEPT)) == (refused if emulates else 0)
+    assert positions(client)["t", 0][0] == (2 if emulates else 1)
+
+
+@pytest.mark.parametrize(("emulates", "paused", "stops"), [(False, "0", False), (True, "0", True), (True, "1", False)])
+def test_a_slow_record_stops_its_partition_only_with_emulation_and_without_our_own_limit(emulates, paused, stops):
+    locks = 100
+    settings = {"share_partition_max_record_locks": str(locks), "share_partition_max_paused_records": paused}
+    _, _, member = queue(locks, 1, config=config(emulates), **settings)
+    assert member.take() == [(0, locks - 1, 1)]
+
+    assert member.take((1, locks - 1, ACCEPT)) == ([] if stops else [(locks, locks, 1)])
+    assert member.take((0, 0, ACCEPT)) == ([(locks, locks, 1)] if stops else [])
+
+
+@both_modes
+def test_a_dead_letter_is_given_up_only_with_emulation(emulates):
+    creates = {"errors.deadletterqueue.auto.create.topics.enable": "true"}
+    lab, client, member = queue(1, config=config(emulates) | creates, errors_deadletterqueue_topic_name="dlq.t")
+    member.take()
+    alter(client, BROKER_RESOURCE, "", topic_policy_name_pattern="t")
+    assert member.ack((0, 0, REJECT)) == 0
+    lab.sleep((EMULATED_RETRIES_MAX - 1) * RETRY_MS)
+    assert positions(client) == {("t", 0): (0, 1)}
+
+    lab.sleep(2 * RETRY_MS)
+
+    assert positions(client) == {("t", 0): (1, 0) if emulates else (0, 1)}
