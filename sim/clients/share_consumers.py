@@ -122,7 +122,14 @@ class ShareGroup:
         self.drained = True
         letters = (yield from self._dead_letters(client)) if DEAD_LETTERS in self.settings.values() else None
         client.history.add(
-            "ok", client.history.process(), "share-end", starts, group=GROUP, limit=self.limit, letters=letters
+            "ok",
+            client.history.process(),
+            "share-end",
+            starts,
+            group=GROUP,
+            limit=self.limit,
+            letters=letters,
+            **_promises(client),
         )
         client.world.count(DRAINED)
 
@@ -132,6 +139,11 @@ class ShareGroup:
         response = yield from client.request(share_offsets.DescribeShareGroupOffsetsRequest(groups=groups), at=node)
         topics = () if response is None else response.groups[0].topics
         shown = {(topic.topic_name, item.partition_index): item for topic in topics for item in topic.partitions}
+        if client.cluster_emulates_kafka:
+            # A partition that never had a record has no stored start offset, and so no lag is shown.
+            for partition, item in shown.items():
+                if item.start_offset < 0 and (yield from _is_empty(client, partition)):
+                    item.start_offset = item.lag = 0
         if any(
             partition not in shown or shown[partition].error_code or shown[partition].lag
             for partition in self.partitions
@@ -351,7 +363,17 @@ class ShareConsumer:
         return acquired
 
     def _note(self, kind: str, process: int, f: str, value: Any) -> None:
-        self.client.history.add(kind, process, f, value, group=GROUP, member=self.id)
+        self.client.history.add(kind, process, f, value, group=GROUP, member=self.id, **_promises(self.client))
+
+
+def _is_empty(client: Client, partition: NamedPartition) -> Generator[ClientOperation, Any, bool]:
+    """Return whether the partition's leader reports that it never had a record."""
+    node = yield from client.leader(partition)
+    response = yield from client.request(messages.list_offsets([partition], messages.LATEST), at=node)
+    ((_, code, end),) = [(partition, -1, -1)] if response is None else messages.listed(response)
+    if code:
+        client.metadata.forget(partition)
+    return not code and end == 0
 
 
 def acknowledgement_batches(kind: Any, acks: dict[int, str]) -> tuple[Any, ...]:
@@ -371,6 +393,11 @@ def acknowledgement_batches(kind: Any, acks: dict[int, str]) -> tuple[Any, ...]:
             for at, types in runs
         ]
     )
+
+
+def _promises(client: Client) -> dict[str, Any]:
+    """Return the fields of a history's entry that say which rules apply to it."""
+    return {"as_kafka": True} if client.cluster_emulates_kafka else {}
 
 
 def _expect(code: int, what: str) -> None:

@@ -72,11 +72,11 @@ REUSE_REFUSED: Final = (ErrorCode.TRANSACTION_ABORTABLE, ErrorCode.UNKNOWN_PRODU
 Succeeds = Generator[ClientOperation, Any, bool]
 
 
-def _is_expected(code: int, request: Any) -> bool:
+def _is_expected(code: int, request: Any, emulates_kafka: bool) -> bool:
     """Return whether a correct producer may get this error for this request. INVALID_TXN_STATE for a commit ends a
-    Kafka Streams application, so a commit that comes too late must fail as fenced."""
+    Kafka Streams application, so a commit that comes too late must fail as fenced, unless Kafka is emulated."""
     if code == ErrorCode.INVALID_TXN_STATE and isinstance(request, EndTxnRequest):
-        return not request.committed
+        return not request.committed or emulates_kafka
     return code in RETRIABLE_IN_TXN or code in ENDS_TXN
 
 
@@ -383,7 +383,7 @@ class TransactionalProducer(Producer):
         client.world.count(f"{what} in a transaction: {ErrorCode(code).name}")
         if to in self.reused and code in REUSE_REFUSED:
             client.world.count("reused sequence numbers refused")
-        elif not _is_expected(code, body) and not self.behaviour.get("careless"):
+        elif not _is_expected(code, body, client.cluster_emulates_kafka) and not self.behaviour.get("careless"):
             self.atomicity.refused("TxnAnswers", f"{client.name}: {client.activity}")
 
     def _backoff(self, attempts: int) -> Sleep:

@@ -11,6 +11,9 @@ Invariant: an operation whose outcome is unknown may have taken effect, and prov
                                         group has a dead-letter topic.  Each offset before the start had a record.
 
 All have a "group".  Polls and acknowledgements are an invocation and a completion, as other operations are.
+
+An entry with "as_kafka" is held only to what Apache Kafka promises. Its acknowledgement also succeeds for a record that
+was finished before, so it does not prove that the member held the record. And a dead letter may be missing.
 """
 
 from collections import defaultdict
@@ -54,6 +57,8 @@ class Acknowledged(NamedTuple):
     kind: str
     invoked: int
     completed: int | None
+    proves_lock: bool
+    """Whether its success proves that the member held the record."""
 
 
 class ShareHistory:
@@ -80,7 +85,13 @@ class ShareHistory:
             self.ends.append(
                 (
                     line,
-                    {"group": str(entry["group"]), "limit": int(entry["limit"]), "value": starts, "letters": letters},
+                    {
+                        "group": str(entry["group"]),
+                        "limit": int(entry["limit"]),
+                        "value": starts,
+                        "letters": letters,
+                        "as_kafka": bool(entry.get("as_kafka")),
+                    },
                 )
             )
         elif entry["type"] == "invoke":
@@ -102,7 +113,9 @@ class ShareHistory:
                     self.delivered[record_id].append(Delivered(member, int(what), invoked, self.line))
                 else:
                     completed = self.line if outcome == "ok" else None
-                    self.acknowledged[record_id].append(Acknowledged(member, what, invoked, completed))
+                    self.acknowledged[record_id].append(
+                        Acknowledged(member, what, invoked, completed, proves_lock=not invocation.get("as_kafka"))
+                    )
 
     def finish(self) -> None:
         """Complete the pending operations with an unknown outcome. Raises the same errors as `add`."""
@@ -119,7 +132,9 @@ class ShareHistory:
             for key, start in end["value"].items():
                 letters = None if end["letters"] is None else end["letters"].get(key, frozenset())
                 for offset in range(start):
-                    yield from self._check_finished((end["group"], str(key), offset), end["limit"], letters, line)
+                    yield from self._check_finished(
+                        (end["group"], str(key), offset), end["limit"], letters, line, may_lack_letter=end["as_kafka"]
+                    )
 
     def _check_ack(self, record_id: RecordId, ack: Acknowledged) -> Iterator[ShareFinding]:
         """Yield the violations among the deliveries of a record, given one acknowledgement of it. A successful
@@ -149,7 +164,11 @@ class ShareHistory:
                     f" after the release of {own[-1].deliveries}"
                 )
                 yield ShareFinding(COUNT_REGRESSED, delivery.completed, text)
-            elif max([own[-1].completed, *lost]) < delivery.invoked and delivery.completed < ack.invoked:
+            elif (
+                ack.proves_lock
+                and max([own[-1].completed, *lost]) < delivery.invoked
+                and delivery.completed < ack.invoked
+            ):
                 yield ShareFinding(
                     HELD_TWICE, delivery.completed, f"{delivery.member} got {name} while {ack.member} held it"
                 )
@@ -158,11 +177,11 @@ class ShareHistory:
             for earlier in self.acknowledged[record_id]
             if earlier.completed is not None and earlier.invoked < ack.invoked
         ]
-        if ack.kind != "release" and any(other_ack.kind != "release" for other_ack in others):
+        if ack.proves_lock and ack.kind != "release" and any(other_ack.kind != "release" for other_ack in others):
             yield ShareFinding(HELD_TWICE, ack.completed, f"{name} was finished twice")
 
     def _check_finished(
-        self, record_id: RecordId, limit: int, letters: frozenset[int] | None, line: int
+        self, record_id: RecordId, limit: int, letters: frozenset[int] | None, line: int, *, may_lack_letter: bool
     ) -> Iterator[ShareFinding]:
         """Check that a record before the start offset was accepted, was rejected, or was delivered as often as the
         limit allows."""
@@ -173,13 +192,17 @@ class ShareHistory:
         if most > limit:
             yield ShareFinding(BEYOND_LIMIT, line, f"{name} was delivered {most} times, its limit is {limit}")
         accepts = [candidate for candidate in acks if candidate.kind == "accept"]
-        if letters is not None and record_id[2] in letters and any(accept.completed is not None for accept in accepts):
+        if (
+            letters is not None
+            and record_id[2] in letters
+            and any(accept.proves_lock and accept.completed is not None for accept in accepts)
+        ):
             yield ShareFinding(WRONG_LETTER, line, f"{name} was accepted, and has a dead letter")
         if accepts:
             return
         if most + len(self.unseen[record_id[0]]) < limit and all(settled.kind != "reject" for settled in acks):
             yield ShareFinding(LOST, line, f"{name} was archived after {most} deliveries, and nobody rejected it")
-        elif letters is not None and record_id[2] not in letters:
+        elif letters is not None and record_id[2] not in letters and not may_lack_letter:
             yield ShareFinding(LOST, line, f"{name} was archived without a dead letter")
 
 

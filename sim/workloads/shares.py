@@ -97,6 +97,13 @@ def attach(run: Simulation) -> None:
         }
         run.final_programs["q-last"] = queue.drainer
     if plan.tied:
-        tie = SharePartitions(run.world, GROUP, queue.limit, has_dead_letters, RETRY_BACKOFF in settings)
+        tie = SharePartitions(
+            run.world,
+            GROUP,
+            queue.limit,
+            has_dead_letters,
+            RETRY_BACKOFF in settings,
+            emulates_kafka=plan.emulates_kafka,
+        )
         queue.accepted = lambda partition, offsets: tie.accepted(partition[1], offsets)
         run.ties.add(tie)

@@ -157,7 +157,7 @@ def attach(run: Simulation) -> None:
         written = {*TOPICS, *standard}
         topics = {topic.name: "cleanup.policy" in topic.config for topic in plan.topics if topic.name in written}
         epoch_max = plan.nodes[0].lives[0].limits.get("producer_epoch_max", Limits().producer_epoch_max)
-        tie = Transactions(run.world, topics, epoch_max, run.ties.damage)
+        tie = Transactions(run.world, topics, epoch_max, run.ties.damage, emulates_kafka=plan.emulates_kafka)
         atomicity.witness = tie.ids
         atomicity.batch_witness = run.model.witness
         run.ties.add(tie)

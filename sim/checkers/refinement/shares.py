@@ -113,8 +113,19 @@ class SharePartitions(Tie):
 
     modules = ("SharePartition",)
 
-    def __init__(self, world: World, group: str, limit: int, letters: bool, backoff: bool = False) -> None:
+    def __init__(
+        self,
+        world: World,
+        group: str,
+        limit: int,
+        letters: bool,
+        backoff: bool = False,
+        *,
+        emulates_kafka: bool = False,
+    ) -> None:
         self.world = world
+        self.emulates_kafka = emulates_kafka
+        """Whether an acknowledgement of a record before the stored start offset succeeds, however the record ended."""
         self.group = group
         self.spec = module(limit, letters, backoff)
         self.walks: dict[int, LabelledWalk] = {}
@@ -148,7 +159,8 @@ class SharePartitions(Tie):
             return
         self._walk(index).take([("Answer", (self.epochs[index], frozenset(offsets)))], {})
         for offset in offsets:
-            self._check_outcome(index, range(offset, offset + 1), ACKNOWLEDGED, "a response")
+            if not self.emulates_kafka or offset >= self._walk(index)["stored"]["start"]:
+                self._check_outcome(index, range(offset, offset + 1), ACKNOWLEDGED, "a response")
 
     def _check_outcome(self, index: int, offsets: range, state: int, where: str) -> None:
         """Check that an action has given this state to one of these finished records."""

@@ -36,12 +36,15 @@ class Term:
     """This class checks one leader of a partition, during one leader epoch, against the specifications of
     transactions."""
 
-    def __init__(self, title: str, leader: Leader, tree: Tree, ids: IdWalks, compacted: bool) -> None:
+    def __init__(
+        self, title: str, leader: Leader, tree: Tree, ids: IdWalks, compacted: bool, *, emulates_kafka: bool
+    ) -> None:
         self.title = title
         self.leader = leader
         self.tree = tree
         self.ids = ids
         self.compacted = compacted
+        self.emulates_kafka = emulates_kafka
         names = {TRANSACTIONS_TOPIC: (), OFFSETS_TOPIC: ("TxnPartition", "TxnOffsets")}
         self.walks = [ImageWalk(name, title, ids.count) for name in names.get(leader.name, ("TxnPartition",))]
         self.head = self.base = tree.committed
@@ -71,7 +74,9 @@ class Term:
             self._advance()
             self.shown = shown
             if leads and self.walks:
-                txn_leaders.compare_partition(self.walks[0].walk, leader, self.compacted)
+                txn_leaders.compare_partition(
+                    self.walks[0].walk, leader, self.compacted, emulates_kafka=self.emulates_kafka
+                )
             if serving and self.walks:
                 txn_leaders.compare_offsets(self.walks[1].walk, self.shard)
         if serving and not self.walks and (self.entries.changed(self.shard.entries) or self.head is not self.compared):
@@ -118,7 +123,10 @@ class Transactions(Tie):
     """This class runs the refinement checks of transactions for one run. `topics` says for each topic that clients
     write whether it is compacted."""
 
-    def __init__(self, world: World, topics: dict[str, bool], epoch_max: int, damage: Damage) -> None:
+    def __init__(
+        self, world: World, topics: dict[str, bool], epoch_max: int, damage: Damage, *, emulates_kafka: bool
+    ) -> None:
+        self.emulates_kafka = emulates_kafka
         self.damage = damage
         self.world = world
         self.topics = {**topics, OFFSETS_TOPIC: True, TRANSACTIONS_TOPIC: True}
@@ -186,7 +194,9 @@ class Transactions(Tie):
                 if self._has_lost(host, broker, leader, tree):
                     self._leave(name, "committed records were lost")
                 else:
-                    terms[name] = Term(title, leader, tree, self.ids, self.topics[leader.name])
+                    terms[name] = Term(
+                        title, leader, tree, self.ids, self.topics[leader.name], emulates_kafka=self.emulates_kafka
+                    )
 
     def _has_lost(self, host: Host, broker: Broker, leader: Leader, tree: Tree) -> bool:
         """Return whether a new leader lacks committed records because of damage, a snapshot or an unclean election.

@@ -13,7 +13,7 @@ Invariant: a walk belongs to one leader in one epoch. It begins with the image t
 log, so the state that a node has built as a follower, or in recovery, is compared too.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import cache
 from typing import Any, Final
 
@@ -77,28 +77,37 @@ def partition_labels(batch: Link) -> list[Label]:
     return [("TxnAppend", (*producer, size)) if header.is_transactional else ("Plain", (size,))]
 
 
-def compare_partition(walk: Walk, leader: Leader, compacted: bool) -> None:
+def compare_partition(walk: Walk, leader: Leader, compacted: bool, *, emulates_kafka: bool) -> None:
     """Compares the leader's open and aborted transactions, and its last stable offset, with the specification.
 
     An aborted transaction may be forgotten when its records are deleted or compacted. A new leader may not know yet how
     much is committed, and then has a lower last stable offset.
+
+    If Kafka is emulated, DeleteRecords may pass the last stable offset, which the specification forbids. Offsets before
+    the log's start are then compared as if they were at that start.
     """
     log = leader.log
-    if log.start > walk["start"]:
-        walk.take([("Delete", (log.start,))], {})
+    start = min(log.start, walk.spec.evaluate("Lso", walk.state)) if emulates_kafka else log.start
+    if start > walk["start"]:
+        walk.take([("Delete", (start,))], {})
     if log.rebuild is not None:
         return
     txns = log.producers.txns
-    lso = walk.spec.evaluate("Lso", walk.state)
+    lowest = log.start if emulates_kafka else 0
+
+    def clipped(transactions: Iterable[tuple[int, ...]]) -> set[tuple[int, ...]]:
+        return {(producer_id, max(first, lowest), *rest) for producer_id, first, *rest in transactions}
+
+    lso = max(lowest, walk.spec.evaluate("Lso", walk.state))
     stable = log.last_stable_offset(leader.high_watermark)
-    _require_equal(walk, "LsoIsFirstOpen", set(txns.open.items()), walk["image"]["open"])
+    _require_equal(walk, "LsoIsFirstOpen", clipped(txns.open.items()), clipped(walk["image"]["open"]))
     _require_equal(
         walk, "LsoIsFirstOpen", {stable}, {lso if leader.high_watermark == walk["base"]["end"] else min(lso, stable)}
     )
-    aborted, expected = set(txns.aborted(log.start, log.end)), walk["image"]["aborted"]
+    aborted, expected = clipped(txns.aborted(log.start, log.end)), clipped(walk["image"]["aborted"])
     if aborted != expected:
         floor = lso if compacted else log.start
-        forgettable = {marker for _, first, marker in expected if first < floor}
+        forgettable = {marker for _, first, marker in walk["image"]["aborted"] if first < floor}
         _require_equal(
             walk,
             "AbortedIndexExact",
