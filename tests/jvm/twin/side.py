@@ -126,7 +126,10 @@ class Side:
         self.other_brokers[node_id].start()
         self.stopped.remove(node_id)
 
-    def disconnect(self):
+    def close_connections(self):
         while self._connections:
             self._connections.popitem()[1].close()
+
+    def disconnect(self):
+        self.close_connections()
         self.ids.clear()
