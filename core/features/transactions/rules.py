@@ -150,11 +150,12 @@ def end(entry: TxnEntry, request: TxnEndRequest, wall: WallMs, epoch_max: int) -
     state = entry.state
     same_outcome = state is not TxnState.EMPTY and request.commit == (state in COMMITTING)
     if request.bumps_epoch and is_retry(entry, request):
+        if not same_outcome and request.commit and request.late_is_invalid:
+            raise Refused(ErrorCode.INVALID_TXN_STATE)
         if not same_outcome:
             # A correct producer's commit can meet the coordinator's abort after a timeout. INVALID_TXN_STATE would end
             # its application, whereas a fenced one begins again (KAFKA-20785).
-            is_invalid = state in COMMITTING or (request.commit and request.late_is_invalid)
-            raise Refused(ErrorCode.INVALID_TXN_STATE if is_invalid else ErrorCode.PRODUCER_FENCED)
+            raise Refused(ErrorCode.INVALID_TXN_STATE if state in COMMITTING else ErrorCode.PRODUCER_FENCED)
         if entry.epoch <= epoch_max or entry.next_id != NO_PRODUCER:
             return TxnDecision(None, _next_epoch(entry))
         # It timed out in its last epoch.

@@ -149,7 +149,8 @@ def slow_job(t):
 @story()
 def producer_that_restarts(t):
     t.create("a")
-    t.request("InitProducerId", transactional_id=t.name("first"), transaction_timeout_ms=600_000)  # It may get id 0.
+    # This uses up Kafka's id 0. If a compared response had it, it would be translated into an id of Odradek.
+    t.sides[0].request("InitProducerId", 5, transactional_id=t.name("first"), transaction_timeout_ms=600_000)
     producer = in_open_transaction(t)
     records = [{"name": t.name("a"), "partitions": [{"offset": 1}]}]
     attempt(t, "DeleteRecords", "open_transaction", topics=records, timeout_ms=1_000)
