@@ -39,3 +39,19 @@ def test_a_history_has_these_errors(steps, letters, errors):
 def test_a_completion_without_its_invocation_is_no_history():
     with pytest.raises(Malformed):
         judge(list(history("a1"))[1:])
+
+
+@pytest.mark.parametrize(
+    ("steps", "letters", "is_waived"),
+    [
+        ("a1 b2 b:accept a:accept", None, True),
+        ("a1 b2 b:reject a:accept", {"k": [0]}, True),
+        ("a1 a:reject", {}, True),
+        ("a1 a:accept b2", None, False),
+        ("a1 a:release", None, False),
+    ],
+)
+def test_only_what_kafka_does_not_promise_is_waived_for_it(steps, letters, is_waived):
+    assert judge(history(steps, letters)).errors
+
+    assert bool(judge([entry | {"as_kafka": True} for entry in history(steps, letters)]).errors) != is_waived
