@@ -8,7 +8,6 @@ Invariant: each key is resolved on its own, and the most specific entity that ha
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from sys import float_info
 from typing import TYPE_CHECKING, Final, Protocol
 
 from odradek.core.errors import ErrorCode, Refused
@@ -30,6 +29,8 @@ OF_CLIENTS: Final = (PRODUCE_RATE, FETCH_RATE, REQUEST_PERCENTAGE, MUTATION_RATE
 
 VALUE_MIN: Final = 1e-9
 VALUE_MAX: Final = float(2**63)
+LENIENT_VALUE_MAX: Final = 1e300
+"""Kafka has no maximum, but a rate must stay finite when it is multiplied by a window."""
 
 Entity = tuple[tuple[str, str | None], ...]
 """A quota entity, as (entity type, name) pairs sorted by type. A name of None stands for the default entity of that
@@ -63,7 +64,7 @@ def check_types(kinds: list[str]) -> None:
 
 def check(entity: Entity, key: str, value: float | None, is_lenient: bool = False) -> None:
     """Raise INVALID_REQUEST if a quota is invalid. A `value` of None means that the quota is being removed. With
-    `is_lenient`, any key may be removed, and a finite value has no maximum, as in Kafka."""
+    `is_lenient`, any key may be removed, and a value may be far larger, as in Kafka."""
     for kind, name in entity:
         if name is not None and not 0 < len(name.encode()) <= TEXT_BYTES_MAX:
             raise _invalid(f"The name of a {kind} has 1 to {TEXT_BYTES_MAX} bytes.")
@@ -72,7 +73,7 @@ def check(entity: Entity, key: str, value: float | None, is_lenient: bool = Fals
     keys = (CONNECTION_RATE,) if entity[0][0] == IP else OF_CLIENTS
     if key not in keys and not (is_lenient and value is None):
         raise _invalid(f"{key[:80]!r} is not a quota of this entity: use {', '.join(keys)}.")
-    if value is not None and not VALUE_MIN <= value <= (float_info.max if is_lenient else VALUE_MAX):
+    if value is not None and not VALUE_MIN <= value <= (LENIENT_VALUE_MAX if is_lenient else VALUE_MAX):
         raise _invalid(f"{key} must be greater than 0 and less than 2^63, not {value:g}.")
     if value is not None and key in (PRODUCE_RATE, FETCH_RATE, CONNECTION_RATE) and value != int(value):
         raise _invalid(f"{key} must be a whole number, not {value}.")

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 
 def _report_first_fetches() -> Handler:
-    from odradek.core.features.skips.service import report_first_fetches
+    from odradek.core.features.skips.handlers import report_first_fetches
 
     return report_first_fetches
 

@@ -22,8 +22,7 @@ from odradek.core.base.machine import Out
 from odradek.core.cluster.inter_broker import InterBrokerClient
 from odradek.core.cluster.links import RequestFailure
 from odradek.core.connections.session import Call
-from odradek.core.features.skips.key import SKIPS
-from odradek.core.kernel.broker import Broker
+from odradek.core.features.skips.ports import SkipServices
 from odradek.core.replica.topic import Topic
 from odradek.core.types import ConnId, Now, Offset, TopicId, TopicPartition
 from odradek.core.wire.first_fetches import FirstFetch, ReportFirstFetchesRequest, ReportFirstFetchesResponse
@@ -74,7 +73,7 @@ class SkipWatch:
 
     __slots__ = ("_broker", "_group_topics", "_groups", "_unreported")
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: SkipServices) -> None:
         self._broker = broker
         self._unreported: list[FirstFetch] = []
         self._group_topics: OrderedDict[tuple[str, str], GroupTopic] = OrderedDict()
@@ -176,10 +175,3 @@ class SkipWatch:
 
 def _identity(call: Call) -> ClientIdentity:
     return ClientIdentity._make(map(cut, call.identity))
-
-
-def report_first_fetches(broker: Broker, call: Call[ReportFirstFetchesRequest], now: Now, out: Out) -> None:
-    """Handle a ReportFirstFetches request (key 20060)."""
-    if (watch := SKIPS.if_loaded(broker)) is not None:
-        watch.judge(call.body, out)
-    broker.reply(call, ReportFirstFetchesResponse(), out)

@@ -14,7 +14,7 @@ class Difference(NamedTuple):
     kafka: str
     here: str
     why: str
-    emulated: str | bool = False
+    emulated: str | bool
     minor: bool = False
     lines: Sequence[str] = ()
     sometimes: Sequence[str] = ()
