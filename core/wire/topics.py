@@ -26,6 +26,8 @@ class CreatableTopic:
     replication_factor: int = int16()
     assignments: tuple[CreatableReplicaAssignment, ...] = array(CreatableReplicaAssignment)
     configs: tuple[CreatableTopicConfig, ...] = array(CreatableTopicConfig)
+    is_restored: bool = boolean(tag=1000, ignorable=True)
+    """Odradek's own field: the settings are those of a topic that has existed, so `emulate.kafka` refuses none."""
 
 
 @body_of(ApiKey.CREATE_TOPICS)

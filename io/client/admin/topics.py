@@ -68,11 +68,13 @@ def create_topics(
     configs: Mapping[str, str],
     dry: bool = False,
     assignment: Sequence[Sequence[int]] = (),
+    is_restored: bool = False,
 ) -> Outcomes:
     """Create topics, and return the outcome for each. With `dry`, only check whether they can be created.
 
     A value of -1 for `partitions` or `replicas` means the broker's default. Instead of these two numbers, `assignment`
-    may list the replicas of each partition.
+    may list the replicas of each partition. With `is_restored`, a broker that emulates Kafka accepts the settings that
+    other Odradek brokers do.
     """
     assignments = tuple(
         CreatableReplicaAssignment(partition_index=index, broker_ids=tuple(nodes))
@@ -90,6 +92,7 @@ def create_topics(
                 replication_factor=replicas,
                 configs=settings,
                 assignments=assignments,
+                is_restored=is_restored,
             )
             for name in pending
         )

@@ -18,6 +18,7 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.acl_copy import AclCopy, describe
 from odradek.io.client.admin.configs import GROUP, describe_configs
 from odradek.io.client.admin.groups import Committed
+from odradek.io.client.admin.topics import create_topics
 from odradek.io.client.errors import ClientError, ServerError
 from odradek.io.client.tasks import together
 from odradek.io.tools.backup.archive import Manifest, SavedTopic
@@ -95,8 +96,14 @@ class Target:
 
     def create_topic(self, name: str, topic: SavedTopic, *, dry: bool = False) -> None:
         """Create a topic, or with `dry` only check that the cluster would."""
-        error = self.client.create_topics(
-            [name], partitions=len(topic.logs), replicas=topic.replicas, configs=topic.configs, dry=dry
+        error = create_topics(
+            self.client,
+            [name],
+            partitions=len(topic.logs),
+            replicas=topic.replicas,
+            configs=topic.configs,
+            dry=dry,
+            is_restored=True,
         )[name]
         if error is not None and error.code == ErrorCode.TOPIC_ALREADY_EXISTS:
             raise Failed(f"topic {name} has just been created by another client, perhaps by a second restore")

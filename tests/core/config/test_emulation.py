@@ -135,6 +135,15 @@ def test_segments_below_a_mebibyte_are_refused(emulates):
     assert codes == (refusals if emulates else (0, 0, 0))
 
 
+def test_a_restored_topic_keeps_its_small_segments():
+    _, client = node(emulates=True)
+    request = creation("t", segment_bytes="2000")
+    request.topics[0].is_restored = True
+
+    assert client.request(request).topics[0].error_code == 0
+    assert alter(client, TOPIC_RESOURCE, "t", retention_ms="-1").error_code == 0
+
+
 def test_durability_is_hidden_from_kafka_clients_until_it_is_set():
     lab, client = node(emulates=True)
     create(client, "plain")
