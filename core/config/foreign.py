@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 
 from odradek.core.config.authentication import PREFIX, unprefixed
 from odradek.core.config.broker import BROKER
+from odradek.core.config.groups import GROUP
 from odradek.core.config.kafka import UNIMPLEMENTED
 from odradek.core.config.node import protocols_named
 from odradek.core.config.remote import URL
@@ -109,6 +110,8 @@ def treatment_of(name: str, properties: Mapping[str, str]) -> SettingTreatment:
         return SettingTreatment()
     if name in REMOVED:
         return SettingTreatment(REMOVED[name])
+    if name in GROUP and f"group.{name}" not in BROKER:
+        return SettingTreatment(f"it is a setting of one group; use 'odradek group alter GROUP -c {name}=VALUE'")
     if name == "-----END":
         return SettingTreatment("it ends a PEM block: each earlier line of that block needs a backslash at its end")
     unknown = _unknown(name, text, properties)

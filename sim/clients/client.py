@@ -115,6 +115,9 @@ That one raises `Violation`, or returns whether the program gets the response. I
 class Client:
     """This is a simulated client process, which runs one program. It sets `done` when the program has ended."""
 
+    cluster_emulates_kafka = False
+    """The value of `Plan.emulates_kafka`, which the simulation sets."""
+
     def __init__(self, world: World, net: Net, plan: ClientPlan, nodes: tuple[str, ...], history: History) -> None:
         self.world = world
         self.net = net
@@ -128,8 +131,6 @@ class Client:
         """The node that gets the next request for a leader or a coordinator, after the reaction `RETRY_ELSEWHERE`."""
         self.channels: dict[str, Channel] = {}
         """The open connections, by node."""
-        self.cluster_emulates_kafka = False
-        """The value of `Plan.emulates_kafka`."""
         self.login: Login | None = None
         self.accounts: tuple[Account, ...] = ()
         """The accounts of records, which observe every request and response of this client."""

@@ -206,6 +206,7 @@ with listeners=SASL_SSL://a:1
 sasl.enabled.mechanisms=gssapi => refuses Kerberos
 sasl.enabled.mechanisms=PLAIN,GSSAPI => refuses use SCRAM-SHA-512
 sasl.mechanism=PLAIN => warns neither Kafka nor
+share.isolation.level=read_uncommitted => warns it is a setting of one group
 listener.name.sasl_ssl.plain.sasl.login.class=x => refuses not supported
 listener.name.sasl_ssl.ssl.client.auth=yes => refuses must be one of
 sasl.server.callback.handler.class=my.Handler => refuses must be one of
