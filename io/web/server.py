@@ -95,6 +95,8 @@ class BoundedConnection(H11Protocol):
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
+        if self.client is not None and "." in self.client[0]:  # Logs and --trusted-proxy need the plain IPv4 address.
+            self.client = self.client[0].removeprefix("::ffff:"), self.client[1]
         self._head_timer = self.loop.call_later(HEAD_WAIT_S, self._close_if_idle)
         with suppress(OSError):  # The head and the body of a response are two writes.
             transport.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

@@ -10,11 +10,11 @@ import socket
 from typing import NamedTuple
 
 from odradek.core.types import MS, Instant
+from odradek.io.base.binding import BACKLOG
 from odradek.io.base.system import Poller, system
 from odradek.io.broker.network.inbox import Receiver
 
 RETRY_MS = 100
-BACKLOG = 1024
 
 
 class Entrance(NamedTuple):

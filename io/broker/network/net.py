@@ -27,7 +27,7 @@ from odradek.io.base.clock import now as look
 from odradek.io.base.system import system
 from odradek.io.broker.network.dialling import Dialler
 from odradek.io.broker.network.inbox import ANSWER_BYTES_MIN, END_OF_INPUT, SPEAKS_TLS, Inbox, Receiver
-from odradek.io.broker.network.listening import BACKLOG, Entrance, Listeners
+from odradek.io.broker.network.listening import Entrance, Listeners
 from odradek.io.broker.network.outbox import Lost, NotCached, NotRead, Outbox, Shelf, Stream
 from odradek.io.broker.network.progress import ProgressWatch
 from odradek.io.broker.storage.reading import ReadJob
@@ -49,30 +49,6 @@ ARRIVAL_CHECKS_PER_MS: Final = 20
 """With many waiting frames, the interval grows so that this rate is kept. Each check takes about two microseconds."""
 
 Address = tuple[str, int]
-
-
-def bind(host: str, port: int, queues: bool = True, ipv6_only: bool = False) -> socket.socket:
-    """Create a non-blocking server socket, and bind it. An empty host means every IPv4 address, and port 0 means any
-    free port. With `ipv6_only`, the host `::` leaves IPv4 to another socket. Raises OSError.
-
-    If `queues` is true, the kernel queues clients that connect before the node can serve; otherwise it refuses them.
-    Refusing is better if another node can serve them, because some clients wait as long for a connection to a starting
-    node as for a response.
-    """
-    family = socket.AF_INET6 if ":" in host else socket.AF_INET
-    sock = socket.socket(family, socket.SOCK_STREAM)
-    try:
-        sock.settimeout(0)  # Non-blocking.
-        system.reuse_address(sock)
-        if ipv6_only:
-            sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
-        sock.bind((host, port))
-        if queues:
-            sock.listen(BACKLOG)
-    except OSError:
-        sock.close()
-        raise
-    return sock
 
 
 class Connection:

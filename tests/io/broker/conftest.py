@@ -7,8 +7,8 @@ import pytest
 import trio
 
 from odradek.core.limits import Limits
+from odradek.io.base.binding import bind
 from odradek.io.broker.driver import Hub
-from odradek.io.broker.network.net import bind
 from tests.io.broker.toy_node import ToyNode
 from tests.support.waiting import BOUND_S, wait_until
 

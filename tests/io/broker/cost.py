@@ -30,8 +30,8 @@ from odradek.core.records.build import Record, build
 from odradek.core.wire.frames import encode_request
 from odradek.core.wire.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from odradek.core.wire.topics import CreatableTopic, CreateTopicsRequest
+from odradek.io.base.binding import bind
 from odradek.io.broker.driver import Hub
-from odradek.io.broker.network.net import bind
 
 ROUNDS = 8
 WARM_UP_REQUESTS = 512

@@ -7,8 +7,8 @@ from contextlib import closing, contextmanager, suppress
 import pytest
 
 from odradek.core import events as ev
+from odradek.io.base.binding import bind
 from odradek.io.broker.network import dialling
-from odradek.io.broker.network.net import bind
 from tests.support.waiting import BOUND_S
 
 MIB = 1 << 20

@@ -8,9 +8,9 @@ import pytest
 import trio
 from trio.testing import wait_all_tasks_blocked
 
+from odradek.io.base.binding import bind
 from odradek.io.base.host_header import HostCheck
 from odradek.io.broker.metrics import server as http
-from odradek.io.broker.network.net import bind
 
 pytestmark = pytest.mark.trio
 
