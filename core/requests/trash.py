@@ -2,12 +2,17 @@
 
 A right on the cluster does not include the names of topics. A topic that the client may not describe is listed under a
 placeholder name.
+
+A client without a right on the cluster sees and restores only the deleted topics that it owns: those that it may read
+and delete under their old names. Read keeps it from getting records under a new name that it could not read before.
 """
 
 from __future__ import annotations
 
 import re
+from collections.abc import Container
 from heapq import nsmallest
+from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.log_reports import describe_log
@@ -16,15 +21,18 @@ from odradek.core.controller.state.image import DeletedTopic
 from odradek.core.controller.state.records import EraseTopicRecord
 from odradek.core.controller.state.view import Decision, View
 from odradek.core.controller.topics.restore import restore
-from odradek.core.errors import ErrorCode
+from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
 from odradek.core.log.files.trash_names import SET_ASIDE_FOLDER
 from odradek.core.log.store import partition_of
 from odradek.core.requests.decisions import SPREAD_MS, respond
 from odradek.core.requests.node_state import visible_topic_name
+from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
+from odradek.core.security.authorizer import right
 from odradek.core.trash.entries import Entry
 from odradek.core.trash.trash import REQUESTED
 from odradek.core.types import Now
+from odradek.core.wire.refusal import refusal
 from odradek.core.wire.schema import INT64_MAX
 from odradek.core.wire.trash import (
     ITEMS_MAX,
@@ -33,18 +41,31 @@ from odradek.core.wire.trash import (
     EmptyTrashRequest,
     EmptyTrashResponse,
     RestoreTopicsRequest,
+    RestoreTopicsResponse,
     TrashEntry,
     TrashTopic,
 )
 
+OF_OWNER: Final = (Operation.READ, Operation.DELETE)
+NOT_OWNER: Final = "This needs READ and DELETE on the deleted TOPIC, or ALTER on CLUSTER."
+
 
 def describe_trash(broker: Broker, call: Call[DescribeTrashRequest], now: Now, out: Out) -> None:
     """Handle a DescribeTrash request (key 20040). The pages are in the order of the paths and the topic ids."""
-    if call.body.readers_of:
-        broker.feature_handlers[call.api_key](broker, call, now, out)
+    sees_all = _may_on_cluster(broker, call, Operation.DESCRIBE)
+    if name := call.body.readers_of:
+        may_restore = _may_on_cluster(broker, call, Operation.CREATE)
+        if sees_all or may_restore or broker.authorizer.admits(call, Operation.CREATE, ResourceType.TOPIC, name, out):
+            broker.feature_handlers[call.api_key](broker, call, now, out)
+        else:
+            why = f"This needs {right(Operation.CREATE, ResourceType.TOPIC)} for the name that the topic is to get."
+            broker.reply(call, refusal(call.body, call.version, ErrorCode.TOPIC_AUTHORIZATION_FAILED, why), out)
         return
     entries = broker.open_trash().entries
     topics = {topic_id.hex(): topic for topic_id, topic in broker.metadata.image.trash.items()}
+    if not sees_all:
+        topics = {key: topic for key, topic in topics.items() if _owns(broker, call, topic)}
+        entries = {path: entry for path, entry in entries.items() if _is_log_of(entry, topics)}
     keys = [key for key in (*topics, *entries) if key > call.body.cursor and _is_visible(broker, call, key)]
     page = nsmallest(ITEMS_MAX, keys)
     response = DescribeTrashResponse(
@@ -54,6 +75,20 @@ def describe_trash(broker: Broker, call: Call[DescribeTrashRequest], now: Now, o
         next_cursor=page[-1] if len(keys) > len(page) else "",
     )
     broker.reply(call, response, out)
+
+
+def _may_on_cluster(broker: Broker, call: Call, operation: Operation) -> bool:
+    return broker.authorizer.allows(call.session, operation, ResourceType.CLUSTER, CLUSTER_NAME)
+
+
+def _owns(broker: Broker, call: Call, topic: DeletedTopic) -> bool:
+    return all(broker.authorizer.allows(call.session, needed, ResourceType.TOPIC, topic.name) for needed in OF_OWNER)
+
+
+def _is_log_of(entry: Entry, topics: Container[str]) -> bool:
+    """Whether an entry is a log of one of the topics with these ids, in hexadecimal."""
+    partition = partition_of(entry.origin.log)
+    return entry.is_open_log and partition is not None and partition.topic_id.hex() in topics
 
 
 def _topic_in_path(path: str) -> str:
@@ -107,7 +142,17 @@ def _entry(broker: Broker, call: Call, entry: Entry) -> TrashEntry:
 
 def restore_topics(broker: Broker, call: Call[RestoreTopicsRequest], now: Now, out: Out) -> None:
     """Handle a RestoreTopics request (key 20041)."""
-    respond(broker, call, lambda controller: controller.decide(restore, call.body), now, out, SPREAD_MS)
+
+    def decide(view: View, request: RestoreTopicsRequest) -> Decision[RestoreTopicsResponse]:
+        for wanted in request.topics:
+            topic = view.image.trash.get(bytes(wanted.deleted_id))
+            if not _may_on_cluster(broker, call, Operation.ALTER) and not (topic and _owns(broker, call, topic)):
+                # This logs the denial. It does not name the topic, which the client may not know.
+                broker.authorizer.admits(call, Operation.ALTER, ResourceType.CLUSTER, CLUSTER_NAME, out)
+                raise Refused(ErrorCode.TOPIC_AUTHORIZATION_FAILED, NOT_OWNER)
+        return restore(view, request)
+
+    respond(broker, call, lambda controller: controller.decide(decide, call.body), now, out, SPREAD_MS)
 
 
 def empty_trash(broker: Broker, call: Call[EmptyTrashRequest], now: Now, out: Out) -> None:

@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Sequence
 
 from odradek.core.errors import ErrorCode
+from odradek.core.security.acl import Operation
 from odradek.core.wire.trash import RestoredPartition
 from odradek.io.base.text import shown, sized
 from odradek.io.cli.shared.destructive import announce
@@ -14,6 +15,7 @@ from odradek.io.cli.shared.listings import output_option, show_errors, show_rows
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, put, run, verbs, warn
 from odradek.io.client import missing
 from odradek.io.client.admin import trash
+from odradek.io.client.admin.acls import rights_on_cluster
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.destructive import steps
 from odradek.io.tools.destructive.steps import DestructiveStep
@@ -166,6 +168,9 @@ def empty(argv: list[str]) -> int:
     add_cluster_options(parser)
     args = parser.parse_args(argv)
     with client(args) as connected:
+        rights = rights_on_cluster(connected)
+        if rights is not None and not rights >> Operation.DESCRIBE & 1:  # Such a user sees only a part of the trash.
+            raise ClientError("emptying the trash needs Describe and Alter on the cluster: ask an operator")
         listed = trash.items_of(trash.describe_trash(connected))
         items = _selected(listed, args.names, trash.select_to_erase)
         for name in args.names:

@@ -59,7 +59,9 @@ def why_without_effect(acl: Acl, prefix_option: str) -> str | None:
     if WILDCARD in acl.name:
         advice = f"for a prefix, leave the * out and use {prefix_option}; for all topics, use * alone without that"
         return f"no topic can match {acl.name[:80]!r}, because * is no wildcard in a name: {advice}"
-    if why_invalid(acl.name) and not (is_prefix and acl.name in (".", "..")):
+    # A registry guards a subject such as shop/money.proto with the ACLs of a topic of that name.
+    is_path = "/" in acl.name and acl.name.isprintable() and not {" ", ","} & set(acl.name)
+    if why_invalid(acl.name) and not is_path and not (is_prefix and acl.name in (".", "..")):
         return f'no topic can match {acl.name[:80]!r}: name one topic, with letters, digits, ".", "_" and "-"'
     return None
 

@@ -56,7 +56,8 @@ def deleting_topics(client: Client, names: Collection[str]) -> DestructiveStep:
 
 
 def _way_back_from_trash(client: Client) -> str:
-    limit = ""
+    # This remains for a user who may not read the brokers' settings, and so is probably no operator.
+    limit = ", by default for an hour. That needs Read and Create on the topic: without them, ask an operator in time"
     with suppress(ClientError), briefly(client):
         if not client.controller().has(DescribeTrashRequest):
             return f"{FOR_GOOD} The cluster has no trash."

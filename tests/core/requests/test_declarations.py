@@ -47,8 +47,9 @@ EVERY = [(key, False) for key in CLIENT_APIS] + [(key, True) for key in CONTROLL
 
 OF_MEMBERS = [(key, need) for key in (15, 69, 77, 78, 79, 88, 89, 20011, 20020, 20031) for need in RIGHTS[key][1:]]
 OF_MEMBERS += [(20002, RIGHTS[20002][0])]
-"""They need a group with members, a note, or a mirrored or tiered topic: see `test_hidden_topics.py`,
-`test_visible_notes.py`, and the tests of their handlers."""
+OF_MEMBERS += [(key, need) for key in (20040, 20041) for need in RIGHTS[key] if need.if_denied is IfDenied.BY_HANDLER]
+"""They need a group with members, a note, or a deleted, mirrored or tiered topic: see
+`test_hidden_topics.py`, `test_visible_notes.py`, and the tests of their handlers."""
 
 
 def versions(key):
@@ -80,6 +81,11 @@ def test_a_request_is_denied_exactly_without_its_rights(key, at_controller):
         values = {"topic_id": topic_id, "acks": 1, "error_code": 0, **values}
         if key == 20:  # A name and an id together are invalid, with any rights.
             values["topic_id"] = bytes(16)
+        if key == 20040:  # With a name, it asks about groups instead.
+            values["readers_of"] = ""
+        if key == 20041:  # Without a right on the cluster, only a topic that is in the trash can be named.
+            values["deleted_id"] = topic_id
+            root.request(deletion("x"))
         if "name" in values:
             values["name"] += str(len(topics))
         user = as_user(cluster.client(1, at_controller))

@@ -123,6 +123,7 @@ topics:
         ('acls: [{deny: "User:u", operations: [Read], topic: payroll-*}]', "prefixed"),
         ('acls: [{deny: "User:u", operations: [Read], topic: "*", prefixed: true}]', "no topic can match"),
         ('acls: [{deny: "User:u", operations: [Read], topic: "a, b"}]', "no topic can match"),
+        ('acls: [{deny: "User:u", operations: [Read], topic: "a/,b/"}]', "no topic can match"),
         ('acls: [{deny: "User:u", operations: [Read], topic: a, prefixed: no}]', "true or false"),
         ("acls: [{deny: “User:u”, operations: [Read], topic: a}]", "typographic quote"),
         ("records: [{topic: b, value: tea}]", "not declared"),

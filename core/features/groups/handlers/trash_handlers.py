@@ -9,6 +9,7 @@ topic id.
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final
 
 from odradek.core.base.machine import Out
@@ -19,7 +20,8 @@ from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.features.groups.stored.offset_deletion import trash_name
 from odradek.core.kernel.broker import Broker
-from odradek.core.types import Now
+from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
+from odradek.core.types import HIDDEN_NAME, Now
 from odradek.core.wire.trash import GROUPS_MAX, DescribeTrashRequest, DescribeTrashResponse
 
 MEMBER_WORK: Final = 5
@@ -66,11 +68,17 @@ class ReaderSearch:
     def respond(self, now: Now, out: Out) -> None:
         """Send the response, now that all groups are checked."""
         response = DescribeTrashResponse(
-            running_groups=tuple(sorted(self._running)[:GROUPS_MAX]),
-            standalone_groups=tuple(sorted(self._standalone)[:GROUPS_MAX]),
+            running_groups=self._visible(self._running), standalone_groups=self._visible(self._standalone)
         )
         if not self._call.session.closing:
             self._broker.reply(self._call, response, out)
+
+    def _visible(self, groups: list[str]) -> tuple[str, ...]:
+        """The first of these groups, with a placeholder for each that the client may not describe."""
+        may_describe = partial(self._broker.authorizer.allows, self._call.session, Operation.DESCRIBE)
+        sees_all = may_describe(ResourceType.CLUSTER, CLUSTER_NAME)
+        first = sorted(groups)[:GROUPS_MAX]
+        return tuple(group if sees_all or may_describe(ResourceType.GROUP, group) else HIDDEN_NAME for group in first)
 
 
 def _has_offsets(shard: Shard, group_id: str, topics: list[str]) -> bool:

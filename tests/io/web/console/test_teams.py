@@ -335,7 +335,7 @@ def test_a_team_changes_nothing_of_the_other_with_any_form(scene, url):
 
     statuses = {path: ask(f"{url}/{path}", names | fields | form, login("pay")).status for path, form in forms.items()}
 
-    assert statuses == dict.fromkeys(forms, 403) | {"replay": 409}
+    assert statuses == dict.fromkeys(forms, 403) | {"replay": 409, "restore-topic": 404}
     assert state() == before
     assert [request for request in scene.connect.requests if request[0] != "GET"] == []
 
