@@ -10,7 +10,7 @@ from itertools import zip_longest
 
 from odradek.io.base.errors import Usage
 from odradek.io.cli.shared.destructive import announce
-from odradek.io.cli.shared.terminal import properties_in
+from odradek.io.cli.shared.target import properties_in
 from odradek.io.client import Client
 from odradek.io.client.admin.configs import (
     BROKER,

@@ -14,7 +14,8 @@ from odradek.io.cli.records.consuming import Order, Output, one_by_one
 from odradek.io.cli.records.partition_reader import read_alone
 from odradek.io.cli.records.pipe_reader import PipeReader
 from odradek.io.cli.records.subscription import Subscription
-from odradek.io.cli.shared.terminal import int_range, pair, properties_in
+from odradek.io.cli.shared.target import properties_in
+from odradek.io.cli.shared.terminal import int_range, pair
 from odradek.io.client import Client
 from odradek.io.client.errors import ClientError
 from odradek.io.client.fetcher import Chunk

@@ -25,7 +25,7 @@ from odradek.io.base.launcher import launch
 from odradek.io.base.named_files import inherited_descriptor
 from odradek.io.base.program import module_command
 from odradek.io.cli.commands import main
-from odradek.io.cli.shared.terminal import properties_in
+from odradek.io.cli.shared.target import properties_in
 from odradek.io.shims.options import Options
 
 OUTPUT = "kafkaServer.out"

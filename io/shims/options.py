@@ -22,7 +22,8 @@ from odradek.io.base.words import unrecognized
 from odradek.io.broker.startup.environment import client_login
 from odradek.io.cli.shared import terminal
 from odradek.io.cli.shared.listings import show_vanished
-from odradek.io.cli.shared.terminal import int_range, properties_in
+from odradek.io.cli.shared.target import CONFIG_VARIABLE, Choice, Target, properties_in, resolve
+from odradek.io.cli.shared.terminal import int_range
 from odradek.io.client import Client, Topic
 from odradek.io.client.coverage import Coverage
 from odradek.io.client.errors import NoBroker, ServerError, Unreachable
@@ -204,17 +205,16 @@ def connect(args: argparse.Namespace, client_id: str = ADMIN_CLIENT) -> Client:
     """Connect to the cluster of the options, and return the client. It waits for a broker for `default.api.timeout.ms`
     (a minute). An admin client also waits no longer for a quota; as in Kafka, a producer or a consumer does."""
     if not args.command_config:
-        args.command_config = os.environ.get(terminal.CONFIG_VARIABLE)
-        args.file_properties = properties_in(args.command_config)
+        args.file_properties = properties_in(os.environ.get(CONFIG_VARIABLE))
     properties = client_properties(args)
-    args.brokers = args.brokers or properties.get("bootstrap.servers") or os.environ.get(terminal.BROKERS_VARIABLE)
+    args.brokers = args.brokers or dict(args.client_properties).get("bootstrap.servers") or None
+    args.target = _target(args)
     timeout_ms = properties.get("default.api.timeout.ms", "60000").strip()
-    if not args.brokers:
+    if args.target.is_default:
         raise Usage("--bootstrap-server must be specified")
     if not re.fullmatch("[0-9]{1,10}", timeout_ms):
         raise Failed(f"default.api.timeout.ms is {timeout_ms[:40]!r}: use a number")
     args.timeout, args.streams = int(timeout_ms) / 1000, True  # As in Kafka, it bounds each call.
-    _use_jaas_file(args)
     client = terminal.client(args)
     client.client_id = properties.get("client.id", client_id)
     if client_id == ADMIN_CLIENT:
@@ -236,18 +236,20 @@ def connect(args: argparse.Namespace, client_id: str = ADMIN_CLIENT) -> Client:
         sleep(CONNECT_AGAIN_S)
 
 
-def _use_jaas_file(args: argparse.Namespace) -> None:
-    """As in Kafka, a tool without `sasl.jaas.config` logs in with the JAAS file that KAFKA_OPTS names."""
-    security = terminal.security(args)
+def _target(args: argparse.Namespace) -> Target:
+    """Resolve the tool's target. As in Kafka, a tool without `sasl.jaas.config` logs in with the JAAS file that
+    KAFKA_OPTS names."""
+    choice = Choice(args.brokers, file=args.command_config or None, properties=args.client_properties)
+    target = resolve(choice._replace(file_content=file_properties(args), uses_profiles=False), os.environ)
+    security = target.security
     has_login = security.get("sasl.jaas.config") or security.get("sasl.username")
     if has_login or "SASL" not in security.get("security.protocol", "").upper():
-        return
+        return target
     try:
         login = client_login(security.get("sasl.mechanism", ""), os.environ)
     except ConfigError as error:
         raise Failed(f"{error.name}: {error.message}") from None
-    if login is not None:
-        args.client_properties = [*args.client_properties, ("sasl.jaas.config", login)]
+    return target if login is None else target._replace(security=security | {"sasl.jaas.config": login})
 
 
 def all_topics(client: Client, exclude_internal: bool = False) -> dict[str, Topic]:

@@ -11,7 +11,8 @@ from odradek.io.base.encodings import Utf8
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.records.produce import ACKS, CODECS, source_of
 from odradek.io.cli.records.reading import BadInput, Source
-from odradek.io.cli.shared.terminal import pair, properties_in
+from odradek.io.cli.shared.target import properties_in
+from odradek.io.cli.shared.terminal import pair
 from odradek.io.client.errors import ClientError
 from odradek.io.client.producer import Producer
 from odradek.io.shims.options import (

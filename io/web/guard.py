@@ -24,6 +24,9 @@ BODY_WAIT_S = 30.0
 BODIES_MAX = 32
 """The requests in progress may together hold this many times the maximum body size."""
 
+USERS_REALM = "odradek"
+"""The realm of the logins of `Site.users`."""
+
 READING = ("GET", "HEAD", "OPTIONS")
 """The methods that change nothing. Their origin is not checked."""
 
@@ -92,7 +95,7 @@ class Guard:
             response = self._refusal(*error.args)
             response.headers["X-Content-Type-Options"] = "nosniff"
             if response.status_code == 401:
-                response.headers["WWW-Authenticate"] = challenge(gate.realm if gate else "odradek")
+                response.headers["WWW-Authenticate"] = challenge(gate.realm if gate else USERS_REALM)
             await response(scope, receive, send)
         else:
             await self._app(scope, _replaying(bytes(body), receive), send)

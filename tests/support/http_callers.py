@@ -69,6 +69,7 @@ def _tls(ca, certificate):
 def _registry(url, ca, certificate):
     with patch.dict(os.environ, ODRADEK_REGISTRY_SSL_KEYSTORE_LOCATION=certificate or ""):
         options = argparse.Namespace(registry=_with_login(url), registry_named=True, registry_ca=ca, timeout=30)
+        options.command_config, options.client_properties = None, []
         return registry_client(options).subjects
 
 

@@ -5,13 +5,13 @@ those for another server reach it, and switching off the check of the brokers' h
 """
 
 import os
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from urllib.parse import SplitResult
 
 from odradek.core.config.setting import ConfigError
 from odradek.io.base.errors import Failed
 from odradek.io.base.http.endpoint import HttpEndpoint, Policy
-from odradek.io.base.http.security import LOGIN_PROPERTIES, HttpSecurity
+from odradek.io.base.http.security import BEARER_TOKEN, LOGIN_PROPERTIES, USER_INFO, HttpSecurity
 
 TRUST_STORE = "ssl.truststore.location"
 PROPERTIES = (
@@ -28,12 +28,20 @@ PROPERTIES = (
 )
 """The properties that variables can set."""
 
+KINDS = (("ssl.truststore.",), ("ssl.keystore.", "ssl.certificate.", "ssl.key."), ("basic.", "bearer."))
+"""The prefixes of the properties for the trust store, for the client's key, and for the login."""
+NAMING = (USER_INFO, BEARER_TOKEN, TRUST_STORE, "ssl.keystore.location", "ssl.key.location")
+"""The properties that name one of these, unlike its password or type."""
 
-def security_of_command(ca: str | None, ca_option: str, prefix: str = "") -> HttpSecurity:
+
+def security_of_command(
+    ca: str | None, ca_option: str, prefix: str = "", saved: Mapping[str, str] | None = None
+) -> HttpSecurity:
     """Return the security for a server. `ca` is the file of authorities that the option `ca_option` names.
 
-    With a `prefix`, variables such as PREFIX + BEARER_AUTH_TOKEN set the other `PROPERTIES`. Raises `Failed` for a
-    misspelled variable, and for a `ca` that cannot be used.
+    With a `prefix`, variables such as PREFIX + BEARER_AUTH_TOKEN set the other `PROPERTIES`. The option and the
+    variables override the `saved` properties, which come from a file. Raises `Failed` for a misspelled variable, and
+    for a `ca` that cannot be used.
     """
     properties = {}
     for variable, value in os.environ.items():
@@ -45,11 +53,18 @@ def security_of_command(ca: str | None, ca_option: str, prefix: str = "") -> Htt
                 )
             properties[name] = value
 
+    given = properties | ({TRUST_STORE: ca} if ca else {})
+    # A trust store, a key or a login is replaced as a whole.
+    replaced = tuple(kind for kind in KINDS if any(name.startswith(kind) for name in given.keys() & NAMING))
+    kept = {name: value for name, value in (saved or {}).items() if not any(map(name.startswith, replaced))}
+
     def spelled(name: str) -> str:
+        if name in kept and name not in given:
+            return name
         is_option = name == TRUST_STORE and (ca or name not in properties)
         return ca_option if is_option else _variable(prefix, name)
 
-    security = HttpSecurity(properties | ({TRUST_STORE: ca} if ca else {}), spelled)
+    security = HttpSecurity(kept | given, spelled)
     try:
         if ca:
             security.tls_context()

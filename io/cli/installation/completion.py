@@ -147,7 +147,7 @@ def _names_in_cluster(kind: str, words: list[str]) -> list[str]:
                 names = list(connected.cluster(None).topics)
             else:
                 names = [group.name for group in list_groups(connected)]
-    except ClientError, Failed, Usage:
+    except ClientError, Failed, Usage, OSError:
         return []
     return sorted(filter(PLAIN_NAME.fullmatch, names))
 

@@ -3,17 +3,27 @@
 Invariant: no secret is printed.
 """
 
-import argparse
 import os
 
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.http.urls import split_urls
 from odradek.io.base.masking import is_secret_setting, without_url_credentials
 from odradek.io.base.named_files import inherited_descriptor
 from odradek.io.base.text import shown
 from odradek.io.cli.shared import profile_files
 from odradek.io.cli.shared.listings import output_option, show_errors, show_result, show_rows
-from odradek.io.cli.shared.profile_files import SERVERS
-from odradek.io.cli.shared.terminal import Parser, client, run, security, security_options, verbs, warn
+from odradek.io.cli.shared.profile_files import READ_ONLY, REGISTRY_URL, SERVERS
+from odradek.io.cli.shared.target import (
+    BROKERS_VARIABLE,
+    PROFILE_VARIABLE,
+    REGISTRY_PREFIX,
+    REGISTRY_VARIABLE,
+    Choice,
+    Target,
+    merge,
+    resolve,
+)
+from odradek.io.cli.shared.terminal import Parser, client_for, run, security_options, verbs, warn
 
 PROG = "odradek profile"
 
@@ -37,23 +47,51 @@ def _parser(verb: str, summary: str, example: str) -> Parser:
 
 
 def create(argv: list[str]) -> int:
-    """Run `odradek profile create`, which saves brokers and security properties under a name."""
-    summary = "Save brokers, and the properties for TLS and SASL from the options and variables."
+    """Run `odradek profile create`, which saves brokers, a login and a registry under a name."""
+    summary = "Save brokers, a schema registry, and the properties for TLS and SASL from the options and variables."
     parser = _parser("create", summary, "prod -b kafka:9093 --command-config client.properties")
     parser.add_argument("name", metavar="NAME")
-    parser.add_argument("-b", "--brokers", "--bootstrap-server", required=True, metavar="HOST:PORT,…", help="brokers")
+    parser.add_argument("-b", "--brokers", "--bootstrap-server", metavar="HOST:PORT,…", help="brokers (the file's)")
+    parser.add_argument("--registry", metavar="URL", help="the schema registry; may have USER:PASSWORD@ (the file's)")
+    parser.add_argument("--registry-ca", metavar="FILE", help="the CA certificates to trust for it (the system's)")
+    parser.add_argument("--read-only", action="store_true", help="refuse every change, including commits of offsets")
     parser.add_argument("--force", action="store_true", help="replace a profile of this name")
     security_options(parser)
     args = parser.parse_args(argv)
     if profile_files.path_of(args.name).exists() and not args.force:
         raise Failed(f"the profile {args.name} exists already: add --force to replace it")
-    with client(argparse.Namespace(**vars(args), timeout=1.0, streams=False)):  # Checks them, without a connection.
-        properties = {name: _anchored(name, value) for name, value in security(args).items()}
+    # A new profile inherits no address: it would silently pair one cluster with a part of another.
+    addressing = (BROKERS_VARIABLE, REGISTRY_VARIABLE)
+    environment = {name: value for name, value in os.environ.items() if name not in addressing} | {PROFILE_VARIABLE: ""}
+    target = resolve(
+        Choice(args.brokers, None, args.command_config, args.client_properties, args.registry), environment
+    )
+    if target.is_default:
+        raise Usage("name the brokers with -b, or with bootstrap.servers in the file of --command-config")
+    client_for(target, timeout_s=1.0, streams=False).close()  # This checks the properties, without a connection.
+    properties = target.security | _registry_properties(target, args.registry_ca)
+    properties = {name: _anchored(name, value) for name, value in properties.items()}
+    if args.read_only or target.why_read_only:
+        properties[READ_ONLY] = "true"
     pipes = [name for name, value in properties.items() if inherited_descriptor(value) is not None]
     warn(f"{name} names a pipe that later commands will not have: the profile keeps only its path." for name in pipes)
-    profile_files.save(args.name, {SERVERS: args.brokers, **properties})
+    profile_files.save(args.name, {SERVERS: target.brokers, **properties})
     show_result(args.output, f"Created profile {args.name}.", profile=args.name, result="created")
     return 0
+
+
+def _registry_properties(target: Target, ca: str | None) -> dict[str, str]:
+    """The properties with which a profile names the target's registry. Raises `Usage` and OSError."""
+    url = target.registry.url
+    try:
+        if url is not None:
+            split_urls(url, "a registry")
+    except ValueError as error:
+        raise Usage(f"--registry: {error}") from None
+    if ca:
+        os.stat(ca)
+    security = merge(target.registry.security, {"ssl.truststore.location": ca} if ca else {})
+    return ({REGISTRY_URL: url} if url else {}) | {REGISTRY_PREFIX + name: value for name, value in security.items()}
 
 
 def _anchored(name: str, value: str) -> str:

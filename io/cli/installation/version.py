@@ -25,7 +25,6 @@ def version(argv: list[str]) -> int:
     )
     output_option(parser)
     add_cluster_options(parser, controllers=True)
-    parser.set_defaults(brokers=None)
     args = parser.parse_args(argv)
     if args.brokers is None:
         _show_installation(args.output)

@@ -17,7 +17,8 @@ from odradek.io.cli.manage.apply_subjects import read_schemas, read_subjects, re
 from odradek.io.cli.manage.replicas import set_replicas
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors
-from odradek.io.cli.shared.registry_options import REGISTRY_VARIABLE, add_registry_options, registry_client
+from odradek.io.cli.shared.registry_options import add_registry_options, registry_client
+from odradek.io.cli.shared.target import REGISTRY_VARIABLE
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, put, run, warn
 from odradek.io.client import Client, missing
 from odradek.io.client.admin.notes import note_hidden_topics

@@ -13,11 +13,21 @@ from odradek.io.base.text import shown
 from odradek.io.cli.manage.schema_files import read_source, reference
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option
-from odradek.io.cli.shared.registry_options import REGISTRY, REGISTRY_VARIABLE
+from odradek.io.cli.shared.registry_options import REGISTRY
 from odradek.io.cli.shared.registry_options import add_registry_options as add_registry_options  # noqa: PLC0414 - its former path
 from odradek.io.cli.shared.registry_options import registry_client as registry_client  # noqa: PLC0414 - its former path
 from odradek.io.cli.shared.tables import table
-from odradek.io.cli.shared.terminal import Parser, int_range, positive, put, run, verbs
+from odradek.io.cli.shared.target import REGISTRY_VARIABLE
+from odradek.io.cli.shared.terminal import (
+    Parser,
+    int_range,
+    positive,
+    profile_option,
+    put,
+    run,
+    security_options,
+    verbs,
+)
 from odradek.io.tools.destructive import steps
 from odradek.io.tools.destructive.steps import DestructiveStep
 from odradek.io.web.extras import require
@@ -245,7 +255,8 @@ def _parser(verb: str, summary: str, *examples: str) -> Parser:
     parser.add_argument(
         "--timeout", metavar="S", type=positive, default=30.0, help="how long each attempt may wait (30)"
     )
-    parser.add_argument("--profile", metavar="NAME", help="the cluster whose login to use, if the registry asks for it")
+    profile_option(parser)
+    security_options(parser)
     output_option(parser, "one document")
     return parser
 

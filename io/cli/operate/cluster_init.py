@@ -1,5 +1,5 @@
-"""The command `odradek cluster init` writes the files of a secured cluster, adds a broker to them, or renews their
-certificates.
+"""The command `odradek cluster init` writes the files of a secured cluster, adds a broker to them, replaces a node's
+folder, or renews their certificates.
 
 Invariant: no secret is taken from the command line, and none is printed.
 """
@@ -28,10 +28,14 @@ CONSOLE_PORT = 8080
 def init(argv: list[str]) -> int:
     """Run `odradek cluster init`; returns the exit code."""
     args = _parser().parse_args(argv)
-    if (args.add or args.renew) and (args.profile or args.registry_host or args.console_host):
+    if (args.add or args.renew or args.replace is not None) and (
+        args.profile or args.registry_host or args.console_host
+    ):
         raise Usage("--profile, --registry-host and --console-host are only for a new cluster")
     if args.renew:
         _renew(args)
+    elif args.replace is not None:
+        _replace(args)
     elif args.add:
         _add_broker(args)
     else:
@@ -48,6 +52,7 @@ def _parser() -> Parser:
         "  odradek cluster init --dir prod kafka1.example.com kafka2.example.com kafka3.example.com --racks a,b,c\n"
         "  odradek cluster init --dir trial localhost:9092 localhost:9192 localhost:9292\n"
         "  odradek cluster init --dir prod --add kafka4.example.com --racks a\n"
+        "  odradek cluster init --dir prod --replace 3\n"
         "  odradek cluster init --dir prod --renew",
     )
     add = parser.add_argument
@@ -66,6 +71,7 @@ def _parser() -> Parser:
     add("--console-host", metavar="HOST[:PORT]", help=f"where the console runs (the first host, port {CONSOLE_PORT})")
     later = parser.add_argument_group("for a directory that this command has written").add_mutually_exclusive_group()
     later.add_argument("--add", action="store_true", help="write the folder of one more broker")
+    later.add_argument("--replace", metavar="ID", type=int, help="write a new folder for a node that has lost its disk")
     later.add_argument("--renew", action="store_true", help="write a new key and certificate for each server")
     output_option(parser, "one object")
     return parser
@@ -87,6 +93,7 @@ def _create(args: argparse.Namespace) -> None:
     console = _web_address(args.console_host, Address(nodes[0].host, CONSOLE_PORT))
     layout = Layout(new_cluster_id(SystemRandom()), nodes, registry, console)
     layout.check()
+    _check_host_names(layout)
     directory.check_unused(args.dir)
     profile = args.profile or args.dir.name
     if profile_files.path_of(profile).exists():
@@ -95,9 +102,8 @@ def _create(args: argparse.Namespace) -> None:
     authority = Authority.create(layout.cluster_id)
     password = directory.new_password()
     # The profile contains the CA's certificate, so it keeps working when the directory is moved to a safe place.
-    trust = {"ssl.truststore.type": "PEM", "ssl.truststore.certificates": authority.certificate_pem}
-    servers = {profile_files.SERVERS: layout.bootstrap_servers()}
-    profile_files.save(profile, servers | templates.login(templates.ADMIN, password) | trust)
+    trust = templates.embedded_trust(authority.certificate_pem)
+    profile_files.save(profile, templates.addresses(layout) | templates.login(templates.ADMIN, password) | trust)
     try:
         directory.write_cluster(args.dir, layout, authority, password)
     except BaseException:
@@ -118,6 +124,15 @@ def _create(args: argparse.Namespace) -> None:
     _show(args, text, layout, authority, _folders(args.dir, layout), profile=profile)
 
 
+def _check_host_names(layout: Layout) -> None:
+    """Refuse such a name now, because later it is in the certificates and the voter set."""
+    if rejected := layout.hosts_that_java_rejects():
+        raise Usage(
+            f"Java's clients refuse TLS connections to {', '.join(rejected)}: use a name with only letters, digits and "
+            "inner hyphens, or an IP address"
+        )
+
+
 def _web_address(text: str | None, default: Address) -> Address:
     return default if text is None else parse_host(text, default.port)
 
@@ -128,11 +143,33 @@ def _add_broker(args: argparse.Namespace) -> None:
     if len(added) != 1:
         raise Usage("--add needs one host")
     (node,) = added
+    serves_java = not layout.hosts_that_java_rejects()
     layout = layout._replace(nodes=(*layout.nodes, node))
     layout.check()
+    if serves_java:
+        _check_host_names(layout)
     directory.write_added_broker(args.dir, layout, authority)
     folder = args.dir / node.folder
     text = f"Wrote {folder}. Move it to {node.host}, and run its start.sh. Then run odradek cluster rebalance."
+    _show(args, text, layout, authority, [(str(folder), str(node.listeners["CLIENTS"]))])
+
+
+def _replace(args: argparse.Namespace) -> None:
+    if args.hosts or args.racks:
+        raise Usage("--replace takes no hosts and no racks: the node keeps its own")
+    layout, authority = directory.read_cluster(args.dir)
+    node = next((node for node in layout.nodes if node.id == args.replace), None)
+    if node is None:
+        raise Usage(f"--replace: {args.dir} has the nodes 1 to {len(layout.nodes)}, and no node {args.replace}")
+    directory.write_replacement(args.dir, layout, node, authority)
+    folder = args.dir / node.folder
+    text = f"Wrote {folder}. Move it to {node.host}, make sure that the old node is stopped, and run its start.sh."
+    if node.is_controller:
+        text += (
+            "\nThen restore its vote. In that folder, run:\n\n"
+            f"odradek cluster remove-controller {node.id} --command-config client.properties\n"
+            "odradek cluster add-controller --config server.properties --command-config client.properties"
+        )
     _show(args, text, layout, authority, [(str(folder), str(node.listeners["CLIENTS"]))])
 
 

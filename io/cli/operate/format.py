@@ -44,18 +44,20 @@ def format_directory(argv: list[str]) -> int:
 
 def format_as(args: argparse.Namespace) -> int:
     """Format a data directory according to the parsed options that `add_options` defines. Returns the exit code."""
-    config = NodeFile(args.config).topology()
+    file = NodeFile(args.config)
+    config = file.topology()
+    directory = file.located(config.log_dirs[0])
     drawn = new_identity(Random(os.urandom(32)))
     identity = drawn._replace(cluster_id=args.cluster_id or drawn.cluster_id, users=_users(args))
     if args.no_initial_controllers:
         identity = identity.without_initial_controllers()
-    voters = _voters(args, config, identity)
+    voters = _voters(args, config, identity, directory)
     _check_levels(args, config, voters)
     own = None if voters is None else voters.of(NodeId(config.node_id))
     if own is not None:
         identity = identity._replace(directory_id=own.key.directory)
     try:
-        claim = DataDir(config.log_dirs[0], config.node_id, allows_other_files=True)
+        claim = DataDir(directory, config.node_id, allows_other_files=True)
         try:
             _format(claim, identity, voters, args)
             _warn_if_it_would_wait(claim, identity, config)
@@ -193,7 +195,7 @@ def _warn_if_it_would_wait(claim: DataDir, identity: Identity, config: BrokerCon
 # The first voters -----------------------------------------------------------------------------------------------------
 
 
-def _voters(args: argparse.Namespace, config: BrokerConfig, identity: Identity) -> VoterSet | None:
+def _voters(args: argparse.Namespace, config: BrokerConfig, identity: Identity, directory: str) -> VoterSet | None:
     """Return the initial voter set to write into the data directory, or None if none is to be written."""
     controls = CONTROLLER_ROLE in config.process_roles
     if config.controller_quorum_voters and (args.standalone or args.initial_controllers):
@@ -208,7 +210,7 @@ def _voters(args: argparse.Namespace, config: BrokerConfig, identity: Identity) 
         return voter_set(Voter(key, controller_endpoints(config)))
     # Also if the bootstrap servers name only this node: on a replaced disk, it would found a second cluster.
     has_dynamic_quorum = controls and config.controller_quorum_bootstrap_servers and not config.controller_quorum_voters
-    is_left_alone = args.ignore_formatted and os.path.exists(os.path.join(config.log_dirs[0], MARKER))
+    is_left_alone = args.ignore_formatted and os.path.exists(os.path.join(directory, MARKER))
     if has_dynamic_quorum and not args.no_initial_controllers and not is_left_alone:
         raise Usage(
             "controller.quorum.voters is not set, so name the first voters: --standalone, --initial-controllers, or "

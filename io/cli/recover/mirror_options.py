@@ -12,15 +12,15 @@ from typing import TYPE_CHECKING
 from odradek.core.config.schemas import REGISTRY_TOPIC
 from odradek.core.features.mirroring.client.state import NameFilter
 from odradek.io.base.errors import Failed, Usage
-from odradek.io.cli.shared import profile_files, terminal
 from odradek.io.cli.shared.choices import groups_of
 from odradek.io.cli.shared.registry_options import (
-    REGISTRY_VARIABLE,
     add_registry_options,
+    client_of_registry,
     inherit_login,
     registry_client,
 )
-from odradek.io.cli.shared.terminal import SECURITY, Parser, client
+from odradek.io.cli.shared.target import PROFILE_VARIABLE, REGISTRY_VARIABLE, Choice, Target, resolve
+from odradek.io.cli.shared.terminal import Parser, client, client_for
 from odradek.io.client import Client
 from odradek.io.client.admin.groups import list_groups
 from odradek.io.client.admin.mirrors import has_mirrors
@@ -87,24 +87,26 @@ def has_source(args: argparse.Namespace) -> bool:
     return any((args.source, args.from_config, args.from_profile))
 
 
+def _source(args: argparse.Namespace) -> Target:
+    """Resolve the source from its own options and variables. The current profile is that of the target."""
+    variables = {
+        name.replace(VARIABLES, "ODRADEK_"): value for name, value in os.environ.items() if name.startswith(VARIABLES)
+    }
+    brokers = args.source or variables.get("ODRADEK_BOOTSTRAP_SERVERS") or None
+    choice = Choice(brokers, args.from_profile, args.from_config, registry=getattr(args, "from_registry", None))
+    return resolve(choice, {PROFILE_VARIABLE: ""} | variables)
+
+
 def source_client(args: argparse.Namespace) -> Client:
     """Connect to the source cluster, with its own credentials. Raises `Usage` or `Failed`."""
-    properties = profile_files.load(args.from_profile) if args.from_profile else {}
-    properties |= terminal.properties_in(args.from_config)
-    for variable, value in os.environ.items():
-        if variable.startswith(VARIABLES) and value:
-            properties[variable.removeprefix(VARIABLES).lower().replace("_", ".")] = value
-    brokers = args.source or properties.get(profile_files.SERVERS)
-    if not brokers:
+    chosen = _source(args)
+    if chosen.is_default:
         raise Usage("name the source with --from HOST:PORT")
-    security = {name: value for name, value in properties.items() if name.startswith(SECURITY)}
     try:
-        source = Client(brokers, client_id="odradek-mirror", patience_s=args.timeout, security=security)
-        source.deadline.wait_s_max = max(args.timeout, terminal.WAIT_S_MIN)
+        source = client_for(chosen, args.timeout, streams=True, option="--from")
+        source.client_id = "odradek-mirror"
         with source.deadline.within(args.timeout):
             source.metadata(())
-    except ValueError as error:
-        raise Usage(f"--from: {error}") from None
     except NoBroker as error:
         raise Failed(f"the source: {error.with_advice(error.reason, '--from')}") from None
     except ClientError as error:
@@ -117,7 +119,7 @@ def target_client(args: argparse.Namespace) -> Client:
     target = client(args)
     if not has_mirrors(target):
         target.close()
-        raise Failed(f"the cluster at {args.brokers} cannot hold mirrored topics: -b must name a cluster of Odradek")
+        raise Failed(f"{target.cluster_name} cannot hold mirrored topics: -b must name a cluster of Odradek")
     return target
 
 
@@ -162,18 +164,14 @@ def sampled_forecast(args: argparse.Namespace, source: Client, target: Client, t
 
 def schema_copier(args: argparse.Namespace) -> SchemaCopier:
     """Make the copier from the registry of `--from-registry` to that of `--registry`. Raises `Usage`."""
-    from odradek.io.base.http.commands import security_of_command  # noqa: PLC0415 - start-up time
-    from odradek.io.web.registry.client import RegistryClient  # noqa: PLC0415 - start-up time
     from odradek.io.web.registry.importing import SchemaCopier  # noqa: PLC0415 - start-up time
 
     if not args.registry:
         raise Usage(f"--from-registry needs the registry of the target: use --registry URL, or {REGISTRY_VARIABLE}")
-    security = security_of_command(args.from_registry_ca, "--from-registry-ca", f"{VARIABLES}REGISTRY_")
-    try:
-        source = RegistryClient(args.from_registry, timeout_s=args.timeout, security=security)
-    except ValueError as error:
-        raise Usage(f"--from-registry: {error}") from None
-    inherit_login(source, partial(source_client, args))
+    connect = partial(source_client, args)
+    options = "--from-registry", "--from-registry-ca"
+    source = client_of_registry(_source(args).registry, args, connect, f"{VARIABLES}REGISTRY_", *options)
+    inherit_login(source, connect)
     target = registry_client(args)
     if set(source.endpoint.urls) & set(target.endpoint.urls):
         raise Usage("--from-registry and --registry name the same registry")

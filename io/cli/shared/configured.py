@@ -18,7 +18,7 @@ from odradek.core.raft.voters import Endpoints
 from odradek.io.base.errors import Failed
 from odradek.io.broker.startup.addresses import endpoints_of
 from odradek.io.broker.startup.providers import resolved
-from odradek.io.cli.shared.terminal import properties_in
+from odradek.io.cli.shared.target import properties_in
 
 STORAGE = ("node.id", "broker.id", "process.roles", "log.dirs", "log.dir", "metadata.log.dir")
 """The settings that say which node this is, and where its data is."""
@@ -56,7 +56,27 @@ class NodeFile:
         """The id of the node, its data directory, and whether it is a controller."""
         with _as_failure():
             values = parse_some(self._settings(STORAGE))
-        return NodeStorage(values["node.id"], values["log.dirs"][0], CONTROLLER_ROLE in values["process.roles"])
+        return NodeStorage(
+            values["node.id"], self.located(values["log.dirs"][0]), CONTROLLER_ROLE in values["process.roles"]
+        )
+
+    def located(self, directory: str) -> str:
+        """The path at which this command finds the node's data directory.
+
+        A relative path counts from the node's working directory, which need not be that of the command. If the node's
+        key has a relative path too, it shows which directory that is.
+        """
+        key = self._properties.get("ssl.keystore.location", "").strip()
+        folder = os.path.dirname(self.path)
+        is_relative = key and "${" not in key and not os.path.isabs(key) and not os.path.isabs(directory)
+        if not is_relative or os.path.lexists(key) or os.path.abspath(folder) == os.getcwd():
+            return directory
+        if os.path.lexists(os.path.join(folder, key)):
+            return os.path.join(folder, directory)
+        raise Failed(
+            f"the paths {directory} and {key} in {self.path} are relative, and {key} is not here: run this command in "
+            "the node's working directory"
+        )
 
     def controller_endpoints(self) -> Endpoints:
         """The addresses at which the other voters reach this controller."""

@@ -16,6 +16,8 @@ from odradek.io.base.words import suggestion
 from odradek.io.broker.startup.process import escaped
 
 SERVERS = "bootstrap.servers"
+REGISTRY_URL = "schema.registry.url"
+READ_ONLY = "read.only"
 
 
 def directory() -> Path:
@@ -62,7 +64,8 @@ def load(name: str) -> dict[str, str]:
         properties = read_properties(str(path))
     except BadProperties as error:
         raise Failed(str(error)) from None
-    if UNIX and path.stat().st_mode & 0o077 and any(map(is_secret_setting, properties)):
+    has_secret = any(map(is_secret_setting, properties)) or "@" in properties.get(REGISTRY_URL, "")
+    if UNIX and path.stat().st_mode & 0o077 and has_secret:
         raise Failed(f"{path} has a secret, and other users can access it: run chmod 600 on it")
     if not properties.get(SERVERS):
         raise Failed(f"{path} names no brokers: add {SERVERS}=HOST:PORT")

@@ -17,7 +17,8 @@ from odradek.io.base.private_files import private_opener
 from odradek.io.broker.startup.client_listener import apply_address_options
 from odradek.io.broker.startup.start_options import PORT_MAX, Defaults, add_start_options, settings_of
 from odradek.io.broker.startup.starter_warnings import abridged
-from odradek.io.cli.shared.terminal import int_range, properties_in, warn
+from odradek.io.cli.shared.target import properties_in
+from odradek.io.cli.shared.terminal import int_range, warn
 from odradek.io.testing import Broker, Cluster, SettingWarning
 
 NODES_MAX = 9

@@ -15,7 +15,8 @@ from pathlib import Path
 
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.processes import processes
-from odradek.io.cli.shared.terminal import BROKERS_VARIABLE, SECURITY, Parser, run, warn
+from odradek.io.cli.shared.target import BROKERS_VARIABLE, SECURITY
+from odradek.io.cli.shared.terminal import Parser, run, warn
 from odradek.io.cli.start.local_brokers import (
     HazardPrinter,
     add_options,

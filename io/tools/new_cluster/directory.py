@@ -2,9 +2,10 @@
 
     ca.key, admin.password    the secrets that stay with the operator
     ca.pem                    the certificate that clients trust
+    client.properties         the brokers, the registry and that certificate, without a login
     cluster.json              the layout, from which certificates are renewed and nodes are added
     services.yaml             the ACLs of the registry and the console
-    node-N/                   start.sh, server.properties, tls.pem, ca.pem, and a formatted data directory
+    node-N/                   start.sh, server.properties, client.properties, tls.pem, ca.pem, and formatted data
     registry/, console/       start.sh, client.properties, tls.pem, ca.pem
 
 Nodes log in with their certificates. So a node's folder has no password, only the salted SCRAM keys of the first users.
@@ -61,6 +62,7 @@ def write_cluster(path: Path, layout: Layout, authority: Authority, admin_passwo
     with _new_folder(path) as draft:
         _write(draft, {"ca.key": authority.key_pem, "ca.pem": authority.certificate_pem, LAYOUT_FILE: layout.to_json()})
         _write(draft, {"admin.password": f"{admin_password}\n", "services.yaml": templates.SERVICES_YAML})
+        _write(draft, {"client.properties": templates.client_settings(layout, authority.certificate_pem)})
         for node, identity in identities.items():
             _write(draft / node.folder, _node_files(layout, node, authority))
             if node.is_controller:
@@ -70,7 +72,7 @@ def write_cluster(path: Path, layout: Layout, authority: Authority, admin_passwo
         for name, address in layout.web_servers.items():
             files = {
                 "start.sh": templates.web_server_script(layout, name),
-                "client.properties": templates.web_server_settings(name, passwords[name]),
+                "client.properties": templates.web_server_settings(layout, name, passwords[name]),
                 "tls.pem": authority.issue(name, address.host),
                 "ca.pem": authority.certificate_pem,
             }
@@ -100,6 +102,16 @@ def write_added_broker(path: Path, layout: Layout, authority: Authority) -> None
     os.replace(path / node.folder / LAYOUT_FILE, path / LAYOUT_FILE)
 
 
+def write_replacement(path: Path, layout: Layout, node: Node, authority: Authority) -> None:
+    """Write the folder of a node that has lost its disk. It joins the quorum, and never founds one. Raises `Failed` and
+    OSError."""
+    if os.path.lexists(path / node.folder):
+        raise Failed(f"{path / node.folder} exists, and nothing is overwritten: stop that node, and move it away")
+    with _new_folder(path / node.folder) as draft:
+        _write(draft, _node_files(layout, node, authority))
+        _format(draft, node, _identity(layout).without_initial_controllers())
+
+
 def write_renewed_certificates(path: Path, layout: Layout, authority: Authority) -> Path:
     """Write a new tls.pem for each server into a new folder, and return that folder. Raises `Failed` and OSError."""
     renewed = path / f"renewed-{datetime.now(UTC):%Y-%m-%d}"
@@ -124,6 +136,7 @@ def _node_files(layout: Layout, node: Node, authority: Authority) -> dict[str, s
     return {
         "start.sh": templates.node_script(),
         "server.properties": templates.node_settings(layout, node),
+        "client.properties": templates.node_client_settings(layout),
         "tls.pem": authority.issue(NODE_NAME, node.host),
         "ca.pem": authority.certificate_pem,
     }

@@ -16,6 +16,8 @@ LISTENERS = ("CLIENTS", "QUORUM", "BROKERS")
 """The listeners of a node, in the order of their consecutive ports."""
 HOST_NAME = re.compile(r"(?=.{1,253}$)(?!-)([a-z0-9_-]{1,63}\.)*(?![0-9]+$)[a-z0-9_-]{1,63}")
 """A last label of digits is left out, because such a name is a mistyped IP address."""
+STRICT_LABEL = re.compile(r"[a-z0-9]([a-z0-9-]*[a-z0-9])?")
+"""A label of a host name that Java accepts in a TLS handshake (RFC 1123)."""
 
 
 class Node(NamedTuple):
@@ -74,6 +76,10 @@ class Layout(NamedTuple):
         if len({bool(node.rack) for node in self.nodes}) > 1:
             raise Usage("either all nodes have a rack, or none: see --racks")
 
+    def hosts_that_java_rejects(self) -> list[str]:
+        names = [address.host for _, address in self._addresses() if ip_of(address.host) is None]
+        return [name for name in dict.fromkeys(names) if not all(map(STRICT_LABEL.fullmatch, name.split(".")))]
+
     def _addresses(self) -> Iterator[tuple[str, Address]]:
         for node in self.nodes:
             yield from ((f"node {node.id}", address) for address in node.listeners.values())
@@ -117,6 +123,5 @@ def is_loopback(host: str) -> bool:
 
 def bind_address(address: Address) -> Address:
     """Where a server with this advertised address listens. A machine's public name often resolves to an address that
-    the machine does not have (NAT), or to 127.0.1.1 (Debian). So the server listens on all addresses. An empty
-    host stands only for those of IPv4."""
+    the machine does not have (NAT), or to 127.0.1.1 (Debian). So the server listens on all addresses."""
     return address if is_loopback(address.host) else Address("::" if ":" in address.host else "", address.port)

@@ -11,6 +11,7 @@ from odradek.io.tools.new_cluster.authority import NODE_NAME
 from odradek.io.tools.new_cluster.layout import Layout, Node, bind_address
 
 ADMIN = "admin"
+SASL = {"security.protocol": "SASL_SSL", "sasl.mechanism": "SCRAM-SHA-512"}
 
 SERVICES_YAML = """\
 # The permissions of the schema registry and the console: odradek apply services.yaml --execute
@@ -65,18 +66,40 @@ audit.log.enable=true
 
 def login(user: str, password: str) -> dict[str, str]:
     """Return the properties with which a client logs in, apart from its trust store."""
-    return {
-        "security.protocol": "SASL_SSL",
-        "sasl.mechanism": "SCRAM-SHA-512",
-        "sasl.username": user,
-        "sasl.password": password,
-    }
+    return SASL | {"sasl.username": user, "sasl.password": password}
 
 
-def web_server_settings(name: str, password: str) -> str:
-    """Return the client.properties with which the registry or the console connects to the nodes."""
-    properties = login(name, password) | {"ssl.truststore.location": "ca.pem"}
-    return "".join(f"{key}={value}\n" for key, value in properties.items())
+def addresses(layout: Layout) -> dict[str, str]:
+    """Return the properties that name the brokers and the registry."""
+    return {"bootstrap.servers": layout.bootstrap_servers(), "schema.registry.url": f"https://{layout.registry}"}
+
+
+def embedded_trust(certificate_pem: str) -> dict[str, str]:
+    """Return the trust stores for the brokers and the registry, for a file that must work wherever it is."""
+    trust = {"ssl.truststore.type": "PEM", "ssl.truststore.certificates": certificate_pem}
+    return trust | {f"schema.registry.{name}": value for name, value in trust.items()}
+
+
+def client_settings(layout: Layout, certificate_pem: str) -> str:
+    """Return the client.properties for all users, which lacks only their names and passwords."""
+    return _lines(addresses(layout) | SASL | embedded_trust(certificate_pem))
+
+
+def node_client_settings(layout: Layout) -> str:
+    """Return the client.properties for commands on a node's machine, which has no password. They log in as the node."""
+    properties = {"bootstrap.servers": layout.bootstrap_servers("BROKERS"), "security.protocol": "SSL"}
+    stores = {"ssl.keystore.location": "tls.pem", "ssl.truststore.location": "ca.pem"}
+    return _lines(properties | stores | {"ssl.keystore.type": "PEM", "ssl.truststore.type": "PEM"})
+
+
+def web_server_settings(layout: Layout, name: str, password: str) -> str:
+    """Return the client.properties with which the registry or the console connects to the nodes and the registry."""
+    trust = {"ssl.truststore.location": "ca.pem", "schema.registry.ssl.truststore.location": "ca.pem"}
+    return _lines(addresses(layout) | login(name, password) | trust)
+
+
+def _lines(properties: dict[str, str]) -> str:
+    return "".join(f"{name}={value.replace('\n', r'\n')}\n" for name, value in properties.items())
 
 
 def node_script() -> str:
@@ -86,12 +109,10 @@ def node_script() -> str:
 def web_server_script(layout: Layout, name: str) -> str:
     """Return the start.sh of the registry or the console."""
     address = layout.web_servers[name]
-    options = {"--brokers": layout.bootstrap_servers(), "--command-config": "client.properties"}
+    options = {"--command-config": "client.properties"}
     options |= {"--listen": str(bind_address(address)), "--https-cert": "tls.pem"}
     if name == "registry":
         options |= {"--advertise": f"https://{address}", "--peer-ca": "ca.pem"}
-    else:
-        options |= {"--registry": f"https://{layout.registry}", "--registry-ca": "ca.pem"}
     lines = [f"odradek {name}", *(shlex.join(option) for option in options.items())]
     return _script(" \\\n    ".join(lines))
 
@@ -102,6 +123,7 @@ def _script(command: str) -> str:
 #!/bin/sh
 set -e
 cd "$(dirname "$0")"
-unset ODRADEK_SASL_USERNAME ODRADEK_SASL_PASSWORD ODRADEK_SSL_TRUSTSTORE_LOCATION
+unset ODRADEK_BROKERS ODRADEK_SASL_USERNAME ODRADEK_SASL_PASSWORD ODRADEK_SSL_TRUSTSTORE_LOCATION
+export ODRADEK_PROFILE=
 exec {command} "$@"
 """

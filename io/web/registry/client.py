@@ -6,10 +6,11 @@ Invariant: the client needs no package of an extra, and shows no password. Threa
 """
 
 import json
+import re
 from collections.abc import Callable, Mapping
 from copy import copy
 from typing import Any, NamedTuple
-from urllib.parse import quote, urlsplit
+from urllib.parse import quote, unquote, urlsplit
 
 from odradek.io.base.http.commands import endpoint_of_command, security_of_command
 from odradek.io.base.http.endpoint import HttpEndpoint, Policy
@@ -77,6 +78,9 @@ class RegistryClient:
         self.url = self.endpoint.url
         self.why_read_only = ""
         """If this is set, each request that would change something fails with this text."""
+        self.check_cluster: Callable[[str], None] | None = None
+        """If this is set, it gets the id of the registry's cluster before the first request, and may raise
+        `RegistryError`. It is not called for a registry that does not tell its cluster."""
         self.hides_subjects = False
         """Whether the last listing came from a registry that has subjects which this user may not read."""
         self.on_challenge: Callable[[str], Callable[[], str] | None] = lambda challenge: None
@@ -211,12 +215,9 @@ class RegistryClient:
     def ask[T](self, kind: type[T], method: str, target: str, document: object = None) -> T:
         """Send any request, with `document` as its JSON body. Return the JSON of the response, which must have the type
         `kind`."""
-        # The other POST requests look a schema up, or test its compatibility.
-        registers = (
-            method == "POST" and target.startswith("/subjects/") and target.partition("?")[0].endswith("/versions")
-        )
-        if self.why_read_only and (registers or method in ("PUT", "DELETE")):
+        if self.why_read_only and not _only_reads(method, target):
             raise RegistryError(Code.UNAVAILABLE, self.why_read_only)
+        self.verify_cluster()
         body = b"" if document is None else json.dumps(document, ensure_ascii=False).encode(errors="backslashreplace")
         reply = self._exchange(method, target, body)
         if HIDES_SUBJECTS in reply.headers:
@@ -232,6 +233,19 @@ class RegistryClient:
         else:
             text = f"the registry at {self.url} has responded with HTTP {reply.status}"
         raise RegistryError(Code.UNAVAILABLE, text + self.endpoint.remarks(reply) * (reply.status != 200))
+
+    def verify_cluster(self) -> None:
+        """Call `check_cluster`, unless it has passed already."""
+        if (check := self.check_cluster) is None:
+            return
+        reply = _exchange(self.endpoint, "GET", "/v1/metadata/id", b"")
+        if realm := re.search(f'"{CLUSTER_REALM} ([^"]+)"', reply.headers.get("www-authenticate", "")):
+            check(unquote(realm[1]))
+        match reply.document():
+            case {"scope": {"clusters": {"kafka-cluster": str(cluster_id)}}}:
+                check(cluster_id)
+        if reply.status < 500:  # A registry that is starting may tell it later.
+            self.check_cluster = None
 
     def _exchange(self, method: str, target: str, body: bytes) -> Reply:
         if self._authorization is None:
@@ -263,6 +277,12 @@ def _exchange(
     except NoResponse as error:
         text = f"no answer from the registry at {endpoint.url}: {error}"
         raise NoAnswer(text, sent=error.sent, passing=error.retriable) from None
+
+
+def _only_reads(method: str, target: str) -> bool:
+    """Whether a request changes nothing. Two kinds of POST only look a schema up, or test its compatibility."""
+    path = target.partition("?")[0]
+    return method == "GET" or (method == "POST" and bool(re.fullmatch("/subjects/[^/]*|/compatibility/.*", path)))
 
 
 def _step(value: object) -> str:

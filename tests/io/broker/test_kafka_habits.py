@@ -7,8 +7,7 @@ import pytest
 from odradek.io.broker import serve
 from odradek.io.broker.startup.environment import ignored_variables
 from odradek.io.broker.startup.first_users import first_users
-from odradek.io.cli.shared import terminal
-from odradek.io.shims.options import _use_jaas_file
+from odradek.io.shims.options import _target
 
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"
 SERVER, CLIENT = f'{PLAIN} user_shop="two";', f'{PLAIN} username="shop" password="two";'
@@ -30,13 +29,14 @@ def test_an_option_with_two_values_gets_a_warning(capsys):
 def test_the_shims_read_the_jaas_file_of_kafka_opts(monkeypatch, tmp_path):
     (tmp_path / "jaas").write_text(f"KafkaServer {{ {SERVER} }};\nKafkaClient {{ {CLIENT} }};\n")
     monkeypatch.setenv("KAFKA_OPTS", f"-Xmx1g -Djava.security.auth.login.config={tmp_path}/jaas")
-    tool = argparse.Namespace(command_config=None, client_properties=[("security.protocol", "SASL_PLAINTEXT")])
+    tool = argparse.Namespace(
+        brokers=None, command_config=None, client_properties=[("security.protocol", "SASL_PLAINTEXT")]
+    )
 
     node = serve.properties_of(serve.options(["--kafka-lines", "--override=listeners=SASL_PLAINTEXT://127.0.0.1:0"]))
-    _use_jaas_file(tool)
 
     assert node["listener.name.sasl_plaintext.plain.sasl.jaas.config"] == SERVER
-    assert terminal.security(tool)["sasl.jaas.config"] == CLIENT
+    assert _target(tool).security["sasl.jaas.config"] == CLIENT
 
 
 def test_a_missing_jaas_file_matters_only_to_a_listener_without_logins(monkeypatch, tmp_path):

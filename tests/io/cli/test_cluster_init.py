@@ -2,6 +2,7 @@
 
 import errno
 import json
+import shutil
 from pathlib import Path
 
 import pytest
@@ -12,6 +13,7 @@ from odradek.core.config.values import parse_broker
 from odradek.io.base.properties import read_properties
 from odradek.io.broker.storage.datadir import read_identity
 from odradek.io.cli.shared import profile_files
+from odradek.io.cli.shared.target import Choice, resolve
 from odradek.io.tools.new_cluster import templates
 
 HOSTS = ("kafka1.example", "Kafka2.example:19092", "[2001:db8::3]", "192.0.2.4")
@@ -106,6 +108,9 @@ def test_a_certificate_is_valid_only_for_its_host_and_only_that_of_a_node_can_lo
         ("a b c:0", "is not HOST"),
         ("a b c;d", "is not HOST"),
         ("a b *.c", "is not HOST"),
+        ("a kafka_2 c", "refuse TLS connections to kafka_2"),
+        ("a b c-.example", "Java"),
+        ("a b c --console-host web.-x", "Java"),
         ("a b c --racks x,y", "one name for each"),
         ("a b c --racks x,,z", "all nodes have a rack"),
         ("a b c --profile ../x", "not the name of a profile"),
@@ -154,6 +159,54 @@ def test_an_added_broker_gets_the_next_id_and_is_renewed_with_the_others(odradek
     (renewed,) = Path("cluster").glob("renewed-*/node-5/tls.pem")
     policy().build_server_verifier(x509.DNSName("kafka5.example")).verify(certificate(renewed), [])
     assert certificate(renewed).public_key() != certificate("cluster/node-5/tls.pem").public_key()
+
+
+def test_a_cluster_that_has_names_which_java_rejects_can_still_grow_and_be_renewed(odradek):
+    odradek.ok("cluster", "init", "kafka-1", "kafka-2", "kafka-3")
+    assert "Java" in odradek("cluster", "init", "--add", "kafka_4").err
+    layout = Path("cluster/cluster.json")
+    layout.write_text(layout.read_text().replace("kafka-", "kafka_"))
+
+    odradek.ok("cluster", "init", "--add", "kafka_4")
+    odradek.ok("cluster", "init", "--renew")
+
+
+def test_a_replaced_node_has_a_new_directory_that_founds_no_quorum(odradek):
+    odradek.ok("cluster", "init", *HOSTS)
+    old = read_identity("cluster/node-3/data", 3)
+    assert "nothing is overwritten" in odradek("cluster", "init", "--replace", 3).err
+    assert "no node 9" in odradek("cluster", "init", "--replace", 9).err
+    shutil.rmtree("cluster/node-3")
+
+    odradek.ok("cluster", "init", "--replace", 3)
+
+    new = read_identity("cluster/node-3/data", 3)
+    assert (new.cluster_id, new.may_found_quorum) == (old.cluster_id, False)
+    assert new.directory_id != old.directory_id
+
+
+def test_format_finds_the_data_directory_of_a_node_from_anywhere_or_refuses(odradek):
+    odradek.ok("cluster", "init", *HOSTS)
+    shutil.rmtree("cluster/node-3/data")
+    Path("etc").mkdir()
+    shutil.copy("cluster/node-3/server.properties", "etc")
+
+    assert "working directory" in odradek("format", "-N", "--config", "etc/server.properties").err
+    odradek.ok("format", "-N", "--config", "cluster/node-3/server.properties")
+
+    assert (read_identity("cluster/node-3/data", 3) is not None, Path("data").exists()) == (True, False)
+
+
+@pytest.mark.parametrize("choice", [Choice(profile="cluster"), Choice(file="cluster/client.properties")])
+def test_the_profile_and_the_client_file_name_the_brokers_and_the_registry(odradek, choice):
+    odradek.ok("cluster", "init", *HOSTS)
+
+    target = resolve(choice, {"ODRADEK_REGISTRY": "http://127.0.0.1:1"})
+
+    assert target.brokers.startswith("kafka1.example:9092,")
+    assert (target.registry.url, target.registry.inherited_from) == ("https://kafka1.example:8081", "")
+    for properties in (target.security, target.registry.security):
+        assert properties["ssl.truststore.certificates"] == Path("cluster/ca.pem").read_text()
 
 
 @pytest.mark.parametrize("name", ["cluster.json", "ca.key", "ca.pem"])

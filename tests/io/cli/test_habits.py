@@ -11,7 +11,7 @@ import pytest
 from odradek.io.base.words import command_first
 from odradek.io.cli.commands import COMMANDS
 from odradek.io.cli.shared import profile_files
-from odradek.io.cli.shared.terminal import Parser, add_cluster_options, security
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, target_of
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import commit
 from tests.io.web.console.console_scene import topic
@@ -35,8 +35,8 @@ def prod(odradek, monkeypatch):
 def reached(*argv):
     parser = Parser("", "", "")
     add_cluster_options(parser)
-    chosen = parser.parse_args(argv)
-    return chosen.brokers, security(chosen).get("sasl.password")
+    target = target_of(parser.parse_args(argv))
+    return target.brokers, target.security.get("sasl.password")
 
 
 def test_the_credentials_of_the_current_profile_go_to_no_other_cluster(odradek, prod, monkeypatch):
