@@ -7,9 +7,9 @@ from contextlib import closing
 import pytest
 
 from odradek.core.types import MS
+from odradek.io.base.binding import bind
 from odradek.io.base.system import system
 from odradek.io.broker.network.listening import RETRY_MS, Listeners
-from odradek.io.broker.network.net import bind
 from tests.support.waiting import BOUND_S
 
 
