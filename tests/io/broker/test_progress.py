@@ -13,8 +13,9 @@ from odradek.core.base.notes import NODE_CLAIMED, NODE_CONNECTED
 from odradek.core.connections.backlog import Backlog
 from odradek.core.limits import KIB, MIB, Limits
 from odradek.core.types import MS
+from odradek.io.base.binding import bind
 from odradek.io.broker import driver
-from odradek.io.broker.network.net import CLOSED_FOR_MEMORY, bind
+from odradek.io.broker.network.net import CLOSED_FOR_MEMORY
 from tests.io.broker.toy_node import ToyNode
 
 STALL_S = 30
