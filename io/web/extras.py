@@ -7,7 +7,7 @@ from odradek.io.base.installer import install_command
 
 REGISTRY = (
     *("avro", "bcrypt", "google", "google.protobuf", "google.type", "jsonschema", "jsonschema_specifications"),
-    *("msgspec", "starlette", "uvicorn"),
+    *("msgspec", "regex", "starlette", "uvicorn"),
 )
 SQL = ("arro3", "duckdb", "numpy", "prompt_toolkit")
 ICEBERG = (*SQL, "pyarrow", "pyiceberg")

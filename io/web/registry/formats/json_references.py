@@ -6,6 +6,7 @@ Invariant: a `$ref` is resolved only among the given documents and the meta-sche
 """
 
 import re
+from collections.abc import Sequence
 from contextlib import suppress
 from copy import deepcopy
 from typing import Any, NamedTuple
@@ -49,9 +50,26 @@ class Documents:
             for name, document in named.items():
                 self._found.setdefault((_joined(home, name).partition("#")[0], ""), document)
 
-    def target(self, holder: Document) -> Any:
+    def dynamic_target(self, holder: Document, keyword: str, scope: Sequence[Any]) -> Any:
+        """The schema that `$dynamicRef` or `$recursiveRef` names: that with the same anchor in the outermost resource
+        of `scope`, which has the schemas through which a value has reached `holder`. Raises `InvalidSchema`."""
+        target = self.target(holder, keyword)
+        is_recursive = keyword == "$recursiveRef"
+        word, anchor = (
+            ("$recursiveAnchor", True) if is_recursive else ("$dynamicAnchor", holder[keyword].partition("#")[2])
+        )
+        if not isinstance(target, dict) or target.get(word) != anchor:
+            return target
+        spend(len(scope))
+        for home in filter(None, (self._homes.get(id(schema)) for schema in (*scope, holder))):
+            candidate = home.resource if isinstance(anchor, bool) else self._found.get((home.base, anchor))
+            if isinstance(candidate, dict) and candidate.get(word) == anchor:
+                return candidate
+        return target
+
+    def target(self, holder: Document, keyword: str = "$ref") -> Any:
         """The schema that the `$ref` of this object names.  Raises `InvalidSchema`."""
-        reference = holder["$ref"]
+        reference = holder[keyword]
         address, _, fragment = reference.partition("#")
         spend(2 + len(reference) // 10)
         home = self._homes[id(holder)]

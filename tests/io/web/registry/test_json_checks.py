@@ -6,8 +6,10 @@ from random import Random
 import pytest
 
 from odradek.io.web.registry.budget import Budget, OverBudget
+from odradek.io.web.registry.errors import InvalidSchema
 from odradek.io.web.registry.formats.json_checks import Checks
 from odradek.io.web.registry.formats.json_writing import VALIDATORS, JsonWriter
+from odradek.io.web.registry.formats.misfit import Misfit
 from tests.io.web.registry.schema_kit import ODD_VALUES
 
 KINDS = ["null", "boolean", "integer", "number", "string", "array", "object"]
@@ -72,3 +74,55 @@ def test_alternatives_that_multiply_end_at_the_budget():
 
     with Budget(10_000).active(), pytest.raises(OverBudget):
         writer.data(1)
+
+
+def accepts(schema, value, draft="2020-12"):
+    try:
+        JsonWriter(json.dumps({"$schema": f"https://json-schema.org/draft/{draft}/schema", **schema}), ()).data(value)
+    except Misfit:
+        return False
+    return True
+
+
+def test_unevaluated_members_are_those_that_the_library_finds():
+    verdicts = []
+    for seed in range(150):
+        chance = Random(seed)
+        rest = chance.choice([False, {"type": "string"}])
+        condition = dict(zip(("if", "then", "else"), (drawn_schema(chance, 2020, 2) for _ in range(3)), strict=True))
+        schema = {"anyOf": [drawn_schema(chance, 2020, 2), {"prefixItems": [{}], "properties": {"c": {}}}], **condition}
+        schema |= {"unevaluatedProperties": rest, "unevaluatedItems": rest}
+        for value in [drawn_value(chance, 1) for _ in range(6)]:
+            value = json.loads(json.dumps(value, default=float).replace("\\ud", "\\u0"))
+            verdicts.append(VALIDATORS[2020](schema).is_valid(value))
+            assert accepts(schema, value) == verdicts[-1], (schema, value)
+    assert 0.2 < sum(verdicts) / len(verdicts) < 0.9
+
+
+PAGE = {"$id": "page", "items": {"$dynamicRef": "#row"}, "$defs": {"any": {"$dynamicAnchor": "row"}}}
+PRICES = {"$id": "prices", "$ref": "page", "$defs": {"price": {"$dynamicAnchor": "row", "type": "number"}}}
+LISTS = {"properties": {"prices": {"$ref": "prices"}, "any": {"$ref": "page"}}, "$defs": {"a": PAGE, "b": PRICES}}
+TREE = {"$id": "tree", "$recursiveAnchor": True, "properties": {"child": {"$recursiveRef": "#"}}}
+STRICT_TREE = {"$recursiveAnchor": True, "$ref": "tree", "unevaluatedProperties": False, "$defs": {"tree": TREE}}
+
+
+@pytest.mark.parametrize(
+    ("draft", "schema", "good", "bad"),
+    [
+        ("2020-12", LISTS, {"prices": [3], "any": ["tea"]}, {"any": [3], "prices": ["tea"]}),
+        ("2019-09", STRICT_TREE, {"child": {"child": {}}}, {"child": {"chlid": {}}}),
+        ("2020-12", {"contains": {"type": "string"}, "unevaluatedItems": {"type": "null"}}, [None, "a"], [1, "a"]),
+        ("2020-12", {"$ref": "https://json-schema.org/draft/2020-12/schema"}, {"items": {}}, {"items": {"type": 1}}),
+        ("2020-12", {"pattern": r"^(?!test)\w+$"}, "live", "test1"),
+        ("2020-12", {"pattern": r"^(?=.)[\u0061$]+$"}, "a$", "a\n"),
+        ("2020-12", {"patternProperties": {"^(?!x)": {"type": "null"}}}, {"x": 1}, {"y": 1}),
+    ],
+)
+def test_dynamic_references_and_look_aheads_are_checked(draft, schema, good, bad):
+    assert (accepts(schema, good, draft), accepts(schema, bad, draft)) == (True, False)
+
+
+@pytest.mark.parametrize("pattern", ["^(?=a)(a|aa)+$", "(?=a)((a{999}){999}){999}"])
+def test_a_pattern_that_would_take_too_much_refuses_the_value(pattern):
+    with pytest.raises(InvalidSchema, match="the pattern"):
+        accepts({"pattern": pattern}, "a" * 60 + "!")
