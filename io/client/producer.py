@@ -66,6 +66,10 @@ def partition_of_key(key: bytes, partition_count: int) -> int:
     return (murmur2(key) & 0x7FFFFFFF) % partition_count
 
 
+def _default_partitioner(topic: str, partition_count: int) -> Callable[[bytes, bool], int]:
+    return lambda key, is_tombstone: partition_of_key(key, partition_count)
+
+
 class Delivery(NamedTuple):
     """A `Delivery` reports records that were written to one partition. `base_offset` is -1 with acks 0; `append_time`
     is -1 for a topic with CreateTime."""
@@ -74,6 +78,10 @@ class Delivery(NamedTuple):
     records: Sequence[Record]
     base_offset: int
     append_time: int
+
+
+_Runs = dict[int | None, tuple[Sequence[bytes | None], Sequence[bytes | None]]]
+"""Keys and values, by partition."""
 
 
 class _Batch(NamedTuple):
@@ -153,6 +161,9 @@ class Producer:
     `told` is called for every delivery.  With `idempotent` a retry cannot duplicate a record: with acks 1 and "all" the
     batches have a producer id (KIP-98), and with acks 0 a request that was sent is never repeated.  With `columns`, the
     records of deliveries are `RecordColumns`, not lists. `batch_bytes` replaces `BATCH_BYTES`.
+
+    `partitioner` takes a topic and its number of partitions. It returns the function that chooses a partition, given a
+    key and whether the record is a tombstone. If that raises an error, the records before are still collected.
     """
 
     def __init__(
@@ -166,6 +177,7 @@ class Producer:
         told: Callable[[Delivery], None],
         columns: bool = False,
         batch_bytes: int | None = None,
+        partitioner: Callable[[str, int], Callable[[bytes, bool], int]] = _default_partitioner,
     ) -> None:
         self._client = client
         self._acks = acks
@@ -177,6 +189,7 @@ class Producer:
         """Without `idempotent`, the number of records that were sent again although they may have been written."""
         self._on_delivery = told
         self._columns = columns
+        self._partitioner = partitioner
         self._batch_bytes = batch_bytes or BATCH_BYTES
         self._queues: dict[TopicPartition, _PartitionQueue] = {}
         self._pending_bytes = 0
@@ -189,10 +202,12 @@ class Producer:
         self._sticky: dict[str, int] = {}
 
     def put(self, topic: str, partition: int | None, record: Record) -> None:
-        """Add one record to the pending batches. If `partition` is None, Kafka's default partitioner chooses one. The
+        """Add one record to the pending batches. If `partition` is None, the partitioner chooses one. The
         call may send the records collected so far."""
         size = encoded_size(record)
-        queue = self._queue_for(topic, partition, record.key, size)
+        if partition is None and record.key is not None:
+            partition = self._partitioner(topic, self.partition_count(topic))(record.key, record.value is None)
+        queue = self._queue_for(topic, partition, size)
         queue.open.append(record)
         self._added(queue, size)
 
@@ -208,9 +223,21 @@ class Producer:
         """Add records that share a timestamp and headers, with a key for each or without keys. This is several times
         faster than `put` for each."""
         if not keys or partition is not None:
-            runs = {partition: (keys or [None] * len(values), values)}
-        else:
-            runs = self._by_partition(topic, keys, values)
+            self._put_values(topic, {partition: (keys or [None] * len(values), values)}, timestamp, headers)
+            return
+        partition_of = self._partitioner(topic, self.partition_count(topic))
+        sticky = self._choose_partition(topic, None).partition  # Those without a key keep their order among its others.
+        indexes: defaultdict[int, list[int]] = defaultdict(list)
+        try:
+            for index, key in enumerate(keys):
+                indexes[sticky if key is None else partition_of(key, values[index] is None)].append(index)
+        finally:
+            runs: _Runs = {
+                number: ([keys[at] for at in own], [values[at] for at in own]) for number, own in indexes.items()
+            }
+            self._put_values(topic, runs, timestamp, headers)
+
+    def _put_values(self, topic: str, runs: _Runs, timestamp: int, headers: tuple[RecordHeader, ...]) -> None:
         overhead = encoded_size(Record(0, timestamp, None, None, headers))
         for number, (own_keys, own_values) in runs.items():
             records, count = RecordColumns(), len(own_values)
@@ -224,18 +251,6 @@ class Producer:
                 topic, number, records, [overhead + len(key or b"") + len(value or b"") for key, value in pairs]
             )
 
-    def _by_partition(
-        self, topic: str, keys: Sequence[bytes | None], values: Sequence[bytes | None]
-    ) -> dict[int | None, tuple[Sequence[bytes | None], Sequence[bytes | None]]]:
-        """Group keys and values by the partition of the key. Those without a key share one partition, and keep their
-        order among its other records."""
-        count = self.partition_count(topic)
-        sticky = self._choose_partition(topic, None, None).partition
-        indexes: defaultdict[int, list[int]] = defaultdict(list)
-        for index, key in enumerate(keys):
-            indexes[sticky if key is None else partition_of_key(key, count)].append(index)
-        return {number: ([keys[at] for at in own], [values[at] for at in own]) for number, own in indexes.items()}
-
     def put_records(self, partition: TopicPartition, records: RecordColumns) -> None:
         """Add records for one partition. This is several times faster than `put` for each."""
         self._put_run(*partition, records, encoded_sizes(records))
@@ -245,16 +260,16 @@ class Producer:
         ends = list(accumulate(sizes, initial=0))
         at = 0
         while at < len(records):
-            queue = self._queue_for(topic, partition, None, sizes[at])
+            queue = self._queue_for(topic, partition, sizes[at])
             stop = max(at + 1, bisect_right(ends, ends[at] + self._batch_bytes - queue.open_bytes) - 1)
             queue.open.extend(records[at:stop])
             self._added(queue, ends[stop] - ends[at])
             at = stop
 
-    def _queue_for(self, topic: str, partition: int | None, key: bytes | None, size: int) -> _PartitionQueue:
+    def _queue_for(self, topic: str, partition: int | None, size: int) -> _PartitionQueue:
         """Choose the partition of a record, and return its queue. The queue's open batch is closed first if the record
         does not fit into it."""
-        target = self._choose_partition(topic, partition, key)
+        target = self._choose_partition(topic, partition)
         queue = self._queues.get(target)
         if queue is None:
             queue = self._queues[target] = _PartitionQueue()
@@ -331,14 +346,12 @@ class Producer:
 
     # -- which partition
 
-    def _choose_partition(self, topic: str, partition: int | None, key: bytes | None) -> TopicPartition:
+    def _choose_partition(self, topic: str, partition: int | None) -> TopicPartition:
         if partition is not None:
             count = self.partition_count(topic)
             if not 0 <= partition < count:
                 raise ClientError(f"topic {topic} has no partition {partition}: it has {count}")
             return TopicPartition(topic, partition)
-        if key is not None:
-            return TopicPartition(topic, partition_of_key(key, self.partition_count(topic)))
         chosen = self._sticky.get(topic)
         if chosen is None:
             chosen = self._sticky[topic] = randrange(self.partition_count(topic))

@@ -15,8 +15,10 @@ from odradek.io.cli.manage.apply_report import DRIFT_EXIT_CODE, Report
 from odradek.io.cli.manage.apply_schemas import SchemaPlanner
 from odradek.io.cli.manage.apply_subjects import read_schemas, read_subjects, record_hidden_subjects
 from odradek.io.cli.manage.replicas import set_replicas
+from odradek.io.cli.manage.schema_files import FOLLOW_HELP, with_imported_entries
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors
+from odradek.io.cli.shared.record_options import add_import_option
 from odradek.io.cli.shared.registry_options import add_registry_options, registry_client
 from odradek.io.cli.shared.target import REGISTRY_VARIABLE
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, put, run, warn
@@ -70,6 +72,7 @@ def _parser() -> Parser:
     flag("--export", help="print the declarations of the cluster, without secrets")
     flag("--json-schema", help="print the JSON Schema of the YAML format, for editors")
     output_option(parser, "one object for each difference")
+    add_import_option(parser, FOLLOW_HELP)
     add_registry_options(parser)
     add_cluster_options(parser, streams=True)
     return parser
@@ -166,6 +169,8 @@ def _check_cluster(connected: Client, declared: Declared) -> None:
 
 
 def _make_plan(args: argparse.Namespace, connected: Client, declared: Declared) -> Plan:
+    if args.import_path:
+        declared.schemas = with_imported_entries(declared.schemas, args.import_path)
     uses_registry = args.registry and (args.registry_named or declared.schemas)
     registry = registry_client(args) if uses_registry else None
     state = read_cluster(connected, declared, partial(read_subjects, registry) if registry else None)

@@ -15,11 +15,12 @@ from odradek.io.base.errors import Failed
 from odradek.io.base.installer import install_command
 from odradek.io.base.text import shown
 from odradek.io.cli.manage.apply_subjects import DEFAULT_LEVEL
-from odradek.io.cli.manage.schema_files import format_of, read_source, reference
+from odradek.io.cli.manage.schema_files import reference
 from odradek.io.tools.apply.declarations import DeclaredSchema
 from odradek.io.tools.apply.plan import Change, Difference, Plan
 from odradek.io.web.registry.client import NoAnswer, RegistryClient
 from odradek.io.web.registry.errors import Code, RegistryError
+from odradek.io.web.registry.files import format_of, read_source
 from odradek.io.web.registry.rules.names import context_of, qualified
 from odradek.io.web.registry.source import Reference, Source, imports_of
 

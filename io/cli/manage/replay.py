@@ -19,6 +19,7 @@ from odradek.io.cli.shared.letter_options import add_letter_option
 from odradek.io.cli.shared.listings import output_option, show_rows
 from odradek.io.cli.shared.places import FORM, partitions_named
 from odradek.io.cli.shared.progress import StatusLine
+from odradek.io.cli.shared.record_options import add_partitioner_option
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, warn
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import Committed, read_commits
@@ -96,7 +97,15 @@ def replay(argv: list[str]) -> int:
         ]
         if args.offset is None and args.until is None:
             omissions += _hidden(connected, topic, ranges)
-        new_job = partial(Replay, connected, topic, args.to, conventions=args.letter_headers, overwrite=args.overwrite)
+        new_job = partial(
+            Replay,
+            connected,
+            topic,
+            args.to,
+            conventions=args.letter_headers,
+            overwrite=args.overwrite,
+            hash_name=args.partitioner,
+        )
         totals = _show(new_job().in_ranges(ranges), args.output)
         if args.offset is not None and not totals.listed:
             raise Failed(f"{partitions[0]} has no committed record at offset {args.offset}")
@@ -138,6 +147,7 @@ def _arguments(argv: list[str]) -> argparse.Namespace:
     parser.add_argument("--skip-unsendable", action="store_true", help="skip dead letters that cannot be sent")
     overwrite = "also send dead letters that replace a newer value or a tombstone in a compacted topic"
     parser.add_argument("--overwrite", action="store_true", help=overwrite)
+    add_partitioner_option(parser)
     add_letter_option(parser)
     parser.add_argument("--execute", action="store_true", help="send; without it, only show what would be sent")
     output_option(parser)

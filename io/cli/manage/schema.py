@@ -10,9 +10,10 @@ from http import HTTPStatus
 
 from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown
-from odradek.io.cli.manage.schema_files import read_source, reference
+from odradek.io.cli.manage.schema_files import FOLLOW_HELP, entries_of, reference, register_imports
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option
+from odradek.io.cli.shared.record_options import add_import_option
 from odradek.io.cli.shared.registry_options import REGISTRY
 from odradek.io.cli.shared.registry_options import add_registry_options as add_registry_options  # noqa: PLC0414 - its former path
 from odradek.io.cli.shared.registry_options import registry_client as registry_client  # noqa: PLC0414 - its former path
@@ -27,12 +28,15 @@ from odradek.io.cli.shared.terminal import (
     run,
     security_options,
     verbs,
+    warn,
 )
+from odradek.io.tools.apply.declarations import DeclaredSchema
 from odradek.io.tools.destructive import steps
 from odradek.io.tools.destructive.steps import DestructiveStep
 from odradek.io.web.extras import require
-from odradek.io.web.registry.client import NoAnswer, Version
+from odradek.io.web.registry.client import NoAnswer, RegistryClient, Version
 from odradek.io.web.registry.errors import Code, InvalidSchema, RegistryError
+from odradek.io.web.registry.files import SchemaFile, read_source, with_imports
 from odradek.io.web.registry.formats.parsing import LEVELS, bounded_depth, incompatibilities, parse
 from odradek.io.web.registry.jsontext import INT_MAX
 from odradek.io.web.registry.source import AVRO, KINDS, PROTOBUF, Source, pretty
@@ -110,7 +114,11 @@ def _show(argv: list[str]) -> int:
 
 
 def _register(argv: list[str]) -> int:
-    examples = ("orders-value order.avsc", "orders-value order.proto --reference money.proto=money:1")
+    examples = (
+        "orders-value order.avsc",
+        "orders-value order.proto -I protos",
+        "orders-value order.proto --reference money.proto=money:1",
+    )
     parser = _parser("register", "Add a schema to a subject, unless the subject has it.", *examples)
     parser.add_argument("subject", metavar="SUBJECT")
     parser.add_argument("file", metavar="FILE", help="the schema; - is standard input")
@@ -118,6 +126,10 @@ def _register(argv: list[str]) -> int:
     _add_schema_options(parser)
     args = parser.parse_args(argv)
     client, source = registry_client(args), read_source(args.file, args.type, args.reference)
+    if args.import_path and (file := with_imports(args.file, source, args.import_path)).imported:
+        if reasons := _objections_with_imports(args, client, args.subject, file):
+            return _verdict(args, args.subject, client.level(args.subject), reasons)
+        source = register_imports(client, file)
     known = client.find(args.subject, source, normalize=args.normalize)
     try:
         client.register(args.subject, source, normalize=args.normalize)
@@ -149,13 +161,18 @@ def _check(argv: list[str]) -> int:
     if len(args.names) != (1 if args.against else 2):
         parser.error("name a subject and a file, or a file and --against")
     if (args.version or args.reference) if args.against else args.level:
-        parser.error("--level goes with --against; --version and --reference go with a subject")
+        parser.error("--level goes with --against; --version and --reference go with a subject, and -I with both")
     subject, args.file = args.names[0], args.names[-1]
     source = read_source(args.file, args.type, args.reference)
     if args.against:
         return _check_files(args, source)
     client = registry_client(args)
-    reasons = client.objections(subject, source, args.version)
+    if args.import_path and (file := with_imports(args.file, source, args.import_path)).imported:
+        if args.version:
+            parser.error("--version and -I exclude each other: name the imports with --reference")
+        reasons = _objections_with_imports(args, client, subject, file)
+    else:
+        reasons = client.objections(subject, source, args.version)
     against = f"version {args.version} of {subject}" if args.version else subject
     try:
         client.versions(subject)
@@ -166,6 +183,31 @@ def _check(argv: list[str]) -> int:
     return _verdict(args, against, client.level(subject), reasons)
 
 
+def _objections_with_imports(
+    args: argparse.Namespace, client: RegistryClient, subject: str, file: SchemaFile
+) -> list[str]:
+    """Return the reasons why the registry would refuse a schema or one of its imports. It cannot judge a schema whose
+    imports it lacks, so they are planned as by `apply`, and nothing is changed."""
+    from odradek.io.cli.manage.apply_schemas import SchemaPlanner  # noqa: PLC0415 - start-up time
+    from odradek.io.tools.apply.plan import Change  # noqa: PLC0415
+
+    reasons = []
+
+    def judge(change: Change) -> bool:
+        try:
+            change.validate()
+        except Failed as error:
+            reasons.append(str(error))
+        return True
+
+    given = [f"{name}={target}:{'latest' if number < 0 else number}" for name, target, number in args.reference]
+    schema = DeclaredSchema(args.file, subject, text=file.source.text, type=file.source.kind, references=given)
+    planner = SchemaPlanner(client, entries_of(schema, file), judge, warn)
+    for entry in planner.schemas:
+        planner.plan(entry)
+    return reasons
+
+
 def _check_files(args: argparse.Namespace, source: Source) -> int:
     sources = [(args.file, source), *((path, read_source(path, args.type, ())) for path in args.against)]
     if any(schema.kind != AVRO for _, schema in sources):
@@ -173,13 +215,15 @@ def _check_files(args: argparse.Namespace, source: Source) -> int:
     level = args.level or "BACKWARD"
     parsed = []
     for path, file_schema in sources:
+        # An earlier release in a tree of its own must not get the imports of the new one.
+        file = with_imports(path, file_schema, args.import_path, beside_first=file_schema is not source)
         try:
-            parsed.append(parse(file_schema.kind, file_schema.text))
+            parsed.append(parse(file_schema.kind, file_schema.text, file.imports))
             if file_schema is source:
                 with bounded_depth():
                     parsed[0].validate(fields=file_schema.kind == PROTOBUF)
         except InvalidSchema as error:
-            raise Failed(shown(f"{path}: {error}")) from None
+            raise Failed(shown(f"{path}: {file.explained(error)}")) from None
     pairs = zip(args.against, parsed[1:], strict=True)
     reasons = [reason for path, old in pairs for reason in incompatibilities(level, parsed[0], old, path)]
     return _verdict(args, ", ".join(args.against), level, reasons)
@@ -263,6 +307,7 @@ def _parser(verb: str, summary: str, *examples: str) -> Parser:
 
 def _add_schema_options(parser: Parser) -> None:
     parser.add_argument("--type", type=str.upper, choices=KINDS, help="the format (from the file's name and content)")
+    add_import_option(parser, FOLLOW_HELP)
     parser.add_argument(
         "--reference",
         metavar="NAME=SUBJECT[:N]",

@@ -82,8 +82,8 @@ def _into_directory(chosen: argparse.Namespace) -> bool:
     load("odradek export", "odradek.io.tools.sql.export")
     from odradek.io.tools.sql.export import Export  # noqa: PLC0415 - after the check for its packages
 
-    decoder = chosen_decoder(chosen)
     decoders = _decoders(chosen)
+    decoder = chosen_decoder(chosen, decoders.files)
     with client(chosen) as connected:
         job = Export(
             connected,
@@ -109,8 +109,8 @@ def _into_iceberg(chosen: argparse.Namespace) -> bool:
     from odradek.io.tools.iceberg.export import IcebergExport  # noqa: PLC0415
     from odradek.io.tools.iceberg.progress import Decision  # noqa: PLC0415
 
-    decoder = chosen_decoder(chosen)
     decoders = _decoders(chosen)
+    decoder = chosen_decoder(chosen, decoders.files)
     catalog = open_catalog(chosen.catalog)
     table = chosen.iceberg
     with client(chosen) as connected:

@@ -8,7 +8,9 @@ import gc
 import json
 import os
 import sys
+from collections.abc import Sequence
 from contextlib import closing
+from functools import partial
 from importlib import import_module
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
@@ -16,9 +18,10 @@ from typing import TYPE_CHECKING
 from odradek.io.base.encodings import text_of
 from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown
-from odradek.io.cli.records.decoder_options import DECODERS_HELP, STRICT_HELP, format_name
+from odradek.io.cli.records.decoder_options import DECODERS_HELP, STRICT_HELP, chosen_schemas, format_name
 from odradek.io.cli.records.sql_csv import copied_formulas
-from odradek.io.cli.shared.registry_options import add_registry_options, registry_client
+from odradek.io.cli.shared.record_options import add_import_option
+from odradek.io.cli.shared.registry_options import add_registry_options
 from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, put, run, warn
 from odradek.io.tools.formats.formulas import CsvRows
@@ -57,6 +60,7 @@ def sql(argv: list[str]) -> int:
         parser.add_argument(
             f"--{part}-decoder", type=_topic_decoder, action="append", default=[], metavar="[TOPIC=]NAME", help=text
         )
+    add_import_option(parser)
     parser.add_argument("--strict", action="store_true", help=STRICT_HELP)
     text = "json: one object per row; csv: for a spreadsheet (text)"
     parser.add_argument("-o", "--output", choices=("text", "json", "csv"), default="text", help=text)
@@ -66,12 +70,19 @@ def sql(argv: list[str]) -> int:
     load("odradek sql", "odradek.io.tools.sql.engine")
     from odradek.io.tools.sql.engine import Session  # noqa: PLC0415
 
-    decoder, decoders = chosen_decoder(chosen), _decoders(chosen)
+    decoders = _decoders(chosen)
+    decoder = chosen_decoder(chosen, [file for of_topic in decoders.values() for file in of_topic.files])
     with client(chosen) as connected, TemporaryDirectory(prefix="odradek-sql-") as spill:
         settings: dict[str, str | int | bool] = {"temp_directory": spill}
         with closing(
             Session(
-                connected, decoder, strict=chosen.strict, sample=chosen.sample, settings=settings, decoders=decoders
+                connected,
+                decoder,
+                strict=chosen.strict,
+                sample=chosen.sample,
+                settings=settings,
+                decoders=decoders,
+                load_files=partial(chosen_decoder, chosen),
             )
         ) as session:
             if chosen.text is None and sys.stdin.isatty():
@@ -115,15 +126,14 @@ def _decoders(args: argparse.Namespace) -> dict[str, Decoders]:
     return {topic: Decoders(keys.get(topic, keys[""]), values.get(topic, values[""])) for topic in keys | values}
 
 
-def chosen_decoder(chosen: argparse.Namespace) -> RecordDecoder | None:
-    """Return a record decoder that uses the schema registry named in the options, or None if they name none."""
-    if not chosen.registry:
+def chosen_decoder(chosen: argparse.Namespace, files: Sequence[str]) -> RecordDecoder | None:
+    """Return a record decoder for these schema files and for the registry that the options name, or None if there are
+    neither."""
+    if (decoder := chosen_schemas(chosen, "--registry", files, uses_registry=bool(chosen.registry))) is None:
         return None
-    require("registry", "--registry")
-    from odradek.io.web.registry.columns import record_decoder  # noqa: PLC0415
-    from odradek.io.web.registry.decoding import Decoder  # noqa: PLC0415
+    from odradek.io.web.registry.columns import record_decoder  # noqa: PLC0415 - it needs the extra
 
-    return record_decoder(Decoder(registry_client(chosen)))
+    return record_decoder(decoder)
 
 
 def _show(session: Session, text: str, output: str) -> None:

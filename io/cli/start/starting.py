@@ -6,6 +6,7 @@ Invariant: an invalid file is reported before any process starts.
 
 import argparse
 import os
+from functools import cache
 
 from odradek.io.base.errors import Failed
 from odradek.io.base.parent import end_with_parent
@@ -69,16 +70,19 @@ def _encode(declared: Declared, url: str) -> None:
     """Replace the JSON of the keys and values that have a schema by their encoded bytes."""
     from odradek.io.web.registry.client import RegistryClient  # noqa: PLC0415 - they need an extra
     from odradek.io.web.registry.decoding import Decoder  # noqa: PLC0415
-    from odradek.io.web.registry.encoding import Encoder, Unencodable  # noqa: PLC0415
+    from odradek.io.web.registry.encoding import Unencodable  # noqa: PLC0415
     from odradek.io.web.registry.errors import RegistryError  # noqa: PLC0415
+    from odradek.io.web.registry.writing import WritingSchemas  # noqa: PLC0415
 
-    encoder = Encoder(Decoder(RegistryClient(url)))
+    encoder_of = cache(WritingSchemas(Decoder(RegistryClient(url))).encoder)
     for index, part in declared.unencoded:
         origin, record = declared.records[index]
         try:
-            data = encoder.encode_text(f"{record.topic}-{part}", getattr(record, part))
+            data = encoder_of(record.topic, part, f"{record.topic}-{part}", None)(getattr(record, part), [])
         except (Unencodable, RegistryError) as error:
             raise Failed(f"{origin}: the {part}: {error}") from None
+        except Failed as error:
+            raise Failed(f"{origin}: {error}") from None
         declared.records[index] = origin, record._replace(key=data) if part == "key" else record._replace(value=data)
 
 

@@ -11,18 +11,16 @@ failure. The check and the write are not atomic: a value that is written between
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Sequence
-from functools import lru_cache
 from math import inf
 from typing import NamedTuple
 
 from odradek.core.records.read import Record
 from odradek.io.client import Client, TopicPartition
-from odradek.io.client.admin.configs import TOPIC, describe_configs
-from odradek.io.client.errors import ClientError, TimedOut, Unsupported, is_denied
+from odradek.io.client.errors import ClientError, TimedOut, is_denied
 from odradek.io.tools.replay.latest_values import NULL, Latest, LatestValues, digest
 from odradek.io.tools.replay.letter_headers import Source
+from odradek.io.tools.writing.topics import Topics
 
-CACHED_TOPICS_MAX = 1000
 REMEMBERED_MAX = 100_000
 """The last sent record is remembered for this many keys, and this many sent batches for each partition."""
 CLOCK_SKEW_MS = 60_000
@@ -95,8 +93,8 @@ class ConflictCheck:
     order of sending, and `refresh` now and then. Each reading of a target may take `read_s` seconds.
     """
 
-    def __init__(self, client: Client, read_s: float = inf) -> None:
-        self.is_compacted = lru_cache(CACHED_TOPICS_MAX)(self._read_policy)
+    def __init__(self, client: Client, topics: Topics, read_s: float = inf) -> None:
+        self.is_compacted = topics.is_compacted
         """Whether a topic is compacted. The result is None if the cluster does not reveal it to this user."""
         self._client = client
         self._read_s = read_s
@@ -167,15 +165,6 @@ class ConflictCheck:
         writes = self._own_writes.get(partition, [])
         after = bisect_right(writes, offset, key=lambda offsets: offsets.start)
         return after > 0 and offset in writes[after - 1]
-
-    def _read_policy(self, topic: str) -> bool | None:
-        try:
-            settings = describe_configs(self._client, TOPIC, [topic], keys=("cleanup.policy",))[topic]
-        except ClientError as error:
-            if is_denied(error) or isinstance(error, Unsupported):
-                return None
-            raise
-        return any(setting.name == "cleanup.policy" and "compact" in (setting.value or "") for setting in settings)
 
 
 def _oldest(candidates: Sequence[Candidate]) -> dict[int, int]:

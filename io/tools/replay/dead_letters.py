@@ -23,10 +23,11 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.offsets import LATEST, offsets_at
 from odradek.io.client.errors import ClientError, ServerError, is_denied
 from odradek.io.client.fetcher import Fetcher
-from odradek.io.client.producer import Delivery, Producer, partition_of_key
+from odradek.io.client.producer import Delivery, Producer
 from odradek.io.client.unpack import weight
 from odradek.io.tools.replay.conflicts import CLOCK_SKEW_MS, Candidate, Conflict, ConflictCheck
 from odradek.io.tools.replay.letter_headers import SHARE_GROUP, STREAMS, Convention, Source, source_of
+from odradek.io.tools.writing.topics import DoubtfulWrite, Topics
 
 REMEMBERED_MAX = 100_000
 """A second letter for the same record is recognized among this many letters."""
@@ -50,7 +51,7 @@ class Letter(NamedTuple):
     record: Record
     target: str
     target_partition: int | None = None
-    """None leaves the choice to the key."""
+    """It is None for a record without a key, which may go anywhere."""
     obstacle: str = ""
     """Why it is not sent. It is empty for a letter that can be sent."""
     note: str = ""
@@ -64,6 +65,7 @@ class Replay:
 
     * `conventions`: the headers of frameworks that `letter_headers.py` does not know.
     * `overwrite`: a `Conflict` is no obstacle.
+    * `hash_name`: as for `Topics`, which places the keys of letters that do not go back to their own partition.
     * `read_s`: the time limit for reading the compacted targets. Letters that are not checked by then have a conflict.
     """
 
@@ -75,6 +77,7 @@ class Replay:
         *,
         conventions: Sequence[Convention] = (),
         overwrite: bool = False,
+        hash_name: str | None = None,
         read_s: float = inf,
     ) -> None:
         self.sent = 0
@@ -84,7 +87,8 @@ class Replay:
         self._target = target
         self._conventions = conventions
         self._overwrite = overwrite
-        self._check = ConflictCheck(client, read_s)
+        self._topics = Topics(client, hash_name)
+        self._check = ConflictCheck(client, self._topics, read_s)
         self._seen: dict[bytes, None] = {}
         self._fetched: dict[TopicPartition, dict[int, Record]] = {}
         """The records of the last fetch from each of a few partitions, because letters mostly follow each other."""
@@ -131,7 +135,7 @@ class Replay:
 
     def _checked(self, letters: Iterator[Letter]) -> Iterator[Letter]:
         """Yield the letters with their conflicts."""
-        while batch := _next_batch(letters):
+        while batch := list(map(self._placed, _next_batch(letters))):
             candidates = [self._candidate(letter) for letter in batch]
             self._check.prepare([candidate for candidate in candidates if candidate is not None])
             for index, (letter, candidate) in enumerate(zip(batch, candidates, strict=True)):
@@ -145,14 +149,23 @@ class Replay:
                 else:
                     yield letter
 
+    def _placed(self, letter: Letter) -> Letter:
+        """Give a letter the partition of its key, unless it has one."""
+        if letter.obstacle or letter.target_partition is not None or letter.record.key is None:
+            return letter
+        partition_of = self._topics.partitioner(letter.target, self._partition_count(letter.target))
+        try:
+            return letter._replace(target_partition=partition_of(letter.record.key, letter.record.value is None))
+        except DoubtfulWrite as error:
+            remedy = "" if error.is_about_schema else "; `odradek topic replay --partitioner` names the hash"
+            return letter._replace(obstacle=f"{error}{remedy}")
+
     def _candidate(self, letter: Letter) -> Candidate | None:
         """What must be checked for a letter. It is None if the letter cannot replace a value."""
         if letter.obstacle or letter.record.key is None or self._check.is_compacted(letter.target) is False:
             return None
-        partition = letter.target_partition
-        if partition is None:
-            partition = partition_of_key(letter.record.key, self._partition_count(letter.target))
-        return Candidate(letter.record, letter.source, letter.target, partition)
+        assert letter.target_partition is not None
+        return Candidate(letter.record, letter.source, letter.target, letter.target_partition)
 
     def _letter(self, partition: int, record: Record) -> Letter:
         source = source_of(record.headers, self._conventions)

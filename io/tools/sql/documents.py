@@ -20,7 +20,7 @@ from odradek.io.tools.sql.database import Outage, QueryError
 from odradek.io.tools.values.decoders import INTERNAL_TOPICS, Decoders
 from odradek.io.tools.values.losses import EXAMPLES_MAX, Losses, location
 from odradek.io.tools.values.model import Decoded, Headers, Loss, Part, RegistryDown, Undecodable, UnknownSchema
-from odradek.io.tools.values.names import AUTO, CONNECT, SCHEMA, window_parts
+from odradek.io.tools.values.names import AUTO, CONNECT, SCHEMA, file_parts, window_parts
 from odradek.io.tools.values.schemas import ValueSchema
 
 Mask = Callable[[str, Record], Record]
@@ -69,6 +69,9 @@ class RecordDecoder(Protocol):
 
     def for_connect(self) -> RecordDecoder:
         """Return a decoder whose columns also have the types that Kafka Connect and Debezium name."""
+
+    def for_file(self, name: str) -> RecordDecoder:
+        """Return a decoder for a topic whose values all have the schema FILE[:TYPE], which this one has loaded."""
 
     def decode(self, part: Part, is_certain: bool) -> Decoded | None:
         """Decode a key or a value with its schema. This method has the interface of `decoders.SchemaDecode`."""
@@ -156,9 +159,12 @@ class DocumentReader:
         self.decoders = decoders
         if schemas is not None and decoders.value == CONNECT:
             schemas = schemas.for_connect()
+        has_file = file_parts(decoders.value) is not None
+        if schemas is not None and has_file:
+            schemas = schemas.for_file(decoders.value)
         self.unknown_schema: str | None = None
         """If a value has named a schema that the registry does not have: the first such record, and the error."""
-        self.reads_schemas = decoders.value in (AUTO, SCHEMA, CONNECT) and topic not in INTERNAL_TOPICS
+        self.reads_schemas = has_file or (decoders.value in (AUTO, SCHEMA, CONNECT) and topic not in INTERNAL_TOPICS)
         self.value_schemas = schemas if self.reads_schemas else None
         """The registry, if the values may have schemas."""
         self._topic = topic

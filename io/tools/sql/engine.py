@@ -9,20 +9,23 @@ Invariant: all scans of a statement end at the offsets that its topics had when 
 """
 
 import json
+import os
 import re
 import threading
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import closing, suppress
+from hashlib import blake2b
 from typing import Any, NamedTuple
 
 import duckdb
-from arro3.core import RecordBatch, RecordBatchReader
+from arro3.core import Array, Field, RecordBatch, RecordBatchReader
 
 from odradek.io.base.errors import Failed
 from odradek.io.client import Client
 from odradek.io.client.errors import ClientError
+from odradek.io.tools.sql.blobs import BYTES, Blobs
 from odradek.io.tools.sql.cells import cell, valid_json
 from odradek.io.tools.sql.database import QueryError, connect, interruptible
 from odradek.io.tools.sql.documents import RecordDecoder
@@ -58,12 +61,12 @@ SEVERAL_FILES = re.compile(r"partition_by|per_thread_output|file_size_bytes|row_
 """Matches the options and targets with which a failed COPY statement leaves partial output behind. Such a statement
 cannot simply be run again after it has met a record that its columns do not hold."""
 LATEST = """(select unnest(newest) from (
-    select arg_max(newest, (newest.t, newest.p)) as newest
-    from (select arg_max(raw, o) as newest from {} as raw where k is not null group by k, p)
-    group by newest.k
+    select arg_max(raw, o) as newest from {} as raw where r is not null group by r, p
 ) where newest.v is not null)"""
-"""The SQL that selects the latest record of each key, unless that is a tombstone. Within a partition, the highest
-offset wins. If a key is in several partitions, the latest timestamp wins among them."""
+"""The SQL that selects what compaction would keep: the last record of each key in each partition, unless that is a
+tombstone. Keys are compared as they are stored, because other bytes can decode to the same text."""
+STORED_KEY = Field("r", BYTES)
+"""The further column that `LATEST` needs."""
 
 
 class Rows(NamedTuple):
@@ -93,7 +96,14 @@ class TopicStream:
     problems of the last scan."""
 
     def __init__(
-        self, session: Session, table: TopicTable, spans: Spans, columns: set[str] | None, statement: Wanted
+        self,
+        session: Session,
+        table: TopicTable,
+        spans: Spans,
+        columns: set[str] | None,
+        statement: Wanted,
+        *,
+        is_latest: bool,
     ) -> None:
         self.table = table
         self.spans = spans
@@ -113,6 +123,8 @@ class TopicStream:
         self.counts_when_stale = False
         """Whether the scan counts the records that do not fit the view's columns, for a warning, and continues. This is
         set when the statement can no longer be run again with wider columns."""
+        self._is_latest = is_latest
+        self._schema = SCHEMA.append(STORED_KEY) if is_latest else SCHEMA
         self._statement = statement
         self._session = session
 
@@ -152,11 +164,11 @@ class TopicStream:
                 )
 
     def __arrow_c_schema__(self) -> object:
-        return SCHEMA.__arrow_c_schema__()
+        return self._schema.__arrow_c_schema__()
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
         self.problems = Problems(self._session.strict, self.columns)
-        return RecordBatchReader.from_batches(SCHEMA, self._batches(self.problems)).__arrow_c_stream__()
+        return RecordBatchReader.from_batches(self._schema, self._batches(self.problems)).__arrow_c_stream__()
 
     def _batches(self, problems: Problems) -> Iterator[RecordBatch]:
         session = self._session
@@ -173,7 +185,7 @@ class TopicStream:
                         raise _Stale
                     if self.counts_when_stale and self.changed_fields():
                         self.table.count_misfits(chunk[0], batch, self.fields, problems)
-                yield batch
+                yield batch.append_column(STORED_KEY, session.identities(chunk[1].keys)) if self._is_latest else batch
         except (Exception, KeyboardInterrupt, SystemExit) as error:  # DuckDB keeps only its text.
             session.failure = error
             raise
@@ -182,7 +194,8 @@ class TopicStream:
 class Session:
     """A DuckDB database in which topics can be queried. With `strict`, anything that is rounded, replaced by NULL or
     not read ends the statement. `decoders` has the choice for each topic, and under "" that for all others. `settings`
-    are passed to DuckDB.
+    are passed to DuckDB. `load_files` returns a decoder that has these schema files; without it, a statement cannot
+    name any.
 
     Three stages overlap: `reader` fetches and reads the next records, a thread of DuckDB checks or decodes the previous
     ones under `lock`, and its other threads compute. While a scan may run, only `reader` uses the client.
@@ -199,6 +212,7 @@ class Session:
         settings: dict[str, str | int | bool] | None = None,
         decoders: Mapping[str, Decoders] | None = None,
         search: int = SEARCH_RECORDS,
+        load_files: Callable[[Sequence[str]], RecordDecoder | None] | None = None,
     ) -> None:
         self.client = client
         self.strict = strict
@@ -212,7 +226,9 @@ class Session:
         self.database = connect(**settings or {})
         self._scratch = self._worker.submit(connect, threads=1)  # It opens while the first requests are made.
         self._decoder = decoder
+        self._load_files = load_files
         self._mask = mask
+        self._salt = os.urandom(16)
         self._sample = sample
         self._streams: dict[str, TopicStream] = {}
         self._decoders = decoders or {}
@@ -235,6 +251,12 @@ class Session:
     def check(self) -> None:
         if self.failure is not None:
             raise self.failure
+
+    def identities(self, keys: Blobs) -> Array:
+        """Return values that are equal where the stored keys are. They reveal nothing that a mask hides."""
+        if self._mask is not None:
+            keys = Blobs.of([key and blake2b(key, digest_size=16, key=self._salt).digest() for key in keys.as_list()])
+        return keys.as_arrow()
 
     def not_read(self, warning: str) -> None:
         """Report records that the statement cannot read."""
@@ -470,9 +492,8 @@ class Session:
             }:
                 self.not_read(open_transaction_warning(hidden))
             part = narrowed(self.client, whole, window)
-            table = TopicTable(
-                alike[0], self._scratch.result(), self._decoder, self._mask, self._chosen(call, alike[0])
-            )
+            decoder, decoders = self._chosen(call, alike[0])
+            table = TopicTable(alike[0], self._scratch.result(), decoder, self._mask, decoders)
             table.shows_event_type = re.search(rf"\b{BRANCH}\b", text, re.IGNORECASE) is not None
             self._sample_into(table, part if any(part.values()) else whole, whole)
             if not any(whole.values()):  # The partitions that the statement does not read may show the columns.
@@ -480,21 +501,27 @@ class Session:
                     whole = spans_of(self.client, alike[0])[0]
                     self._sample_into(table, whole, whole)
             used = columns | {"_key"} if columns is not None and call.function == "latest" else columns
-            self._streams[view] = stream = TopicStream(self, table, part, used, statement)
+            self._streams[view] = stream = TopicStream(
+                self, table, part, used, statement, is_latest=call.function == "latest"
+            )
             self.database.register(f"records:{view}", stream)
             self._create_view(view, stream)
 
-    def _chosen(self, call: Call, topic: str) -> Decoders:
+    def _chosen(self, call: Call, topic: str) -> tuple[RecordDecoder | None, Decoders]:
         """Return the key and value decoders for a topic: those that the SQL call of `latest` or `decoded` names, or
-        else the session's defaults."""
+        else the session's defaults. They come after the decoder that has their schemas."""
         default = self._decoders.get(topic) or self._decoders.get("") or Decoders()
         try:
             chosen = Decoders(checked_name(call.key or default.key), checked_name(call.value or default.value))
         except ValueError as error:
             raise QueryError(f"{call.function}('{topic}'): the decoder {error}") from None
-        if self._mask is not None and chosen != Decoders():
+        if self._mask is not None and chosen != default:
             raise QueryError("fields are masked here, so no decoder can be chosen")
-        return chosen
+        if set(chosen.files) <= set(default.files):
+            return self._decoder, chosen
+        if self._load_files is None:
+            raise QueryError(f"{call.function}('{topic}'): a query cannot name a schema file here")
+        return self._load_files(chosen.files), chosen
 
     def _sample_into(self, table: TopicTable, part: Spans, whole: Spans) -> None:
         """Let `table` infer its columns from a sample of a limited number of partitions. The sample has the first
@@ -537,6 +564,7 @@ def bounded_query(
     seconds: float = 10.0,
     memory_bytes: int = 256 << 20,
     rows_max: int = 1000,
+    decoders: Mapping[str, Decoders] | None = None,
 ) -> Answer:
     """Run one query with limits on time, memory and rows, and without access to files.
 
@@ -545,7 +573,9 @@ def bounded_query(
     """
     settings: dict[str, str | int | bool] = {"memory_limit": f"{memory_bytes}B", "threads": 1}
     late = f"the query took more than {seconds:g} s: narrow it by _timestamp, _partition or _offset"
-    with closing(Session(client, decode, mask=mask, settings=settings, search=SEARCH_RECORDS // 10)) as session:
+    with closing(
+        Session(client, decode, mask=mask, settings=settings, decoders=decoders, search=SEARCH_RECORDS // 10)
+    ) as session:
         session.database.execute("set enable_external_access = false; set lock_configuration = true")
         statements = session.statements(text)
         if [statement.type for statement in statements] != [SELECT]:

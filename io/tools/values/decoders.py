@@ -13,7 +13,7 @@ from typing import NamedTuple, Protocol
 from odradek.core.controller.state.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
 from odradek.io.tools.values.connect import decode_envelope
 from odradek.io.tools.values.model import Decoded, Part, Undecodable
-from odradek.io.tools.values.names import AUTO, CONNECT, INTERNAL, RAW, SCHEMA, window_parts
+from odradek.io.tools.values.names import AUTO, CONNECT, INTERNAL, RAW, SCHEMA, file_in, file_parts, window_parts
 from odradek.io.tools.values.scalars import scalar_value
 from odradek.io.tools.values.windows import split_window
 
@@ -33,6 +33,11 @@ class Decoders(NamedTuple):
 
     key: str = AUTO
     value: str = AUTO
+
+    @property
+    def files(self) -> list[str]:
+        """The schema files that must be loaded for these decoders."""
+        return list(filter(None, map(file_in, self)))
 
     def decode(self, part: Part, by_schema: SchemaDecode | None) -> Decoded | None:
         """Decode a key or a value. None means that its bytes stay as they are. `by_schema` is None if there is no
@@ -55,6 +60,9 @@ def _decode(name: str, part: Part, by_schema: SchemaDecode | None) -> Decoded | 
         if (decoded := by_schema(part, is_certain=True)) is None:
             raise Undecodable("it does not begin with the id of a schema")
         return decoded
+    if file_parts(name):
+        assert by_schema is not None
+        return by_schema(part._replace(schema_file=name), is_certain=True)
     if window := window_parts(name):
         # `window` has the kind of window, and the decoder of the key inside it. `members` has the window's own fields,
         # such as `start`. The result is one object with these fields and `key`; None says that it has no schema id.

@@ -26,6 +26,8 @@ class Part(NamedTuple):
     headers: Headers = ()
     counterpart: bytes | None = None
     """The record's value if this is its key, and its key if this is its value."""
+    schema_file: str = ""
+    """The FILE[:TYPE] that the user has chosen for it. The data then names no schema."""
 
     @property
     def name(self) -> str:
@@ -57,7 +59,7 @@ class Decoded(NamedTuple):
 
     id: int | str | None
     """The id of its schema in the registry: a number, or a string if the record names the schema by its GUID. It is
-    None for a decoder that needs no schema."""
+    FILE[:TYPE] for a schema file, and None for a decoder that needs no schema."""
     kind: str
     """AVRO, PROTOBUF or JSON for data with a schema, and otherwise the name of the decoder."""
     value: Any

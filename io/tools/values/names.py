@@ -14,14 +14,18 @@ WINDOWS = ("time-window", "session-window", "window-store")
 
 DECODERS = (AUTO, SCHEMA, CONNECT, RAW, *SCALARS, *WINDOWS, INTERNAL)
 ENCODERS = (SCHEMA, RAW, *SCALARS, *WINDOWS)
+FILE_ENDINGS = (".proto", ".avsc", ".json")
+"""A schema file, FILE or FILE:TYPE, is a decoder and an encoder too. Its data has no schema id."""
 
 
 def checked_name(name: str, choices: tuple[str, ...] = DECODERS) -> str:
     """Return the name unchanged if it names a decoder, or one of `choices`. Raises ValueError."""
     outer, colon, inner = name.partition(":")
-    if outer not in choices or (colon and (outer not in WINDOWS or inner not in (SCHEMA, *SCALARS))):
+    is_known = outer in choices and (not colon or (outer in WINDOWS and inner in (SCHEMA, *SCALARS)))
+    if not is_known and not file_in(name):
         raise ValueError(
-            f"{name[:40]!r} is not one of {', '.join(choices)}; a window may name its key, as in time-window:long"
+            f"{name[:40]!r} is not one of {', '.join(choices)}, nor a file that ends with {', '.join(FILE_ENDINGS)}; "
+            "a window may name its key, as in time-window:long"
         )
     return name
 
@@ -35,4 +39,18 @@ def window_parts(name: str) -> tuple[str, str] | None:
 
 def needs_schema(name: str) -> bool:
     """Whether the decoder or encoder cannot work without a registry."""
-    return name.rpartition(":")[2] == SCHEMA
+    return name.rpartition(":")[2] == SCHEMA and not file_in(name)
+
+
+def file_parts(name: str) -> tuple[str, str] | None:
+    """Split FILE[:TYPE] into the path and the type, which may be empty. Return None for any other name."""
+    if window_parts(name):
+        return None
+    path, _, type_name = (name, "", "") if name.lower().endswith(FILE_ENDINGS) else name.rpartition(":")
+    return (path, type_name) if path.lower().endswith(FILE_ENDINGS) else None
+
+
+def file_in(name: str) -> str:
+    """Return the FILE[:TYPE] that a decoder or encoder needs, also for the key of a window, or ""."""
+    inner = window[1] if (window := window_parts(name)) else name
+    return inner if file_parts(inner) else ""

@@ -54,7 +54,10 @@ class ClusterLogins:
         return visitor
 
     def backend_of(self, visitor: Visitor, shared: Backend) -> Backend:
-        decoder = None if shared.registry is None else self._decoders.of(visitor, shared.registry)
+        decoder = shared.decoder
+        if shared.registry is not None:
+            decoder = self._decoders.of(visitor, shared.registry)
+            decoder.files = shared.options.schema_files
         # The fields are listed, so that a new one does not reach the visitors unnoticed.
         return Backend(
             options=shared.options,
@@ -62,7 +65,7 @@ class ClusterLogins:
             watch=self._views.of(visitor),
             health=shared.health if visitor.may(Operation.DESCRIBE) else None,
             borrow=partial(self._pool.borrowed, visitor),
-            registry=None if decoder is None else decoder.client,
+            registry=None if shared.registry is None or decoder is None else decoder.client,
             decoder=decoder,
             replayed=shared.replayed,
             sent_forms=shared.sent_forms,

@@ -1,10 +1,16 @@
 """What the operator of a console has decided.  No request can change any of it."""
 
+from collections.abc import Mapping
 from ipaddress import IPv4Network, IPv6Network, ip_network
+from typing import TYPE_CHECKING
 
 from attrs import Factory, frozen
 
 from odradek.io.tools.replay.letter_headers import Convention
+
+if TYPE_CHECKING:
+    from odradek.io.tools.values.decoders import Decoders
+    from odradek.io.web.registry.decoding import Reader
 
 COLOURS = ("blue", "green", "amber", "red")
 LOOPBACK = (ip_network("127.0.0.0/8"), ip_network("::1"))
@@ -31,6 +37,10 @@ class Options:
     base_path: str = ""
     letter_headers: tuple[Convention, ...] = ()
     """The dead-letter headers of further frameworks."""
+    decoders: Mapping[str, Decoders] = Factory(dict)
+    """For the topics whose schemas are files, the decoders that replace `auto`."""
+    schema_files: Mapping[str, Reader] = Factory(dict)
+    """Those files, by FILE[:TYPE]."""
 
     @property
     def may_quote_keys(self) -> bool:

@@ -134,6 +134,10 @@ class RegistryClient:
         """Like `source`, but also return `subject` with the prefix of its context, if the registry tells that.
 
         Each context counts its ids from 1. As in Confluent's deserializers, `subject` selects the context."""
+        document = self._by_id(schema_id, subject, serialized=serialized)
+        return member(document, "subject", str) or "", source_of(document)
+
+    def _by_id(self, schema_id: int | str, subject: str, *, serialized: bool = False) -> dict[str, Any]:
         parameters = ["format=serialized"] * serialized + [f"subject={_step(subject)}"] * bool(subject)
         kind = "ids" if isinstance(schema_id, int) else "guids"
         target = f"/schemas/{kind}/{_step(schema_id)}?{'&'.join(parameters)}".rstrip("?")
@@ -142,8 +146,20 @@ class RegistryClient:
         except RegistryError as error:
             if error.status not in (403, 404) or not subject or subject.startswith(":."):
                 raise
-            return self.located(schema_id, serialized=serialized)  # Some registries know no other use of an id.
-        return member(document, "subject", str) or subject, source_of(document)
+            return self._by_id(schema_id, "", serialized=serialized)  # Some registries know no other use of an id.
+        return document | {"subject": member(document, "subject", str) or subject}
+
+    def write_rules(self, schema_id: int, subject: str = "") -> list[str]:
+        """Describe the enabled rules of a schema that a serializer runs when it writes, such as encryption."""
+        rule_set = member(self._by_id(schema_id, subject), "ruleSet", dict) or {}
+        if member(rule_set, "enableAt", str) not in (None, "ALL", "CLIENT"):
+            return []
+        rules = [rule for kind in ("domainRules", "encodingRules") for rule in member(rule_set, kind, list) or ()]
+        return [
+            f"{member(rule, 'name', str)} ({member(rule, 'type', str)})"
+            for rule in rules
+            if member(rule, "mode", str) != "READ" and not member(rule, "disabled", bool)
+        ]
 
     def subjects_of(self, schema_id: int | str, subject: str = "") -> list[str]:
         """The subjects that have the schema with an id or a guid, also deleted ones. `subject` selects the context of
@@ -256,6 +272,16 @@ class RegistryClient:
                 return reply
             self._authorization = authorization
         return _exchange(self.endpoint, method, target, body, {"Authorization": self._authorization()})
+
+
+class NoRegistry(RegistryClient):
+    """The client of a `Decoder` that has only schema files. It finds no schema, and sends nothing."""
+
+    def __init__(self) -> None:
+        self.url = ""
+
+    def ask[T](self, kind: type[T], method: str, target: str, document: object = None) -> T:
+        raise RegistryError(Code.NO_SUBJECT, "no registry is named")
 
 
 def forward(

@@ -23,17 +23,27 @@ from odradek.io.web.registry.formats.proto_writing import ProtoWriter
 from odradek.io.web.registry.jsontext import Digits
 from odradek.io.web.registry.rules.names import split
 
-__all__ = ["Encoder", "Unencodable", "Writer"]
+__all__ = ["Encoder", "InFile", "Unencodable", "Writer"]
 
 NOT_ENCODABLE = (Misfit, Undecodable, *BAD_DATA, AttributeError, ArithmeticError)
 
 Write = Callable[[Any, list[Loss]], bytes]
 
 
+class InFile(NamedTuple):
+    """A schema of `Decoder.files`. Its data gets no schema id."""
+
+    name: str
+
+
+Schema = str | int | InFile
+
+
 class Writer(NamedTuple):
     """A schema, with the function that encodes its values."""
 
-    id: int
+    id: int | str
+    """The name, for a schema file."""
     kind: str
     write: Write
     """Returns the bytes that follow the prefix with the schema id, and adds what it rounds to the list."""
@@ -43,9 +53,9 @@ class Encoder:
     """An encoder of keys and values, for use by one thread. It keeps the version that was the latest at its first use
     of a subject.
 
-    In all methods, `schema` is a subject or an id, and `message` names a Protobuf type other than the first of the
-    file. What is rounded is added to `losses`. They raise `Unencodable`, and `RegistryError` if the subject cannot be
-    fetched.
+    In all methods, `schema` is a subject, an id or a file, and `message` names a Protobuf type other than the first of
+    the file. What is rounded is added to `losses`. They raise `Unencodable`, and `RegistryError` if the subject cannot
+    be fetched.
     """
 
     def __init__(self, decoder: Decoder, subject: str = "") -> None:
@@ -53,21 +63,22 @@ class Encoder:
         self._decoder = decoder
         self._subject = subject
         self._parser = _Parser()
-        self._writers: dict[tuple[str | int, str | None], Writer] = {}
+        self._writers: dict[tuple[Schema, str | None], Writer] = {}
 
-    def encode(
-        self, schema: str | int, value: Any, message: str | None = None, losses: list[Loss] | None = None
-    ) -> bytes:
+    def encode(self, schema: Schema, value: Any, message: str | None = None, losses: list[Loss] | None = None) -> bytes:
         """Encode a value that has the form that `Decoder.decode` returns."""
         schema_id, kind, write = self.writer(schema, message)
         try:
             with Budget().active():
-                return b"\0" + schema_id.to_bytes(4, "big") + write(value, [] if losses is None else losses)
+                data = write(value, [] if losses is None else losses)
         except NOT_ENCODABLE as error:
             raise _unencodable(f"it does not fit the {kind} schema {schema_id}", error) from None
+        if isinstance(schema_id, int):
+            return b"\0" + schema_id.to_bytes(4, "big") + data
+        return data.removeprefix(self._decoder.files[schema_id].implied)
 
     def encode_text(
-        self, schema: str | int, text: bytes, message: str | None = None, losses: list[Loss] | None = None
+        self, schema: Schema, text: bytes, message: str | None = None, losses: list[Loss] | None = None
     ) -> bytes:
         """Encode a value that is given as JSON text. For a schema that takes a string, the text may also be that string
         without quotes."""
@@ -79,10 +90,10 @@ class Encoder:
                     return self.encode(schema, text.decode(), message, losses)
             raise
 
-    def writer(self, schema: str | int, message: str | None = None) -> Writer:
+    def writer(self, schema: Schema, message: str | None = None) -> Writer:
         """Return the writer of a schema. Callers can use this to look the schema up before they have a value."""
         if (schema, message) not in self._writers:
-            schema_id, subject = (schema, self._subject) if isinstance(schema, int) else self._latest(schema)
+            schema_id, subject = self._located(schema)
             if len(self._writers) >= SCHEMAS_MAX:
                 del self._writers[next(iter(self._writers))]
             try:
@@ -92,7 +103,12 @@ class Encoder:
                 raise _unencodable(f"the schema {schema_id} cannot be used", error) from None
         return self._writers[schema, message]
 
-    def _new_writer(self, schema_id: int, subject: str, message: str | None) -> Writer:
+    def _located(self, schema: Schema) -> tuple[int | str, str]:
+        if isinstance(schema, str):
+            return self._latest(schema)
+        return schema.name if isinstance(schema, InFile) else schema, self._subject
+
+    def _new_writer(self, schema_id: int | str, subject: str, message: str | None) -> Writer:
         reader = self._decoder.schema(schema_id, subject)
         if subject != self._subject != "" and self._decoder.schema(schema_id, self._subject).source != reader.source:
             raise ValueError(f"readers of {self._subject} would take this id for a schema of another context")
@@ -115,7 +131,8 @@ class Encoder:
             return AvroWriter(reader.parsed.root).data
         from odradek.io.web.registry.formats.json_writing import JsonWriter  # noqa: PLC0415 - start-up time
 
-        writer = JsonWriter(reader.source.text, self._decoder.imports(reader.source, reader.subject))
+        imports = self._decoder.imports(reader.source, reader.subject) if reader.imports is None else reader.imports
+        writer = JsonWriter(reader.source.text, imports)
         return lambda value, _: writer.data(value)
 
 

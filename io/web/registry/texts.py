@@ -62,11 +62,16 @@ class TextDecoder:
         self._fit_columns = fit_columns
         self._readers: dict[bytes, _Read] = {}
         """The compiled reader for each prefix."""
+        file = decoder.files.get(name)
+        self._read_by_file = file and self._reader(name, file)
+        self._implied = file.implied if file else b""
 
     def read(self, data: bytes | None, headers: Headers) -> Text | None:
         """Return the JSON of a key or value and its type, or None if `Decoder.detect` must decide."""
         if data is None:
             return None
+        if self._read_by_file:
+            return self._read_by_file(self._implied + data, 0)
         if header := headers and dict(headers).get(self._header):
             data = header + data
         if not data or data[0] > 1:

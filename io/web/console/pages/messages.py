@@ -18,9 +18,8 @@ from starlette.responses import Response, StreamingResponse
 
 from odradek.io.client import Client, Topic, TopicPartition
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
-from odradek.io.tools.values.decoders import Decoders
 from odradek.io.web.console.contents import VIEWS, Lens, Message
-from odradek.io.web.console.decoding import DECODERS, page_lens
+from odradek.io.web.console.decoding import DECODERS, page_lens, topic_decoders
 from odradek.io.web.console.downloads import CSV_HEAD, csv_lines, json_lines
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.filters import compiled
@@ -341,7 +340,7 @@ def _lens(visit: Visit, topic: Topic) -> Lens:
     masks secret fields, the visitor's choice of decoders is ignored, because a decoder such as hex would show those
     fields."""
     names = [visit.choice(f"{part}_decoder", DECODERS) for part in ("key", "value")]
-    decoders = Decoders() if visit.options.masks else Decoders(*names)
+    decoders = topic_decoders(visit.options, topic.name, *() if visit.options.masks else names)
     return page_lens(visit.backend.decoder, topic.name, decoders, visit.options.masks, visit.choice("view", VIEWS))
 
 

@@ -1,25 +1,32 @@
 """The form that writes one message, empty, or filled from an existing message or with a sample of the schema.
 
-Invariant: a message that is sent again without an edit has the same bytes.  Where the registry has a schema for
-the topic, data without a schema is written only if the visitor says so.
+Invariant: a message that is sent again without an edit has the same bytes.  Where the topic or its newest
+messages have a schema, data without a schema is written only if the visitor says so.
 """
 
 import json
 import re
 from base64 import b64decode, b64encode
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from hashlib import sha256
 from time import time
+from typing import NamedTuple
 
 from starlette.responses import Response
 
 from odradek.core.records.read import Record, RecordHeader
+from odradek.io.base.errors import Failed
 from odradek.io.client import Topic
 from odradek.io.client.producer import Delivery, Producer
 from odradek.io.tools.formats.jsonlines import spelt_out
 from odradek.io.tools.values.model import Decoded, Loss, Part, Undecodable
+from odradek.io.tools.values.names import SCHEMA, file_in
+from odradek.io.tools.writing.encoding import Encoding, schema_function, schemas_in_use
+from odradek.io.tools.writing.topics import DoubtfulWrite, Topics
 from odradek.io.web.console.contents import Content, Lens
+from odradek.io.web.console.decoding import topic_decoders
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.jsontext import indented
 from odradek.io.web.console.pages.messages import message_of
@@ -28,9 +35,10 @@ from odradek.io.web.console.pages.topics import topic_of
 from odradek.io.web.console.rendering import url
 from odradek.io.web.console.visit import Visit
 from odradek.io.web.registry.client import Version
-from odradek.io.web.registry.encoding import Encoder, Unencodable
+from odradek.io.web.registry.encoding import Unencodable
 from odradek.io.web.registry.errors import RegistryError
 from odradek.io.web.registry.samples import Sample, sample_of
+from odradek.io.web.registry.writing import WritingSchemas
 
 ENCODINGS = {"text": "Text", "json": "JSON", "hex": "Hex", "base64": "Base64", "null": "Null"}
 PARTS = ("key", "value")
@@ -39,30 +47,49 @@ INDENTED_CHARS_MAX = 20_000
 """Longer JSON stays on one line, because its indentation could exceed the size of a form."""
 
 
+class _Schemas(NamedTuple):
+    """What is known about the schemas of a topic. The keys are "key" and "value"."""
+
+    latest: dict[str, Version]
+    """The latest version of TOPIC-key or TOPIC-value."""
+    in_use: dict[str, list[str | int]]
+    """Without such a subject, the subjects or ids of the newest messages."""
+    files: dict[str, str]
+    unknown: str = ""
+    """A sentence, if the registry could not tell."""
+
+    def has(self, part: str) -> bool:
+        return part in self.latest or part in self.in_use or part in self.files
+
+
 def produce(visit: Visit) -> Response:
     topic = topic_of(visit)
-    schemas, unknown = _schemas(visit, topic)
+    with visit.client() as client:
+        schemas = _schemas(visit, topic, Topics(client))
     if visit.text("offset") and not visit.posted:
         visit.given |= _copy(visit, topic)
-    samples = _samples(visit, topic, schemas)
+    samples = _samples(visit, topic, schemas.latest)
     if (sampled := visit.text("sample")) in samples and not visit.posted:
         visit.given |= {sampled: samples[sampled].text, f"{sampled}_as": "schema"}
     copied = [part for part in PARTS if visit.text(f"{part}_original") and visit.backend.decoder]
     losses: list[Loss] = []
     by_schema = {"schema": "JSON, by the schema"}
-    encodings = {part: (by_schema if part in schemas or part in copied else {}) | ENCODINGS for part in PARTS}
+    encodings = {part: (by_schema if schemas.has(part) or part in copied else {}) | ENCODINGS for part in PARTS}
 
-    def data(part: str, headers: list[RecordHeader]) -> bytes | None:
+    def data(part: str, headers: list[RecordHeader], topics: Topics) -> bytes | None:
+        unknown = "" if part in schemas.files else schemas.unknown
         if unknown and visit.text(f"{part}_as") == "schema":
             raise Rejected(f"Nothing was produced. {unknown}", 502)
         encoding = visit.choice(f"{part}_as", encodings[part])
         if part == "key" and not visit.text(part) and encoding in ("text", "schema"):
             return None
         if encoding == "schema":
-            return _encoded(visit, topic, part, schemas.get(part), headers, losses)
+            return _encoded(visit, topic, topics, part, schemas, headers, losses)
         found = _bytes(visit.text(part), part, encoding)
-        framed = encoding in ("hex", "base64") and found and len(found) >= 5 and found[0] == 0
-        if found is None or framed or visit.text("plain") or not (unknown or part in schemas):
+        may_fit = (
+            encoding in ("hex", "base64") and found and (part in schemas.files or (len(found) >= 5 and not found[0]))
+        )
+        if found is None or may_fit or visit.text("plain") or not (unknown or schemas.has(part)):
             return found
         why = unknown or f"The {part}s of this topic have a schema, and its consumers may fail on other data."
         raise Rejected(f"Nothing was produced. {why} To write this {part} as it is, select “Write without a schema”.")
@@ -70,22 +97,33 @@ def produce(visit: Visit) -> Response:
     def act() -> Response:
         partition = visit.number("partition", 0, len(topic.partitions) - 1, -1)
         headers = list(_headers(visit.text("headers")))
-        key, value = data("key", headers), data("value", headers)
-        if partition < 0 and visit.text("copied_key") == _digest(key):
-            partition = visit.number("copied_partition", 0, len(topic.partitions) - 1)
-        record = Record(0, int(time() * 1000), key, value, tuple(headers))
         written: list[Delivery] = []
-        with visit.client() as client:
-            producer = Producer(client, told=written.append)
+        with visit.client() as client, _refusing_doubts():
+            topics = Topics(client)
+            key, value = data("key", headers, topics), data("value", headers, topics)
+            if partition < 0 and visit.text("copied_key") == _digest(key):
+                partition = visit.number("copied_partition", 0, len(topic.partitions) - 1)
+            record = Record(0, int(time() * 1000), key, value, tuple(headers))
+            producer = Producer(client, told=written.append, partitioner=topics.partitioner)
             producer.put(topic.name, None if partition < 0 else partition, record)
             producer.flush()
         number, offset = written[0].place.partition, written[0].base_offset
         target = url("message", topic=topic.name, partition=number, offset=offset)
-        inexact = f" It is not exact: {'; '.join(map(str, losses[:3]))}." if losses else ""
-        return visit.done(f"Produced a message to {topic.name}, partition {number}, offset {offset}.{inexact}", target)
+        remarks = f" It is not exact: {'; '.join(map(str, losses[:3]))}." if losses else ""
+        remarks += " Its key still has a value in another partition: send it again." * bool(topics.warnings)
+        return visit.done(f"Produced a message to {topic.name}, partition {number}, offset {offset}.{remarks}", target)
 
-    about_schemas = {"schemas": schemas, "samples": samples, "copied": copied, "unknown": unknown, "kinds": KINDS}
+    about_schemas = {"schemas": schemas, "samples": samples, "copied": copied, "kinds": KINDS}
     return visit.form("produce", act, topic=topic, encodings=encodings, **about_schemas)
+
+
+@contextmanager
+def _refusing_doubts() -> Iterator[None]:
+    try:
+        yield
+    except DoubtfulWrite as error:
+        remedy = "Copy a message that has the key" if error.is_about_schema else "Choose its partition"
+        raise Rejected(f"Nothing was produced: {error}. {remedy}.", 409) from None
 
 
 def _samples(visit: Visit, topic: Topic, schemas: dict[str, Version]) -> dict[str, Sample]:
@@ -98,50 +136,73 @@ def _samples(visit: Visit, topic: Topic, schemas: dict[str, Version]) -> dict[st
     return samples
 
 
-def _schemas(visit: Visit, topic: Topic) -> tuple[dict[str, Version], str]:
-    """The latest schemas of the key and the value, and a sentence if the registry could not tell."""
-    found: dict[str, Version] = {}
-    if registry := visit.backend.registry:
-        for part in PARTS:
+def _schemas(visit: Visit, topic: Topic, topics: Topics) -> _Schemas:
+    decoders = topic_decoders(visit.options, topic.name)
+    found = _Schemas(
+        {}, {}, {part: file for part, name in zip(PARTS, decoders, strict=True) if (file := file_in(name))}
+    )
+    if (registry := visit.backend.registry) is None or (decoder := visit.backend.decoder) is None:
+        return found
+    try:
+        for part in [part for part in PARTS if part not in found.files]:
             try:
-                found[part] = registry.version(f"{topic.name}-{part}")
+                found.latest[part] = registry.version(f"{topic.name}-{part}")
             except RegistryError as error:
                 if error.status != 404:
-                    return found, f"It is not known whether this topic has a schema: {error}."
-    return found, ""
+                    raise
+                if in_use := schemas_in_use(WritingSchemas(decoder), topics, topic.name, part):
+                    found.in_use[part] = in_use
+    except RegistryError as error:
+        return found._replace(unknown=f"It is not known whether this topic has a schema: {error}.")
+    return found
 
 
 def _encoded(
-    visit: Visit, topic: Topic, part: str, latest: Version | None, headers: list[RecordHeader], losses: list[Loss]
+    visit: Visit,
+    topic: Topic,
+    topics: Topics,
+    part: str,
+    known: _Schemas,
+    headers: list[RecordHeader],
+    losses: list[Loss],
 ) -> bytes:
-    """Encode the JSON of the form with the topic's latest schema or, if it has none, with that of the copied message.
+    """Encode the JSON of the form as `odradek produce` does. An edited copy in a topic without a subject of its own has
+    the schema of the original, unless the visitor chooses one.
 
     A copy that was not edited keeps its bytes, and so its version of the schema. For any other, a header that names a
     schema is removed from `headers`: readers would prefer it to the new prefix.
     """
     assert visit.backend.decoder is not None
-    schema_id = None if latest is None else latest.id
+    offered = {str(schema): schema for schema in known.in_use.get(part, ())}
+    schema = offered.get(visit.choice(f"{part}_schema", ("", *offered)))
     if original := _bytes(visit.text(f"{part}_original"), part, "base64"):
         decoded = _decoded(visit, Part(topic.name, part == "key", original, headers))
         if decoded is not None and visit.text(part) in (_form_text(decoded.text(), part), decoded.text()):
             return original
-        if decoded is not None and schema_id is None and isinstance(decoded.id, int):
-            schema_id = decoded.id
-    if schema_id is None:
+        if decoded is not None and schema is None and part not in known.latest and isinstance(decoded.id, int):
+            schema = decoded.id
+    if schema is None and not known.has(part):
         raise Rejected(f"The {part} was not encoded: the registry has no subject {topic.name}-{part}.")
     headers[:] = [header for header in headers if header[0] != f"__{part}_schema_id".encode()]
+    schemas = WritingSchemas(visit.backend.decoder)
     try:
-        encoder = Encoder(visit.backend.decoder, f"{topic.name}-{part}")
-        return encoder.encode_text(schema_id, visit.text(part).encode(), losses=losses)
-    except Unencodable as error:
+        if part in known.files:
+            return schemas.file_encoder(known.files[part])(visit.text(part).encode(), losses)
+        encode = schema_function(schemas, topics, topic.name, part, Encoding(SCHEMA, schema))
+        assert encode is not None
+        return encode(visit.text(part).encode(), losses)
+    except DoubtfulWrite:
+        raise
+    except (Unencodable, Failed) as error:
         raise Rejected(f"The {part} was not encoded: {error}.") from None
 
 
 def _decoded(visit: Visit, part: Part) -> Decoded | None:
-    """Decode a key or value with the schema that it names, so that the form can show it as JSON. Return None if it
-    names no schema, cannot be decoded, or if the JSON would not show all of the data."""
+    """Decode a key or value with its schema, so that the form can show it as JSON. Return None if it has no schema,
+    cannot be decoded, or if the JSON would not show all of the data."""
+    file = file_in(getattr(topic_decoders(visit.options, part.topic), part.name))
     with suppress(Undecodable):
-        decoded = visit.backend.decoder.detect(part) if visit.backend.decoder else None
+        decoded = visit.backend.decoder.detect(part._replace(schema_file=file)) if visit.backend.decoder else None
         if decoded is not None and all(loss.shows_bytes for loss in decoded.losses):
             return decoded
     return None

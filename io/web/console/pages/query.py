@@ -103,7 +103,14 @@ def _answer(visit: Visit, text: str) -> Answer:
     try:
         with visit.client() as client:
             return bounded_query(
-                client, text, decode=decode, mask=mask, seconds=QUERY_S, memory_bytes=MEMORY_BYTES, rows_max=ROWS_MAX
+                client,
+                text,
+                decode=decode,
+                mask=mask,
+                seconds=QUERY_S,
+                memory_bytes=MEMORY_BYTES,
+                rows_max=ROWS_MAX,
+                decoders=visit.options.decoders,
             )
     except QueryError as error:
         raise Rejected(str(error)) from None

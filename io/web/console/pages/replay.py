@@ -13,9 +13,8 @@ from odradek.io.client import Client, Topic
 from odradek.io.client.errors import ClientError
 from odradek.io.client.unpack import weight
 from odradek.io.tools.replay.dead_letters import Letter, Replay
-from odradek.io.tools.values.decoders import Decoders
 from odradek.io.web.console.contents import Lens
-from odradek.io.web.console.decoding import PageDecoder
+from odradek.io.web.console.decoding import PageDecoder, topic_decoders
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.pages.messages import LIMIT_MAX, POSITION, sendings_of
 from odradek.io.web.console.pages.topics import confirmed_topic
@@ -42,7 +41,8 @@ def replay(visit: Visit) -> Response:
         return _send(visit, topic)
     with visit.client() as client:
         letters = _letters(_job(visit, client, topic), chosen)
-    lens = Lens(visit.options.masks, decode=PageDecoder(visit.backend.decoder, topic.name, Decoders()).decode)
+    decoders = topic_decoders(visit.options, topic.name)
+    lens = Lens(visit.options.masks, decode=PageDecoder(visit.backend.decoder, topic.name, decoders).decode)
     return visit.render(
         "replay",
         topic=topic,

@@ -39,8 +39,10 @@ class AvroSchema:
         imported: dict[str, AvroType] = {}
         for _, document in (*imports, ("", text)):
             declarations = Declarations(imported)
-            self.root = declarations.document(read_json(_without_comments(document)))
+            self.root = declarations.document(read_json(without_comments(document)))
             imported.update(declarations.own)
+        self.named_types = imported
+        """The types that it declares or imports, by full name."""
         self._own = declarations.own
         self._foreign = imported.keys() - self._own.keys()
         self.text = self._text(self._foreign, sort=False)
@@ -169,7 +171,7 @@ class AvroWriter:
         return read_json(write_json(others, sort=True)) if others and self._sort else others
 
 
-def _without_comments(text: str) -> str:
+def without_comments(text: str) -> str:
     """Remove the comments from the text of a schema, and keep its line breaks. Schema files have comments because
     Avro's Java library accepts them."""
     spend(text.count('"') // 4 + text.count("/") // 2 if "/" in text else 0)

@@ -61,6 +61,11 @@ class Declarations:
         self._awaited: dict[str, tuple[AvroType, str]] = {}
         """The types that were used and are not declared yet, each with the location of its first use."""
 
+    @property
+    def undeclared(self) -> list[str]:
+        """The full names of the types that were used so far, and are neither declared nor imported."""
+        return list(self._awaited)
+
     def document(self, json: Any) -> AvroType:
         """Read a whole document, and return its root type. As in Java, a type may be used before its declaration.
         Raises `InvalidSchema`."""

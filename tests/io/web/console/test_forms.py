@@ -222,3 +222,22 @@ def test_a_copy_is_edited_with_its_own_schema_if_the_topic_has_no_subject(world)
         assert ask(url, {"value_as": "schema", "value": '{"count": 8}', "value_original": original}).status == 303
     stored, *_ = windows(world.client, "by-record-name", False, {0: range(2)}, True)[0]
     assert [message.value for message in stored] == [prefix + b"\x0e", prefix + b"\x10"]
+
+
+def test_the_form_follows_the_subjects_and_the_partitions_of_the_newest_messages(world):
+    opened, closed = (
+        register(world.registry.url, f"accounts-{name}", record_type(name, **{name.lower(): "long"}))
+        for name in ("Opened", "Closed")
+    )
+    stored = [record(prefix + b"\x02", b"account-%d" % n) for n, prefix in enumerate([opened, closed] * 12)]
+    topic(world.client, "accounts", stored, partitions=6, cleanup_policy="compact")
+    produce = partial(ask, f"{world.url}/produce?topic=accounts")
+    form = {"key": "account-4", "value": '{"closed": 2}'}
+
+    assert "accounts-Closed" in produce().text
+    assert "Nothing was produced" in produce(form | {"value_as": "json"}).text
+    assert "Choose its partition" in produce(form | {"key": "unknown"}).text
+    assert "was not encoded" in produce(form | {"value_schema": "accounts-Opened"}).text
+    assert produce(form).status == 303
+    written, *_ = windows(world.client, "accounts", False, {4: range(4, 5)}, True)[4]
+    assert [message.value for message in written] == [closed + b"\x04"]
