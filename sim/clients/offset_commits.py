@@ -304,7 +304,10 @@ class OffsetCommitter:
                     yield client.pause()
             client.activity = f"waiting until what {self.group} has committed is forgotten"
             until = client.world.now + (self.retention_ms + SWEPT_MS) * MS
-            while client.world.now < until:
+            # A power cut sets the node's clock back, which delays the expiry of older commits. So when the faults end,
+            # the client commits again.
+            was_final = client.final
+            while client.world.now < until and client.final == was_final:
                 if not (yield from self.fetch()):
                     client.world.count("groups without members outlived")
                     return
