@@ -21,6 +21,7 @@ HISTORY_ENTRY_BYTES_MIN = 100
 
 DISTANT_BOUNDS = {
     "GroupHistories._kept": LIMITS.group_histories_bytes // HISTORY_ENTRY_BYTES_MIN,
+    "GroupHistories._with_facts": LIMITS.group_histories_bytes // HISTORY_ENTRY_BYTES_MIN,
     "GroupHistory.events": LIMITS.group_histories_bytes // HISTORY_ENTRY_BYTES_MIN,
     "GroupTable.histories": LIMITS.group_histories_bytes // HISTORY_ENTRY_BYTES_MIN,
     "IndexCache.landmarks": LANDMARKS_MAX,

@@ -43,6 +43,20 @@ def test_members_that_come_and_go_do_not_displace_the_history_of_another_group(d
     assert list(busy.progress.members) == ["100"]
 
 
+def test_facts_about_commits_displace_only_older_facts():
+    histories, shelf = GroupHistories(20_000), {}
+    quiet = histories.add(shelf, "quiet", GroupHistory(8), EVENT)
+
+    for group in ("quiet", *map(str, range(100))):
+        history = shelf.setdefault(group, GroupHistory(8))
+        history.progress.committed(("t", 0), 7, 0, by_member=False)
+        histories.weigh(shelf, group, history)
+
+    assert list(quiet) == [EVENT]
+    assert (len(quiet.progress.partitions), len(shelf["99"].progress.partitions)) == (0, 1)
+    assert histories.used == sum(history.weight + len(group) for group, history in shelf.items()) <= histories.bytes_max
+
+
 def test_a_paused_member_keeps_its_origin():
     history = GroupHistory(8)
     history.add(EVENT)
