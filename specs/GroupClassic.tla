@@ -354,8 +354,8 @@ Marker(pid, commit) ==
 
 OffsetIn(f, p) == IF p \in DOMAIN f THEN f[p] ELSE 0
 
-(* A topic in which the group has an offset has grown.  The coordinator commits offset 0 in an added partition, and
-   writes the older offsets again with the new number of partitions.  It never moves an offset. *)
+(* A topic in which the group has an offset has grown.  Before the group's next commit, the coordinator stores offset 0 in
+   an added partition, and writes the older offsets again with the new number of partitions.  It never moves an offset. *)
 CoordinatorCommit(p) ==
     /\ serving     \* defensive: no offset is known before the log is read
     /\ DOMAIN stored.offsets # {}     \* defensive: nothing would move the offset of a group that never commits

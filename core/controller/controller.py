@@ -138,11 +138,11 @@ class Controller:
         return default_factor(self._view())
 
     def create_topics(
-        self, wanted: Sequence[CreatableTopic], validate_only: bool = False, forwarding_id: bytes = b""
+        self, wanted: Sequence[CreatableTopic], validate_only: bool = False, forwarding_id: bytes = b"", at: WallMs = 0
     ) -> Decision[tuple[CreatableTopicResult, ...]]:
         """Decide CreateTopics v2-7. With `validate_only` the decision is the same, but has no records, and its topic
-        ids are zero."""
-        return topics.create(self._view(), wanted, validate_only, forwarding_id)
+        ids are zero. `at` is the present time."""
+        return topics.create(self._view(), wanted, validate_only, forwarding_id, at=at)
 
     def delete_topics(
         self, wanted: Iterable[DeleteTopicState], at: WallMs = -1

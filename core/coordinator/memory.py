@@ -24,10 +24,15 @@ family is denied new groups earlier than others when memory is short."""
 _DIGITS: Final = b"0123456789abcdefABCDEF"
 
 
+def family_name(name: str) -> bytes:
+    """Return what the names of a family have in common. Names that differ only in decimal and hexadecimal digits are
+    one family, because an application that takes a new name each time appends a counter, a time or a UUID."""
+    return name.encode(errors="replace").translate(None, _DIGITS)
+
+
 def family_of(name: str) -> int:
-    """Return the number of a name's family. Names that differ only in decimal and hexadecimal digits are one family,
-    because an application that takes a new name each time appends a counter, a time or a UUID."""
-    return crc32(name.encode(errors="replace").translate(None, _DIGITS)) % FAMILIES
+    """Return the number of a name's family."""
+    return crc32(family_name(name)) % FAMILIES
 
 
 class CoordinatorMemory:

@@ -1,12 +1,16 @@
 """The workload `namesakes` commits an offset, deletes its topic and creates another of the same name, again and again
 during the faults.
 
-`OffsetsBelongToTheirTopic`: the new topic has no committed offset, and an acknowledged offset stays while its topic
-exists. The client reads offsets by the topic's name, as most clients do. It commits and deletes by the topic's id, so
-that a late request cannot affect the next topic.
+`OffsetsBelongToTheirTopic`: the new topic has no offset of the deleted one, and an acknowledged offset stays while its
+topic exists. The client reads offsets by the topic's name, as most clients do. It commits and deletes by the topic's
+id, so that a late request cannot affect the next topic.
 
 In every other round the topic also grows. `AddedPartitionsBeginAtZero`: the group then has offset 0 in the new
 partition, whichever coordinator responds. In a plan that emulates Kafka, it has no offset there.
+
+`ReadersRewind`: a group that had an offset in the deleted topic has the offset 0 in the new one. A position in the
+deleted topic is never stored for the new one, if the commit has an old leader epoch, or comes from a member that has
+not joined again. With `emulate.kafka`, the group has no offset there.
 
 `NamesakeBeginsAbove`: the new topic's leader epoch is above that of the deleted one, so that running consumers rewind.
 With `emulate.kafka`, it is not.
@@ -21,12 +25,16 @@ import attrs
 
 from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.coordinator.routing import shard_of
-from odradek.core.types import NO_OFFSET, TopicId
+from odradek.core.features.groups.classic.joining import KNOWN_ID_SINCE
+from odradek.core.types import NO_EPOCH, NO_OFFSET, TopicId
+from odradek.core.wire.membership import LeaveGroupRequest, MemberIdentity
 from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
+from odradek.sim.checkers import consumer_protocol
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import messages
 from odradek.sim.clients.admins import creation
 from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Program
+from odradek.sim.clients.scripted.members import ScriptedClassicMember
 from odradek.sim.clients.scripted.requests import topic_growth
 from odradek.sim.operating.acts import Operator
 from odradek.sim.plans.plan import ClientPlan, Plan, TopicPlan
@@ -38,12 +46,19 @@ GROUP: Final = "namesakes"
 TOPIC: Final = TopicPlan(name="namesake", partitions=1, config={})
 PARTITION: Final = (TOPIC.name, 0)
 ADDED: Final = (TOPIC.name, 1)
+NO_MEMBER: Final = messages.Membership(GROUP, "", -1)
 ROUNDS: Final = 6
 RULE: Final = "OffsetsBelongToTheirTopic"
 EPOCH_RULE: Final = "NamesakeBeginsAbove"
 CHECKED: Final = "offsets of recreated topics checked"
 GROWTH_RULE: Final = "AddedPartitionsBeginAtZero"
 GROWTH_CHECKED: Final = "offsets of added partitions checked"
+REWIND_RULE: Final = "ReadersRewind"
+REWIND_CHECKED: Final = "positions in deleted topics committed"
+READERS: Final = "namesake-readers"
+"""A group whose only member runs while the topic is recreated."""
+OLD_POSITION: Final = 1_000
+SESSION_MS: Final = 6_000
 
 BY_NAME: Final = 9
 BY_ID: Final = 10
@@ -63,7 +78,7 @@ def fits(plan: Plan) -> bool:
 def extend(plan: Plan, rng: Random) -> Plan:
     """Add the client."""
     gap_ms = plan.safety_ms // ROUNDS // 2
-    client = ClientPlan(name=KIND, kind=KIND, start_ms=0, ops=ROUNDS, gap_ms=gap_ms, options={"grows": 1})
+    client = ClientPlan(name=KIND, kind=KIND, start_ms=0, ops=ROUNDS, gap_ms=gap_ms, options={"grows": 1, "is_late": 1})
     return attrs.evolve(plan, clients=(*plan.clients, client))
 
 
@@ -76,12 +91,23 @@ def attach(run: Simulation) -> None:
 def _recreate(client: Client, operator: Operator, may_expire: bool) -> Program:
     offset = 0
     deleted_epoch = -1
+    kept = NO_OFFSET
+    member = None
+    is_late = client.plan.options.get("is_late") and not client.cluster_emulates_kafka
     while True:
         topic_id = yield from _create(client, operator)
         if (epoch := _leader_epoch(operator, topic_id)) <= deleted_epoch and not client.cluster_emulates_kafka:
             raise Violation(EPOCH_RULE, f"the new topic {TOPIC.name} has epoch {epoch}, a deleted one {deleted_epoch}")
-        if (inherited := (yield from _fetch(client, operator, topic_id))) != NO_OFFSET:
+        if (inherited := (yield from _fetch(client, operator, topic_id))) > 0:
             raise Violation(RULE, f"the new topic {TOPIC.name} has the offset {inherited} of a deleted one")
+        may_rewind = offset > 0 and not client.cluster_emulates_kafka
+        must_rewind = may_rewind and kept != NO_OFFSET and not may_expire
+        if (inherited == 0) not in (may_rewind, must_rewind):
+            raise Violation(REWIND_RULE, f"the new topic has the offset {inherited}, and the deleted one had {kept}")
+        if member is not None:
+            yield from _commit_old_position(client, operator, topic_id, member, NO_EPOCH)
+            leave = LeaveGroupRequest(group_id=READERS, members=(MemberIdentity(member_id=member.member),))
+            yield from client.request(leave, REQUEST_MS, at=(yield from client.coordinator(READERS)))
         client.world.count(CHECKED)
         if not client.more() or client.final:
             return
@@ -91,10 +117,14 @@ def _recreate(client: Client, operator: Operator, may_expire: bool) -> Program:
         if offset % 2 == 0:  # In every other round, faults have time to strike before the offset is read back.
             yield client.gap()
         kept = yield from _fetch(client, operator, topic_id)
-        if kept != offset and (kept != NO_OFFSET or (is_acknowledged and not may_expire)):
+        if kept != offset and (kept > 0 or (is_acknowledged and not may_expire)):
             raise Violation(RULE, f"the offset {offset} was committed for {TOPIC.name}, but it has {kept}")
         if offset % 2 and is_acknowledged and client.plan.options.get("grows"):
             yield from _grow(client, operator, topic_id, may_expire)
+            yield from _commit(client, topic_id, offset)  # This stores the offset of the added partition.
+        if is_late and deleted_epoch > 0:  # Whether the epoch 0 counts depends on clocks, which a plan may move.
+            yield from _commit_old_position(client, operator, topic_id, NO_MEMBER, deleted_epoch)
+        member = (yield from _join(client, topic_id)) if is_late and offset % 2 == 0 and not may_expire else None
 
         yield client.gap()
         topics = (DeleteTopicState(name=None, topic_id=topic_id),)
@@ -130,6 +160,33 @@ def _grow(client: Client, operator: Operator, topic_id: TopicId, may_expire: boo
     client.world.count(GROWTH_CHECKED)
 
 
+def _join(client: Client, topic_id: TopicId) -> Generator[ClientOperation, Any, messages.Membership | None]:
+    """Try once to become the member of `READERS`, and to commit an offset. Return None if that has failed."""
+    member = ScriptedClassicMember(READERS, None, session_timeout_ms=SESSION_MS, rebalance_timeout_ms=REQUEST_MS)
+    join = member.join_request({"range": consumer_protocol.subscription([TOPIC.name])})
+    coordinator = yield from client.coordinator(READERS)
+    joined = yield from client.request(join, SESSION_MS, KNOWN_ID_SINCE - 1, coordinator)
+    if joined is None or joined.error_code:
+        client.coordinators.pop(READERS, None)
+        return None
+    member.on_joined(joined)
+    sync = member.sync_request({member.id: consumer_protocol.assignment([PARTITION])})
+    synced = yield from client.request(client.with_protocol(sync), REQUEST_MS, at=coordinator)
+    membership = messages.Membership(READERS, member.id, member.epoch)
+    is_reading = synced is not None and not synced.error_code and (yield from _commit(client, topic_id, 1, membership))
+    return membership if is_reading else None
+
+
+def _commit_old_position(
+    client: Client, operator: Operator, topic_id: TopicId, sender: messages.Membership, leader_epoch: int
+) -> Program:
+    if not (yield from _commit(client, topic_id, OLD_POSITION, sender, leader_epoch)):
+        return
+    if (yield from _fetch(client, operator, topic_id, group=sender.group)) == OLD_POSITION:
+        raise Violation(REWIND_RULE, f"{sender.group} has a position in a deleted topic as its offset in the new one")
+    client.world.count(REWIND_CHECKED)
+
+
 def _send_to_any_node(client: Client, request: Any) -> Program:
     node = client.rng.choice(client.nodes)
     if (yield from client.reached(node)):
@@ -137,45 +194,52 @@ def _send_to_any_node(client: Client, request: Any) -> Program:
     yield client.pause()
 
 
-def _commit(client: Client, topic_id: TopicId, offset: int) -> Generator[ClientOperation, Any, bool]:
+def _commit(
+    client: Client,
+    topic_id: TopicId,
+    offset: int,
+    sender: messages.Membership = NO_MEMBER,
+    leader_epoch: int = NO_EPOCH,
+) -> Generator[ClientOperation, Any, bool]:
     """Commit an offset, and return whether it was acknowledged. The limits of a plan may forbid another group."""
-    request = messages.commit(messages.Membership(GROUP, "", -1), {PARTITION: offset})
+    request = messages.commit(sender, {PARTITION: offset})
     request.topics[0].name = ""
     request.topics[0].topic_id = topic_id
+    request.topics[0].partitions[0].committed_leader_epoch = leader_epoch
     while True:
-        response = yield from client.request(request, REQUEST_MS, BY_ID, (yield from client.coordinator(GROUP)))
+        response = yield from client.request(request, REQUEST_MS, BY_ID, (yield from client.coordinator(sender.group)))
         if response is not None and (code := response.topics[0].partitions[0].error_code) not in RETRIABLE:
             return not code
-        client.coordinators.pop(GROUP, None)
+        client.coordinators.pop(sender.group, None)
         yield client.pause()
 
 
 def _fetch(
-    client: Client, operator: Operator, topic_id: TopicId, partition: NamedPartition = PARTITION
+    client: Client, operator: Operator, topic_id: TopicId, partition: NamedPartition = PARTITION, group: str = GROUP
 ) -> Generator[ClientOperation, Any, int]:
     """Return the committed offset. A response counts only if the coordinator or one of its in-sync replicas knew of the
     partition before the request, which one bad machine cannot prevent."""
     while True:
-        coordinator = yield from client.coordinator(GROUP)
-        informed = _in_sync_replicas(operator, coordinator) & {
+        coordinator = yield from client.coordinator(group)
+        informed = _in_sync_replicas(operator, coordinator, group) & {
             host.name
             for host in operator.hosts
             if host.node is not None
             and (topic := host.node.broker.topics_by_id.get(topic_id)) is not None
             and partition[1] < len(topic.leaders)
         }
-        request = messages.fetch_offsets(GROUP, [partition])
+        request = messages.fetch_offsets(group, [partition])
         response = yield from client.request(request, REQUEST_MS, BY_NAME, coordinator)
-        if response is not None and informed & _in_sync_replicas(operator, coordinator):
+        if response is not None and informed & _in_sync_replicas(operator, coordinator, group):
             code, offsets = messages.offsets_fetched(response)
             if not code and not offsets[partition][0]:
                 return offsets[partition][1]
-        client.coordinators.pop(GROUP, None)
+        client.coordinators.pop(group, None)
         yield client.pause()
 
 
-def _in_sync_replicas(operator: Operator, coordinator: str) -> set[str]:
+def _in_sync_replicas(operator: Operator, coordinator: str, group: str) -> set[str]:
     """Return the names of the coordinator and of the in-sync replicas of the group's partition."""
     partitions = operator.evidence.image.topics[OFFSETS_TOPIC].partitions
-    isr = partitions[shard_of(GROUP, len(partitions))].isr
+    isr = partitions[shard_of(group, len(partitions))].isr
     return {coordinator, *(host.name for host in operator.hosts if host.plan.node_id in isr)}

@@ -2,6 +2,7 @@
 
 import os
 import signal
+import time
 
 import pytest
 
@@ -48,19 +49,30 @@ def test_a_cluster_without_settings_keeps_records_and_takes_writes_when_a_leader
     assert len(start_worker(REFERENCE, survivor).consume("t")) == OLD + NEW
 
 
-@each_library(["java", "librdkafka"])
+COOPERATIVE = {"partition.assignment.strategy": "org.apache.kafka.clients.consumer.CooperativeStickyAssignor"}
+RUNNING = {
+    **{name: CLIENTS[name] for name in ("java", "librdkafka", "aiokafka", "kafkajs")},
+    "java-cooperative": CLIENTS["java"].having(COOPERATIVE),
+    "java-consumer": CLIENTS["java"].having({"group.protocol": "consumer"}),
+}
+
+
+@pytest.mark.parametrize("library", RUNNING)
 def test_a_running_consumer_reads_a_recreated_topic_from_its_start(library, worker, helper):
+    """The consumer begins at a commit without a leader epoch, and reads nothing, so only the coordinator can tell."""
     helper.create_topic(topic="t", partitions=1, configs={})
     helper.produce(topic="t", records=records(OLD), compression="none")
-    member = worker(CLIENTS[library])
+    helper.commit_for(group="g", topic="t", partition=0, offset=OLD)
+    member = worker(RUNNING[library])
     member.join(group="g", topic="t", session_ms=45_000)
-    offsets = []
+    offsets = set()
 
     def read():
-        offsets.extend(offset for _, offset in member.poll()["seen"])
+        offsets.update(offset for _, offset in member.poll()["seen"])
         return offsets
 
-    wait_until(read, "the old records", accept=lambda seen: OLD - 1 in seen)
+    wait_until(lambda: member.poll()["assigned"], "the assignment")
+    time.sleep(1)  # The consumer fetches its offset.
     os.killpg(member.process.pid, signal.SIGSTOP)  # The consumer must not see the topic while it is missing or short.
     try:
         helper.delete_topic(topic="t")
@@ -69,8 +81,7 @@ def test_a_running_consumer_reads_a_recreated_topic_from_its_start(library, work
     finally:
         os.killpg(member.process.pid, signal.SIGCONT)
 
-    wait_until(read, "the new records", accept=lambda seen: NEW - 1 in seen)
-    assert offsets == [*range(OLD), *range(NEW)]
+    wait_until(read, "all new records", accept=lambda seen: seen == {*range(NEW)})
 
 
 @each_library(["java", "librdkafka", "franz-go", "kafkajs"])

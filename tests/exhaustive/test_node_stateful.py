@@ -107,7 +107,9 @@ class Node(RuleBasedStateMachine):
             return
         code = self.client.request(deletion(name)).responses[0].error_code
         assert code == (0 if self.topics.pop(name, None) else UNKNOWN)
-        self.offsets = {where: offset for where, offset in self.offsets.items() if where[1] != name}
+        # The groups that have read the topic begin at 0 in the next one of its name.
+        readers = [group for group, topic, _ in self.offsets if topic == name]
+        self.offsets |= {(group, name, index): 0 for group in readers for index in range(PARTITIONS)}
 
     # Writing -----------------------------------------------------------------------------------------------------
 
@@ -248,7 +250,8 @@ class Node(RuleBasedStateMachine):
     @rule(group=GROUP, name=NAME, index=st.integers(0, PARTITIONS - 1))
     def asks_what_was_committed(self, group: str, name: str, index: int) -> None:
         answer = committed(self.client, group, name, index)
-        assert (answer.error_code, answer.committed_offset) == (0, self.offsets.get((group, name, index), -1))
+        expected = self.offsets.get((group, name, index), -1) if name in self.topics else -1
+        assert (answer.error_code, answer.committed_offset) == (0, expected)
 
     # The world ---------------------------------------------------------------------------------------------------
 

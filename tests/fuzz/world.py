@@ -15,6 +15,7 @@ from odradek.core import events as ev
 from odradek.core.config.values import parse_broker
 from odradek.core.controller.state.identity import Identity
 from odradek.core.features.groups.key import GROUPS
+from odradek.core.features.groups.stored.namesakes import marked_name
 from odradek.core.features.share_partitions.partition import SharePartition
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.limits import KIB, MIB, Limits
@@ -269,7 +270,7 @@ class World:
                 assert len(group.members) <= SMALL.group_members_max
                 assert len(_pending(group)) <= SMALL.group_members_max
             for held in host.shard.stored_groups.offsets.values():
-                assert len(held) <= SMALL.offsets_per_group
+                assert sum(not marked_name(name) for name, _ in held) <= SMALL.offsets_per_group
 
     def check_answers(self, asked, answers):
         """Each answers one request, in order, and can be decoded at the version that was asked."""

@@ -4,7 +4,7 @@ time, and a dynamic limit on the connections of one listener.  The nodes choose 
 The nodes need `contents_5.config`.  `held_records.py` and `exported.py` have two further samples of this format.
 """
 
-from confluent_kafka import TopicPartition
+from confluent_kafka import OFFSET_INVALID, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from odradek.core.wire.commits import OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic
@@ -60,7 +60,7 @@ def commit_with_retention(servers: str, group: str, offset: int) -> None:
 
 
 def found(servers: str) -> Found:
-    """Return all that can be read.  The group that has committed only before the deletion must have no offset."""
+    """Return all that can be read.  The group that has committed only before the deletion inherits nothing."""
     result = contents_7.found(servers)
     result["offsets of a recreated topic"] = {group: committed(servers, group) for group in GROUPS}
     defaults = command(servers, "broker", "describe", "--defaults").splitlines()
@@ -72,4 +72,4 @@ def committed(servers: str, group: str) -> int:
     consumer = reader(servers, group)
     (position,) = patiently(lambda: consumer.committed([TopicPartition(RECREATED, 0)], ANSWER_S))
     consumer.close()
-    return position.offset
+    return position.offset or OFFSET_INVALID  # Since release 0.12, the group begins at 0 in the new topic.

@@ -148,15 +148,15 @@ def late_commits_and_expiry(seed):
 
 
 def growing_topic(seed):
-    """A topic in which a group has an offset gets another partition."""
+    """A topic in which a group has an offset gets another partition, and is recreated under a running member."""
     scene = Scene(seed, 1, 4000, 1)
-    scene.client(namesakes.KIND, 500, ops=2, grows=1)
+    scene.client(namesakes.KIND, 500, ops=2, grows=1, is_late=1)
     scene.change(tied=True, workloads=(*scene.plan.workloads, "namesakes"), short_ending=True)
     return scene
 
 
 TARGETS = {
-    growing_topic: {"GroupClassic.CoordinatorCommit", namesakes.GROWTH_CHECKED},
+    growing_topic: {"GroupClassic.CoordinatorCommit", namesakes.GROWTH_CHECKED, namesakes.REWIND_CHECKED},
     stops_and_a_lost_disk: {"Controller.Leave", "Controller.Go", "KRaft.Wipe"},
     stop_before_joining_the_isr: {"PartitionReplication.RefuseAlter"},
     full_disks_of_followers: {"PartitionReplication.GiveUp"},

@@ -12,6 +12,7 @@ from odradek.core.controller.state.image import BROKER_RESOURCE, GROUP_RESOURCE,
 from odradek.core.controller.state.names import INTERNAL_TOPICS, OFFSETS_TOPIC, SHARE_STATE_TOPIC
 from odradek.core.errors import Refused
 from odradek.core.features.groups.stored import schema
+from odradek.core.features.groups.stored.namesakes import marked_name, with_derived
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare, read_state_key, state_after
 from odradek.core.features.tiering.layout.backup_objects import CopiedLog, LeaderOffsets, MetadataBackup
 from odradek.core.log.producers.producer_txns import read_marker
@@ -82,7 +83,7 @@ class LostCluster(LostLogs):
         times: list[WallMs] = []
         try:
             for chunks in self._copies(OFFSETS_TOPIC, times):
-                for key, value in under_present_names(committed_offsets(chunks), self.image).items():
+                for key, value in as_shown(committed_offsets(chunks), self.image).items():
                     self._note(offsets, key.group, key.topic, key.partition, Committed(value.offset, value.metadata))
             for chunks in self._copies(SHARE_STATE_TOPIC, times):
                 for (group, topic_id, number), start in share_starts(chunks).items():
@@ -161,6 +162,28 @@ def committed_offsets(chunks: Iterable[Buffer]) -> dict[schema.OffsetKey, schema
             if isinstance(key := schema.read_key(record.key or b""), schema.OffsetKey):
                 into[key] = record.offset, record.value
     return {key: schema.read_offset(value) for key, (_, value) in latest.items() if value is not None}
+
+
+def as_shown(
+    offsets: Mapping[schema.OffsetKey, schema.OffsetCommitValue], image: Image
+) -> dict[schema.OffsetKey, schema.OffsetCommitValue]:
+    """Return the stored offsets as a coordinator shows them, with those that it derives."""
+    present = {key: value for key, value in under_present_names(offsets, image).items() if not marked_name(key.topic)}
+    stored, visible = _by_group(offsets), _by_group(present)
+    shown: dict[schema.OffsetKey, schema.OffsetCommitValue] = {}
+    for group in stored:
+        committed = with_derived(image, stored[group], visible.get(group, {}))
+        shown |= {schema.OffsetKey(group, *where): value for where, value in committed.items()}
+    return shown
+
+
+def _by_group(
+    offsets: Mapping[schema.OffsetKey, schema.OffsetCommitValue],
+) -> dict[str, dict[tuple[str, int], schema.OffsetCommitValue]]:
+    groups: dict[str, dict[tuple[str, int], schema.OffsetCommitValue]] = {}
+    for key, value in offsets.items():
+        groups.setdefault(key.group, {})[key.topic, key.partition] = value
+    return groups
 
 
 def under_present_names(

@@ -1,5 +1,6 @@
 """These walkthroughs try every kind of change to a group while its records cannot be written, or are not committed."""
 
+from functools import partial
 from itertools import count
 from typing import Any, Final
 
@@ -16,6 +17,7 @@ from odradek.sim.clients.scripted.requests import classic_heartbeat, classic_lea
 from odradek.sim.walkthroughs.client import OFFSETS_BY_NAME, OpenTransaction
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, errors_in
 from odradek.sim.walkthroughs.groups.client import (
+    CLASSIC_METRICS,
     GROUP,
     LONG_MS,
     LONG_SESSIONS,
@@ -130,9 +132,10 @@ def _refuse_tombstones_of_a_topic(client: GroupClient, group: str) -> None:
     client.create_topic(TOPIC, len(PARTITIONS))
     sandbox.sleep(MARGIN_MS)
     client.check(offsets_commit(group, PARTITIONS[:1]), "INVALID_COMMIT_OFFSET_SIZE")
-    sandbox.expect("the offsets for a new topic of the same name", client.offsets(group), {})
+    sandbox.expect("the offsets for a new topic of the same name", client.offsets(group), dict.fromkeys(PARTITIONS, 0))
     client.configure(OFFSETS_TOPIC, {"segment.bytes": 1 << 20})
-    sandbox.eventually("the groups after the tombstones are accepted", lambda: list(client.groups()), [])
+    stored = partial(client.cluster.metric, f"{CLASSIC_METRICS}numoffsets")
+    sandbox.eventually("the number of stored offsets after the tombstones are accepted", stored, 1)
 
 
 def group_records_fit_into_batches(sandbox: Sandbox) -> None:

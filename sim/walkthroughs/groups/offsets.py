@@ -71,6 +71,8 @@ class OffsetsRun:
         self.client = GroupClient(sandbox, settings, nodes=1, limits=limits)
         self.client.create_topic("payments", SIZES["payments"])
         self.writes: dict[str, dict[NamedPartition, list[Write]]] = {group: {} for group in GROUPS}
+        self.first_epoch = 0
+        """The leader epoch in which the topic `payments` has begun. A commit with a lower one counts as 0."""
         self.open = [OpenTransaction(self.client, PARTITIONS[0]) for _ in range(2)]
 
     def _counting(self, group: str, partition: NamedPartition) -> Write:
@@ -105,6 +107,8 @@ class OffsetsRun:
         """Apply the commit of one partition to the model, and return its error."""
         if partition[1] not in range(SIZES[partition[0]]):
             return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+        if partition[0] == "payments" and 0 <= write.leader_epoch < self.first_epoch:
+            write = Write(0)
         if len(write.metadata.encode("utf-16-le")) // 2 > METADATA_BYTES_MAX:
             return ErrorCode.OFFSET_METADATA_TOO_LARGE
         if partition not in self._committed(group) and len(self._committed(group)) >= OFFSETS_MAX:
@@ -250,9 +254,17 @@ class OffsetsRun:
             self.writes[group].clear()
 
     def recreate_topic(self, _: str) -> None:
+        """The groups that had an offset in the topic begin at 0. These offsets are checked, and then deleted."""
         self.client.delete_topic("payments")
         self.client.create_topic("payments", SIZES["payments"])
+        self.first_epoch = self.client.cluster.image.topics["payments"].partitions[0].leader_epoch
+        indexes = range(SIZES["payments"])
+        partitions = tuple(OffsetDeleteRequestPartition(partition_index=index) for index in indexes)
         for group, writes in self.writes.items():
+            first = 0 if any(topic == "payments" for topic, _ in self._committed(group)) else -1
+            self.sandbox.expect("the offset in a recreated topic", self.client.committed(group, ("payments", 1)), first)
+            topics = (OffsetDeleteRequestTopic(name="payments", partitions=partitions),)
+            self.client.call(OffsetDeleteRequest(group_id=group, topics=topics))
             self.writes[group] = {partition: writes[partition] for partition in writes if partition[0] == TOPIC}
 
     def restart(self) -> None:

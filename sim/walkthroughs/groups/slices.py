@@ -65,6 +65,7 @@ def coordinator_works_in_slices(sandbox: Sandbox) -> None:
     client.create_topic("wide", len(WIDE))
     client.check(consumer_heartbeat(GROUP))
     kept = {PARTITIONS[0]: 1}
+    at_start = kept | dict.fromkeys(WIDE, 0)
 
     def commit_everywhere() -> None:
         for group in GROUPS:
@@ -104,12 +105,12 @@ def coordinator_works_in_slices(sandbox: Sandbox) -> None:
             sandbox.expect(
                 f"the offsets after a topic was deleted {moment}",
                 [client.offsets(group) for group in GROUPS],
-                [kept | {WIDE[0]: 9}] + [kept] * 7,
+                [at_start | {WIDE[0]: 9}] + [at_start] * 7,
             )
             sandbox.sleep(MARGIN_MS)
-        sandbox.expect(
-            "the number of stored offsets", client.cluster.metric(f"{CLASSIC_METRICS}numoffsets"), len(GROUPS) + 1
-        )
+        # A group stores only the first of its offsets in the successor, until it commits there.
+        stored = len(at_start) + (len(kept) + 1) * (len(GROUPS) - 1)
+        sandbox.expect("the number of stored offsets", client.cluster.metric(f"{CLASSIC_METRICS}numoffsets"), stored)
         commit_everywhere()
     dropped = [
         fields["offsets"].count(":")

@@ -6,6 +6,7 @@ from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE,
 from odradek.core.controller.topics import topics
 from odradek.core.effects import Append
 from odradek.core.errors import ErrorCode
+from odradek.core.features.groups.stored.namesakes import marked_name
 from odradek.core.wire.commits import OffsetFetchRequest, OffsetFetchRequestGroup
 from odradek.core.wire.groups import ListGroupsRequest
 from odradek.core.wire.placement import AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic
@@ -49,7 +50,7 @@ def deleted_topic(**more):
 
 def stored_offsets(lab):
     hosts = lab.node.broker.coordinators["__consumer_offsets"].hosts.values()
-    return [name for host in hosts for name in host.shard.stored_groups.by_topic]
+    return [name for host in hosts for name in host.shard.stored_groups.by_topic if not marked_name(name)]
 
 
 @pytest.mark.parametrize("name", ["t", "other"])
@@ -97,7 +98,7 @@ def test_offsets_come_back_although_a_full_disk_has_refused_their_first_move():
 def test_a_name_in_use_is_refused_and_each_topic_of_that_name_keeps_its_own_records_and_offsets():
     lab, client, _ = deleted_topic()
     create(client, "t")
-    assert committed(client, "g", "t").committed_offset == -1
+    assert committed(client, "g", "t").committed_offset == 0
     produce(client, "t", batch(b"second"))
     commit(client, "g", "t", 1)
     assert restore(lab, "t").error_code == ErrorCode.TOPIC_ALREADY_EXISTS
@@ -144,14 +145,16 @@ def test_a_running_group_does_not_prevent_a_forced_restore_or_one_under_another_
     assert name in lab.node.broker.topics
 
 
-def test_a_restore_warns_of_a_group_without_members_that_has_read_a_newer_topic_of_the_name():
+@pytest.mark.parametrize("has_read", [True, False])
+def test_a_restore_warns_of_a_group_without_members_that_has_read_a_newer_topic_of_the_name(has_read):
     lab, client, _ = deleted_topic()
     create(client, "t")
-    commit(client, "g", "t", 0)
+    if has_read:
+        commit(client, "g", "t", 0)
     client.request(deletion("t"))
     warnings = []
     restore_as_the_command_does(lab, "t", on_warning=warnings.append)
-    assert ["group g " in text for text in warnings] == [True]
+    assert ["group g " in text for text in warnings] == [True] * has_read
 
 
 def test_a_retry_from_before_the_deletion_is_recognised():

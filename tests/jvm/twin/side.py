@@ -89,6 +89,13 @@ class Side:
         (topic,) = self.request("Metadata", 12, topics=[{"name": name}], allow_auto_topic_creation=False)["topics"]
         self._first_epochs |= dict.fromkeys((name, topic["topic_id"]), topic["partitions"][0]["leader_epoch"])
 
+    def delete_offsets(self, group_prefix, name):
+        """Delete the offsets 0 that Odradek gives the readers of a recreated topic, in both of its partitions."""
+        topics = [{"name": name, "partitions": [{"partition_index": index} for index in range(2)]}]
+        for group in self.request("ListGroups", 4)["groups"]:
+            if group["group_id"].startswith(group_prefix):
+                self.request("OffsetDelete", 0, group_id=group["group_id"], topics=topics)
+
     def _read(self, connection, size):
         data = b""
         while len(data) < size:

@@ -169,6 +169,7 @@ class Twin:
         if not self.emulates:
             for side in self.sides:
                 side.count_epochs_from_now(self.prefix + name)
+                side.delete_offsets(self.prefix, self.prefix + name)
 
     def learn_ids(self, answer):
         for topic in answer["topics"]:

@@ -16,7 +16,7 @@ from odradek.core.features.groups.history.events import GroupHistory
 from odradek.core.features.groups.stored.memory_budget import MEMBER_OVERHEAD
 from odradek.core.features.groups.stored.schema import GroupMetadataValue
 from odradek.core.features.groups.stored.subscription import CONSUMER, subscribed_topics
-from odradek.core.types import Instant, WallMs
+from odradek.core.types import Instant, TopicId, WallMs
 
 
 class Group:
@@ -37,6 +37,7 @@ class Group:
         "pending_sync_members",
         "protocol",
         "protocol_type",
+        "stale_generations",
         "state",
         "state_timestamp",
         "static_members",
@@ -70,6 +71,8 @@ class Group:
         delay is extended."""
         self.delay_left: Instant | None = None
         """By how many nanoseconds the first rebalance may still be delayed; None outside such a delay (KIP-134)."""
+        self.stale_generations: dict[TopicId, int] = {}
+        """For each recreated topic for which the group rebalances, the last generation that began before it existed."""
         self.history = GroupHistory(history)
         self.memory_budget = memory_budget
         """The node's memory budget for groups, to which `weight` is charged."""
@@ -255,6 +258,10 @@ class Group:
     def is_idle(self) -> bool:
         """Whether the group has neither members nor pending member ids."""
         return self.state is GroupState.EMPTY and not self.pending_members
+
+    def is_stale_in(self, topic_id: TopicId) -> bool:
+        """Return whether the present generation has its positions in a deleted namesake of this topic."""
+        return self.stale_generations.get(topic_id) == self.generation and bool(self.members)
 
     @property
     def was_abandoned(self) -> bool:

@@ -3,9 +3,11 @@
 Invariant: a group that leaves the shard's table has no parked request.
 """
 
+from collections.abc import Collection
+
 from odradek.core.coordinator.out import Budget, Reply, Ticket
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.classic import commits, joining, rebalance, syncing
+from odradek.core.features.groups.classic import commits, joining, rebalance, rewinding, syncing
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.states import GroupState
 from odradek.core.features.groups.context.classic_requests import ClassicRequest, Join, ParkedRequest
@@ -53,6 +55,7 @@ class ClassicRules(GroupRules[Group]):
         if isinstance(request, HeartbeatRequest):
             ctx.out.reply(ticket, syncing.heartbeat(ctx, group, request))
         elif isinstance(request, Join):
+            rewinding.check_join(ctx, group, request)
             joining.join(ctx, group, request)
         elif isinstance(request, SyncGroupRequest):
             syncing.sync(ctx, group, request, ParkedRequest(ticket, version))
@@ -106,6 +109,14 @@ class ClassicRules(GroupRules[Group]):
             commits.check_txn_commit(group, request)
         else:
             commits.check_commit(ctx, group, request)
+
+    def rewind(self, ctx: ShardContext, group: Group, recreated: Collection[str]) -> Collection[str]:
+        """Begin a rebalance, after which the members fetch their offsets again."""
+        return rewinding.rewind(ctx, group, recreated)
+
+    def has_stale_position(self, ctx: ShardContext, group: Group, member_id: str, topic: str, partition: int) -> bool:
+        """Return whether the group has yet to finish that rebalance."""
+        return group.is_stale_in(ctx.cluster.id_to_store(topic))
 
     def check_fetch(self, group: Group, request: OffsetFetchRequestGroup) -> None:
         """Accept the OffsetFetch, because a classic group does not check membership for reading offsets."""

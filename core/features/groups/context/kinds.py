@@ -111,6 +111,17 @@ class GroupRules[GroupOfType: AnyGroup](ABC):
     ) -> None:
         """Raise `Refused` if the sender may not commit."""
 
+    def rewind(self, ctx: ShardContext, group: GroupOfType, recreated: Collection[str]) -> Collection[str]:
+        """Make the members that hold positions in the deleted namesakes of these topics fetch their offsets again.
+        Returns the topics for which that is not finished. The shard then calls this again after a SyncGroup."""
+        return ()
+
+    def has_stale_position(
+        self, ctx: ShardContext, group: GroupOfType, member_id: str, topic: str, partition: int
+    ) -> bool:
+        """Return whether a member's position in a partition of a recreated topic may be one in the deleted topic."""
+        return False
+
     @abstractmethod
     def check_fetch(self, group: GroupOfType, request: OffsetFetchRequestGroup) -> None:
         """Raise `Refused` if the sender may not read the offsets."""

@@ -43,7 +43,7 @@ SYNC: Final = "sync"
 EXPIRY: Final = "expiry"
 """The shard looks for expired offsets and groups."""
 ERASE: Final = "erase"
-"""The shard goes on making offsets follow their topics: into the trash, out of it, and into added partitions."""
+"""The shard goes on making offsets follow their topics: into the trash, out of it, and into recreated topics."""
 DELETE: Final = "delete"
 """The deletion of a large group goes on."""
 

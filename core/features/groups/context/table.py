@@ -25,6 +25,9 @@ UNUSED_GROUPS_DIVISOR: Final = 10
 """A group without members and offsets stays only while less than a tenth of the limits on groups is used, so that such
 groups never take more than that from new ones."""
 
+SPARE_DIVISOR: Final = 2
+"""What no client has committed is stored only while less than half of the limits on groups is used."""
+
 
 def keeps_unused_groups(cluster: ClusterView) -> bool:
     """Return whether a classic group without members and offsets stays until the next check for expired offsets."""
@@ -86,11 +89,20 @@ class GroupTable:
             keeps_unused_groups(ctx.cluster)
             and group is not None
             and group.kind == CLASSIC
-            and len(self.groups) * UNUSED_GROUPS_DIVISOR <= self.groups_max
-            and self.memory_budget.used * UNUSED_GROUPS_DIVISOR <= self.memory_budget.bytes_max
+            and self._uses_at_most(UNUSED_GROUPS_DIVISOR)
         )
         if not may_stay:
             self.drop_if_unused(ctx, group_id)
+
+    def can_spare(self, extra_bytes: int = 0) -> bool:
+        """Return whether the coordinator may store so much more of its own accord (see `SPARE_DIVISOR`)."""
+        return self._uses_at_most(SPARE_DIVISOR, extra_bytes)
+
+    def _uses_at_most(self, divisor: int, extra_bytes: int = 0) -> bool:
+        memory = self.memory_budget
+        return (
+            len(self.groups) * divisor <= self.groups_max and (memory.used + extra_bytes) * divisor <= memory.bytes_max
+        )
 
     def identify(self, group_id: str, member_id: str, user: str) -> None:
         """Record the principal of a member. Every heartbeat does so, because a new coordinator does not know it."""

@@ -47,7 +47,7 @@ def describe_progress(broker: Broker, call: Call[DescribeNodeStateRequest], now:
 
 
 def _entry(shard: Shard, group: AnyGroup, may_describe_topic: Callable[[str], bool]) -> str:
-    progress, committed = group.history.progress, shard.committed_offsets(group.id)
+    progress, committed = group.history.progress, shard.shown_offsets(group.id)
     topics = dict.fromkeys([*(topic for topic, _ in committed), *(group.topics() or ())])
     existing = shard.cluster.image.topics
     # A name that a member subscribes to may be any text, so it counts only if the topic exists.

@@ -61,7 +61,7 @@ class ReaderSearch:
         if not group.is_empty:
             if _has_offsets(shard, group_id, self._all_names) or self._name in (group.topics() or ()):
                 self._running.append(group_id)
-        elif not group.protocol_type and _has_offsets(shard, group_id, self._newer_names):
+        elif not group.protocol_type and _has_read(shard, group_id, self._newer_names):
             self._standalone.append(group_id)
         return len(self._all_names) + MEMBER_WORK * len(group.members)
 
@@ -86,6 +86,21 @@ def _has_offsets(shard: Shard, group_id: str, topics: list[str]) -> bool:
         homes = shard.misplaced_offsets.homes(group_id, shard.stored_groups.group_offsets(group_id))
         return any(home in topics for home in homes.values())
     return any(group_id in shard.stored_groups.by_topic.get(topic, ()) for topic in topics)
+
+
+def _has_read(shard: Shard, group_id: str, topics: list[str]) -> bool:
+    """Return whether a group has committed in one of these topics. The offset 0 that the coordinator gives it in a
+    recreated topic does not count: it has the time of a commit from before that topic."""
+    if not _has_offsets(shard, group_id, topics):
+        return False
+    offsets = shard.stored_groups.group_offsets(group_id)
+    homes = shard.misplaced_offsets.homes(group_id, offsets)
+    values = [*offsets.committed.items(), *((where, txns[-1].value) for where, txns in offsets.pending.items())]
+    return any(
+        value.offset or value.commit_timestamp >= shard.cluster.image.trash[value.topic_id].recreation.at
+        for (name, _), value in values
+        if homes[name, value.topic_id] in topics and value.topic_id in shard.cluster.image.trash
+    )
 
 
 def describe_readers(broker: Broker, call: Call[DescribeTrashRequest], now: Now, out: Out) -> None:

@@ -6,12 +6,16 @@ with generation -1.
 Invariant: a commit by a member of a past generation, or by a fenced member, is rejected.
 """
 
+from collections.abc import Sequence
+
 from odradek.core.coordinator.out import ProducerIdAndEpoch, Ticket
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
 from odradek.core.features.groups.context.kinds import CLASSIC, AnyGroup
 from odradek.core.features.groups.context.shard_context import ShardContext
+from odradek.core.features.groups.shard.rules import rules_of
 from odradek.core.features.groups.stored.added_partitions import count_to_store
 from odradek.core.features.groups.stored.memory_budget import empty_weight
+from odradek.core.features.groups.stored.namesakes import keeps_marks, precedes
 from odradek.core.features.groups.stored.schema import OffsetCommitValue, OffsetKey, StoredChange, offset_change
 from odradek.core.features.groups.stored.stored_groups import GroupOffsets, TopicAndPartition, weight_of
 from odradek.core.features.groups.stored.subscription import CONSUMER
@@ -19,6 +23,7 @@ from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_TIMESTAMP, TopicId
 from odradek.core.wire.commits import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,
+    OffsetCommitRequestTopic,
     OffsetCommitResponse,
     OffsetCommitResponsePartition,
     OffsetCommitResponseTopic,
@@ -89,7 +94,7 @@ def commit(
     for topic in request.topics:
         parts = []
         topic_id = ctx.cluster.id_to_store(topic.name)
-        for part in topic.partitions:
+        for part in _without_stale_positions(ctx, group, request.member_id, topic, producer is not None):
             code = _commit_partition(ctx, request, topic.name, topic_id, part, changes, growth)
             parts.append(OffsetCommitResponsePartition(partition_index=part.partition_index, error_code=code))
         topics.append(OffsetCommitResponseTopic(name=topic.name, topic_id=topic.topic_id, partitions=tuple(parts)))
@@ -110,6 +115,29 @@ def commit(
     else:
         ctx.report(group, "offset commit too large", partitions=len(changes))
         raise ctx.batch_exceeded(ErrorCode.INVALID_COMMIT_OFFSET_SIZE, "The commit")
+
+
+def _without_stale_positions(
+    ctx: ShardContext, group: AnyGroup, member_id: str, topic: OffsetCommitRequestTopic, is_transactional: bool
+) -> Sequence[OffsetCommitRequestPartition]:
+    """Return the entries of a commit, with the offset 0 in place of each position from a deleted namesake.
+
+    A member that had the deleted topic may have read on in the new one from its old position, so even a new leader
+    epoch does not make its commit right. In a transaction that raises `Refused`, because 0 would double its output.
+    """
+    image = ctx.cluster.image
+    present = image.topics.get(topic.name)
+    if present is None or not present.recreation.first_epoch or not keeps_marks(image):
+        return topic.partitions
+    rules = rules_of(group.kind)
+    parts = []
+    for part in topic.partitions:
+        is_member_stale = rules.has_stale_position(ctx, group, member_id, topic.name, part.partition_index)
+        if is_member_stale and is_transactional and part.committed_leader_epoch >= present.recreation.first_epoch:
+            raise Refused(ErrorCode.ILLEGAL_GENERATION)
+        is_stale = is_member_stale or precedes(present.recreation, part.committed_leader_epoch, ctx.now.wall)
+        parts.append(OffsetCommitRequestPartition(partition_index=part.partition_index) if is_stale else part)
+    return parts
 
 
 def _is_too_long(metadata: str, length_max: int) -> bool:

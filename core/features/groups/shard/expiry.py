@@ -6,17 +6,27 @@ Invariant: an offset does not expire while a member subscribes to its topic, nor
 cannot be read, nor while an open transaction may replace it.
 """
 
+from typing import Final
+
 from odradek.core.base.client_notes import ClientEvent, NoteKind, OffsetChange
 from odradek.core.coordinator.out import Budget
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.context.kinds import AnyGroup
 from odradek.core.features.groups.context.shard_context import ShardContext
+from odradek.core.features.groups.context.table import SPARE_DIVISOR
 from odradek.core.features.groups.stored.memory_budget import empty_weight
+from odradek.core.features.groups.stored.namesakes import marked_name
 from odradek.core.features.groups.stored.offset_deletion import SKIMMED_PER_WORK, TRASH_PREFIX
 from odradek.core.features.groups.stored.overdue import OverdueGroup
 from odradek.core.features.groups.stored.schema import OffsetCommitValue, OffsetKey, StoredChange, offset_change
 from odradek.core.features.groups.stored.stored_groups import GroupOffsets, TopicAndPartition, weight_of
 from odradek.core.types import NO_TIMESTAMP, WallMs
+
+TOO_MANY_OVERDUE: Final = (
+    "overdue groups lose their offsets: to keep more, raise offsets.retention.overdue.groups or limits.groups.bytes"
+)
+NAMED_GROUPS_MAX: Final = 10
+"""The most groups that this warning names."""
 
 
 class ExpiryRound:
@@ -76,7 +86,10 @@ class ExpiryRound:
         if self._keeps_overdue and not self._groups and not self._partitions:
             self._keeps_overdue = False
             overdue = ctx.table.memory_budget.overdue
-            self._groups = overdue.keep_newest(self._shard, self._overdue, ctx.config.overdue_groups_max)
+            self._groups = overdue.limit(self._shard, self._overdue, ctx.config.overdue_groups_max)
+            if self._groups:
+                names = ",".join([group_id[:255] for group_id in self._groups[:NAMED_GROUPS_MAX]])
+                ctx.out.note(TOO_MANY_OVERDUE, level="warning", count=len(self._groups), groups=names)
             budget.spend(len(overdue) // SKIMMED_PER_WORK)
             self._overdue = []
         return changes
@@ -84,26 +97,31 @@ class ExpiryRound:
     def _check(self, ctx: ShardContext, group: AnyGroup, partitions: list[TopicAndPartition]) -> list[StoredChange]:
         """Return the tombstones for the offsets among `partitions` that expire in this pass."""
         committed, pending = ctx.stored_groups.group_offsets(group.id)
+        has_room = ctx.table.can_spare() and len(committed) * SPARE_DIVISOR <= ctx.limits.offsets_per_group
         due = [
             where
             for where in _candidates(group, partitions)
             if ctx.now.may_expire
             and where in committed
             and where not in pending
-            and _is_due(ctx, group, committed[where])
+            and (_is_due(ctx, group, committed[where]) or (not has_room and marked_name(where[0])))
         ]
         if not self._keeps_overdue:
             return _expired(ctx, group, due)
 
-        # An offset whose client has requested an expiry time is never kept beyond it.
-        requested = [where for where in due if committed[where].expire_timestamp != NO_TIMESTAMP]
-        overdue = [where for where in due if committed[where].expire_timestamp == NO_TIMESTAMP]
+        # An offset whose client has requested an expiry time is never kept beyond it. Nor is a mark, or a group that
+        # reads one short-lived topic after another would collect them for ever.
+        overdue = {
+            where: None
+            for where in due
+            if committed[where].expire_timestamp == NO_TIMESTAMP and not marked_name(where[0])
+        }
         self._overdue_bytes += sum([weight_of(OffsetKey(group.id, *where), committed[where]) for where in overdue])
         uses = [group.retention_start(committed[where].commit_timestamp) for where in partitions if where in committed]
         self._last_used = ctx.now.wall if group.members else max([self._last_used, *uses])
         if self._overdue_bytes and not self._partitions:
             self._overdue.append(OverdueGroup(self._last_used, group.id, empty_weight(group.id) + self._overdue_bytes))
-        return _expired(ctx, group, requested)
+        return _expired(ctx, group, [where for where in due if where not in overdue])
 
 
 def keeps_overdue(ctx: ShardContext) -> bool:
@@ -140,6 +158,8 @@ def _note_expired(ctx: ShardContext, group_id: str, tombstones: list[StoredChang
     by_topic: dict[str, list[OffsetChange]] = {}
     for key, _, _ in tombstones:
         assert isinstance(key, OffsetKey)
+        if marked_name(key.topic):
+            continue
         change = OffsetChange(key.partition, committed[key.topic, key.partition].offset)
         by_topic.setdefault(key.topic, []).append(change)
     numbers = {"retention_ms": ctx.config.offsets_retention_ms}
@@ -172,7 +192,8 @@ def _candidates(group: AnyGroup, partitions: list[TopicAndPartition]) -> list[To
     return [
         partition
         for partition in partitions
-        if partition[0] not in retained_topics and not partition[0].startswith(TRASH_PREFIX)
+        if (name := marked_name(partition[0]) or partition[0]) not in retained_topics
+        and not name.startswith(TRASH_PREFIX)
     ]
 
 

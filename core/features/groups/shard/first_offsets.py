@@ -1,67 +1,90 @@
-"""This module writes and shows the offsets with which groups begin in added partitions (see `added_partitions`)."""
+"""This module shows and stores the offsets with which groups begin in added partitions and in recreated topics (see
+`added_partitions` and `namesakes`)."""
 
 from collections.abc import Collection, Iterable
-from itertools import islice
 
-from odradek.core.coordinator.out import Budget
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.context.cluster_view import ClusterView
 from odradek.core.features.groups.context.kinds import AnyGroup
 from odradek.core.features.groups.context.shard_context import ShardContext
-from odradek.core.features.groups.stored.added_partitions import AddedPartitions, NewOffset, gives_first_offsets
-from odradek.core.features.groups.stored.offset_deletion import SKIMMED_PER_WORK
+from odradek.core.features.groups.context.table import SPARE_DIVISOR
+from odradek.core.features.groups.stored.added_partitions import (
+    NewOffset,
+    first_offsets,
+    gives_first_offsets,
+    is_outdated,
+    renewed_offsets,
+)
+from odradek.core.features.groups.stored.namesakes import with_derived
 from odradek.core.features.groups.stored.schema import OffsetCommitValue, OffsetKey, StoredChange, offset_change
 from odradek.core.features.groups.stored.stored_groups import GroupOffsets, weight_of
 from odradek.core.features.groups.stored.subscription import assigned_partitions
-from odradek.core.wire.commits import OffsetFetchRequestGroup
+from odradek.core.wire.commits import OffsetCommitRequest, OffsetFetchRequestGroup
 
 NO_SPACE = "a group has no space for its offsets in added partitions: it begins there by its auto.offset.reset"
 
 
-def write_queued(ctx: ShardContext, added: AddedPartitions, deleting: Collection[str], budget: Budget) -> None:
-    """Write the offsets of the queued groups, as far as the budget allows. Groups in `deleting` get none."""
-    while added.queue and budget.left > 0:
-        group_id = next(iter(added.queue))
-        offsets = ctx.stored_groups.group_offsets(group_id)
-        changes: list[StoredChange] = []
-        if group_id not in deleting and gives_first_offsets(ctx.cluster.image):
-            changes = _within_limits(ctx, group_id, islice(added.first_offsets(offsets), budget.left))
-            changes += _changes(group_id, islice(added.renewed_offsets(offsets), budget.left - len(changes)))
-        if len(changes) < budget.left:
-            del added.queue[group_id]
-        budget.spend(1 + len(changes) + len(offsets.committed) // SKIMMED_PER_WORK)
-        ctx.write_in_batches(changes)
+def write_before_commit(ctx: ShardContext, request: OffsetCommitRequest) -> None:
+    """Store a group's first offsets in the topics of a commit. If that is not possible, they are still derived."""
+    image = ctx.cluster.image
+    offsets = ctx.stored_groups.group_offsets(request.group_id)
+    grown = {
+        topic.name
+        for topic in request.topics
+        for part in topic.partitions
+        if is_outdated(image, topic.name, offsets.committed.get((topic.name, part.partition_index)))
+    }
+    if not grown or not gives_first_offsets(image) or not ctx.table.can_spare():
+        return
+    first = dict(first_offsets(image, offsets.committed, grown))
+    changes = changes_of(request.group_id, first.items())
+    if first.keys().isdisjoint(offsets.pending) and fits(ctx, request.group_id, changes):
+        ctx.write_in_batches(changes + changes_of(request.group_id, renewed_offsets(image, offsets, grown)))
 
 
-def write_before_commit(ctx: ShardContext, added: AddedPartitions, group_id: str, topics: Collection[str]) -> None:
-    """Write a group's first offsets in these topics, because a commit replaces the offsets that show their lack."""
+def write_before_deletion(ctx: ShardContext, group_id: str, topics: Collection[str]) -> None:
+    """Store all that is derived in these topics, so that no offset comes back after it is deleted."""
+    image = ctx.cluster.image
     offsets = ctx.stored_groups.group_offsets(group_id)
-    ctx.write_in_batches(_within_limits(ctx, group_id, added.first_offsets(offsets, topics)))
+    first = [new for new in first_offsets(image, offsets.committed, topics) if new[0] not in offsets.pending]
+    changes = changes_of(group_id, first)
+    if changes and not fits(ctx, group_id, changes):
+        ctx.out.note(NO_SPACE, level="warning", group=group_id[:255])
+        changes = []
+    ctx.write_in_batches(changes + changes_of(group_id, renewed_offsets(image, offsets, topics)))
 
 
-def write_before_deletion(ctx: ShardContext, added: AddedPartitions, group_id: str, topics: Collection[str]) -> None:
-    """Write all that a group lacks in these topics, so that no offset comes back after it is deleted."""
-    write_before_commit(ctx, added, group_id, topics)
-    ctx.write_in_batches(_changes(group_id, added.renewed_offsets(ctx.stored_groups.group_offsets(group_id), topics)))
-
-
-def _changes(group_id: str, offsets: Iterable[NewOffset]) -> list[StoredChange]:
+def changes_of(group_id: str, offsets: Iterable[NewOffset]) -> list[StoredChange]:
+    """Return the changes that store these offsets of a group."""
     return [offset_change(OffsetKey(group_id, *where), value) for where, value in offsets]
 
 
-def _within_limits(ctx: ShardContext, group_id: str, offsets: Iterable[NewOffset]) -> list[StoredChange]:
-    """Return the changes that add these offsets to a group, up to the limits that a commit of them would have."""
+def fits(ctx: ShardContext, group_id: str, changes: list[StoredChange]) -> bool:
+    """Return whether the coordinator can add these offsets to a group, and leave half of each limit to clients."""
     stored = ctx.stored_groups
-    changes = _changes(group_id, offsets)
-    offsets_left = ctx.limits.offsets_per_group - len(stored.offsets_of(group_id))
-    bytes_left = ctx.limits.group_bytes_max - stored.weights.get(group_id, 0) + stored.record_weights.get(group_id, 0)
-    extra_bytes = 0
-    for count, change in enumerate(changes):
-        extra_bytes += weight_of(change.key, change.value)
-        if count >= offsets_left or extra_bytes > bytes_left or not stored.memory_budget.has_space_for(extra_bytes):
-            ctx.out.note(NO_SPACE, level="warning", group=group_id[:255])
-            return changes[:count]
-    return changes
+    extra_bytes = sum([weight_of(change.key, change.value) for change in changes])
+    group_bytes = stored.weights.get(group_id, 0) - stored.record_weights.get(group_id, 0) + extra_bytes
+    return (
+        (len(stored.offsets_of(group_id)) + len(changes)) * SPARE_DIVISOR <= ctx.limits.offsets_per_group
+        and group_bytes * SPARE_DIVISOR <= ctx.limits.group_bytes_max
+        and ctx.table.can_spare(extra_bytes)
+    )
+
+
+def as_fetched(
+    cluster: ClusterView, stored: GroupOffsets, visible: GroupOffsets, request: OffsetFetchRequestGroup
+) -> GroupOffsets:
+    """Add the derived offsets that a request asks for (see `with_derived`)."""
+    names = None
+    if request.topics is not None:
+        names = {
+            topic.name
+            for topic in request.topics
+            if any((topic.name, partition) not in visible.committed for partition in topic.partition_indexes)
+        }
+        if not names:
+            return visible
+    return GroupOffsets(with_derived(cluster.image, stored.committed, visible.committed, names), visible.pending)
 
 
 def with_assigned_partitions(

@@ -4,10 +4,10 @@ import attrs
 import pytest
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.context.cluster_view import ClusterView
 from odradek.core.features.groups.key import GROUPS
+from odradek.core.features.groups.shard import commits
 from odradek.core.features.groups.shard.first_offsets import NO_SPACE
-from odradek.core.features.groups.shard.shard import Shard
+from odradek.core.features.groups.stored.memory_budget import GROUP_OVERHEAD
 from odradek.core.features.groups.stored.schema import NO_PARTITION_COUNT
 from odradek.core.limits import Limits
 from odradek.core.wire.commits import OffsetDeleteRequest, OffsetFetchRequest, OffsetFetchRequestGroup
@@ -63,9 +63,9 @@ def test_an_added_partition_gets_offset_0_and_an_older_one_without_a_commit_gets
 
     node.grow(4)
 
-    assert node.fetched() == node.stored() == {0: 7, 2: 0, 3: 0}
+    assert (node.stored(), node.fetched()) == ({0: 7}, {0: 7, 2: 0, 3: 0})
     node.restart()
-    assert node.fetched() == node.stored() == {0: 7, 2: 0, 3: 0}
+    assert (node.stored(), node.fetched()) == ({0: 7}, {0: 7, 2: 0, 3: 0})
 
 
 def test_a_group_without_an_offset_in_the_topic_gets_none():
@@ -80,53 +80,38 @@ def test_a_group_without_an_offset_in_the_topic_gets_none():
     assert (node.stored("elsewhere"), node.stored("later")) == ({0: 5}, {0: 1})
 
 
-def test_a_coordinator_that_did_not_serve_when_the_topic_grew_commits_the_offset(monkeypatch):
+def test_the_next_commit_stores_the_offsets():
     node = Node()
-    monkeypatch.setattr(Shard, "partitions_added", lambda *_: None)
-    node.grow(3)
-    assert node.stored() == {0: 7}
-
-    node.restart()
-
-    assert node.fetched() == node.stored() == {0: 7, 2: 0}
-
-
-def test_requests_that_come_before_the_offset_is_written_neither_miss_nor_lose_it(monkeypatch):
-    node = Node()
-    monkeypatch.setattr(Shard, "_schedule_moves", lambda *_: None)
     node.grow(4)
-    assert (node.stored(), node.fetched()) == ({0: 7}, {0: 7, 2: 0, 3: 0})
 
     assert x.commit(node.client, "g", "t", 8) == 0
 
     assert node.stored() == {0: 8, 2: 0, 3: 0}
 
 
-@pytest.mark.parametrize("is_written", [True, False])
-def test_a_deleted_offset_does_not_come_back(is_written, monkeypatch):
+@pytest.mark.parametrize("is_stored", [True, False])
+def test_a_deleted_offset_does_not_come_back(is_stored):
     node = Node()
-    with monkeypatch.context() as patch:
-        if not is_written:
-            patch.setattr(Shard, "_schedule_moves", lambda *_: None)
-        node.grow(3)
-        node.lab.sleep(100)
-        node.delete_offset(2)
+    node.grow(4)
+    if is_stored:
+        assert x.commit(node.client, "g", "t", 7) == 0
 
+    node.delete_offset(2)
     node.restart()
 
-    assert node.fetched() == node.stored() == {0: 7}
+    assert node.fetched() == node.stored() == {0: 7, 3: 0}
 
 
 def test_an_offset_of_an_earlier_release_counts_from_the_load_of_its_shard(monkeypatch):
     with monkeypatch.context() as patch:
-        patch.setattr(ClusterView, "partition_count", lambda *_: NO_PARTITION_COUNT)
+        patch.setattr(commits, "count_to_store", lambda *_: NO_PARTITION_COUNT)
         node = Node()
     node.restart()
     assert node.stored() == {0: 7}
 
     node.grow(3)
 
-    assert node.stored() == {0: 7, 2: 0}
+    assert node.fetched() == {0: 7, 2: 0}
 
 
 def test_the_offsets_of_a_restored_topic_follow_its_growth():
@@ -137,17 +122,7 @@ def test_the_offsets_of_a_restored_topic_follow_its_growth():
 
     node.grow(3)
 
-    assert node.fetched() == node.stored() == {0: 7, 2: 0}
-
-
-def test_a_new_topic_of_the_same_name_with_more_partitions_gets_no_offset():
-    node = Node()
-    assert not codes(node.client.request(x.deletion("t")))
-    x.create(node.client, "t", 3)
-
-    node.grow(4)
-
-    assert node.fetched() == {}
+    assert node.fetched() == {0: 7, 2: 0}
 
 
 @pytest.mark.parametrize("has_committed_before", [True, False])
@@ -163,44 +138,55 @@ def test_an_open_transaction_keeps_its_offset(has_committed_before):
     lab.sleep(100)
     assert producer.end() == 0
 
-    assert stored(lab) == {0: 7, count: 0}
+    assert [x.committed(producer.client, "g", "t", index).committed_offset for index in (0, count)] == [7, 0]
 
 
-def test_many_offsets_are_written_in_slices_whatever_a_restart_interrupts():
-    node = Node(shard_work_per_step=3)
-    groups = [f"g{number}" for number in range(5)]
-    for group in groups:
-        assert x.commit(node.client, group, "t", 7) == 0
+def test_an_aborted_transaction_in_an_added_partition_leaves_offset_0():
+    lab, producer = with_producer()
+    x.find(producer.client, "g")
+    count = len(lab.node.broker.topics["t"].leaders)
+    assert x.commit(producer.client, "g", "t", 3) == 0
+    assert not codes(producer.client.request(requests.topic_growth("t", count + 1)))
+    assert producer.offset(7, count) == 0
 
-    node.grow(20)
-    node.lab.sleep(3)
-    node.restart()
+    assert x.commit(producer.client, "g", "t", 4) == 0
+    assert producer.end(False) == 0
 
-    assert [node.stored(group) for group in groups] == [{0: 7} | dict.fromkeys(range(2, 20), 0)] * len(groups)
+    assert x.committed(producer.client, "g", "t", count).committed_offset == 0
 
 
-def test_a_group_gets_no_more_offsets_than_its_limit_and_the_node_warns():
+@pytest.mark.parametrize("limit", [{"offsets_per_group": 3}, {"group_bytes_total": 3 * GROUP_OVERHEAD}])
+def test_offsets_that_would_take_the_room_of_clients_stay_derived(limit):
+    node = Node(**limit)
+    node.grow(40)
+
+    assert x.commit(node.client, "g", "t", 8) == x.commit(node.client, "g", "t", 1, 1) == 0
+    assert x.commit(node.client, "new", "t", 1) == 0
+
+    assert node.stored() == {0: 8, 1: 1}
+    assert node.fetched() == {0: 8, 1: 1} | dict.fromkeys(range(2, 40), 0)
+
+
+def test_a_deletion_that_has_no_room_for_the_other_offsets_causes_a_warning():
     node = Node(offsets_per_group=2)
-
     node.grow(4)
 
-    assert node.stored() == {0: 7, 2: 0}
+    node.delete_offset(2)
+
+    assert node.fetched() == {0: 7}
     assert node.lab.noted(NO_SPACE)
 
 
-def test_offsets_that_the_log_has_rejected_are_written_later():
+def test_a_commit_that_the_log_has_rejected_loses_no_offset():
     node = Node()
-    committer = node.lab.node.broker.store.committer
-    node.lab.gives_turns = False
     node.grow(3)
+    committer = node.lab.node.broker.store.committer
     committer.refusal = "for a moment"
-    node.lab.sleep(10)
-    assert node.lab.noted("records refused")
+
+    assert x.commit(node.client, "g", "t", 8) != 0
 
     committer.refusal = ""
-    node.lab.sleep(1_000)
-
-    assert node.stored() == {0: 7, 2: 0}
+    assert node.fetched() == {0: 7, 2: 0}
 
 
 def grow(cluster):
@@ -214,7 +200,7 @@ def offset_of_added(cluster, node):
     return ErrorCode(group.error_code).name if group.error_code else group.topics[0].partitions[0].committed_offset
 
 
-def test_the_next_coordinator_commits_the_offset_if_the_topic_grew_while_the_last_one_hung():
+def test_the_next_coordinator_shows_the_offset_if_the_topic_grew_while_the_last_one_hung():
     cluster = Cluster()
     hung = cluster.coordinator()
     cluster.cut(hung, {1, 2, 3, 4} - {hung})

@@ -86,8 +86,21 @@ def test_a_partition_counts_as_added_until_the_group_commits_there():
     x.commit(scene.client, "g", "t", 8)
     scene.restart()
 
-    stored = scene.shard.stored_groups.group_offsets("g")
-    assert [index for index in range(5) if scene.shard.added_partitions.was_added(stored, "t", index)] == [3]
+    assert scene.shard.stored_groups.offsets_of("g")["t", 0].partition_count == 3
+
+
+def test_a_recreated_topic_has_no_offset_and_causes_no_rebalance(emulates):
+    scene = Scene(1, emulate_kafka=emulates)
+    x.commit(scene.client, "g", "t", 7)
+    member = join_static(scene, "t")
+    scene.client.request(member.sync_request({}), 3)
+
+    scene.client.request(x.deletion("t"))
+    scene.create("t")
+    scene.lab.sleep(100)
+
+    assert offsets(scene, 1) == [-1 if emulates else 0]
+    assert bool(scene.client.request(member.heartbeat_request(), 3).error_code) != emulates
 
 
 @pytest.mark.parametrize(("deletes", "after"), [(False, [7, 5, 0]), (True, [7, -1, -1])])

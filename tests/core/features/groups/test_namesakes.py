@@ -62,7 +62,7 @@ class Cluster:
         self.nodes.run(5_000)
 
 
-def test_a_topic_that_is_recreated_while_the_coordinator_hangs_has_no_offset_and_the_old_one_keeps_its_own():
+def test_a_topic_that_is_recreated_while_the_coordinator_hangs_begins_at_0_and_the_old_one_keeps_its_own():
     cluster = Cluster()
     hung = cluster.coordinator()
     cluster.cut(hung, {1, 2, 3, 4} - {hung})
@@ -72,10 +72,10 @@ def test_a_topic_that_is_recreated_while_the_coordinator_hangs_has_no_offset_and
     cluster.nodes.run(12_000)
 
     assert cluster.coordinator() != hung
-    assert (cluster.offset("t"), cluster.offset("other")) == (-1, 70)
+    assert (cluster.offset("t"), cluster.offset("other")) == (0, 70)
     cluster.heal(hung)
     assert restore(cluster.nodes, "old").error_code == 0
-    assert (cluster.offset("t"), cluster.offset("old")) == (-1, 70)
+    assert (cluster.offset("t"), cluster.offset("old")) == (0, 70)
 
 
 def test_a_coordinator_that_has_missed_a_deletion_shows_no_offset_until_it_has_caught_up():
@@ -87,7 +87,7 @@ def test_a_coordinator_that_has_missed_a_deletion_shows_no_offset_until_it_has_c
 
     assert cluster.offset("t") == "COORDINATOR_LOAD_IN_PROGRESS"
     cluster.heal(lagging)
-    assert (cluster.offset("t"), cluster.offset("other")) == (-1, 70)
+    assert (cluster.offset("t"), cluster.offset("other")) == (0, 70)
 
 
 def test_a_coordinator_that_has_missed_a_deletion_does_not_acknowledge_a_commit_for_the_new_topic():
@@ -134,7 +134,7 @@ def test_a_coordinator_that_catches_up_during_a_commit_fails_only_the_topic_that
 
     codes = [topic.partitions[0].error_code for topic in client.take().topics]
     assert codes == [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.NONE]
-    assert (cluster.offset("t"), cluster.offset("other")) == (-1, 80)
+    assert (cluster.offset("t"), cluster.offset("other")) == (0, 80)
 
 
 def test_a_coordinator_that_has_missed_a_restore_does_not_claim_that_the_topic_has_no_offset():
@@ -149,6 +149,17 @@ def test_a_coordinator_that_has_missed_a_restore_does_not_claim_that_the_topic_h
     assert cluster.offset("t") == "COORDINATOR_LOAD_IN_PROGRESS"
     cluster.heal(lagging)
     assert cluster.offset("t") == 70
+
+
+def test_a_coordinator_that_has_missed_a_recreation_does_not_claim_that_the_topic_has_no_offset():
+    cluster = Cluster()
+    cluster.delete("t")
+    cluster.nodes.run(1_000)
+    cluster.cut(cluster.coordinator(), [CONTROLLER])
+
+    cluster.create("t")
+
+    assert cluster.offset("t") == "COORDINATOR_LOAD_IN_PROGRESS"
 
 
 def test_a_coordinator_that_has_missed_only_other_changes_shows_and_takes_offsets():
@@ -235,10 +246,10 @@ def test_an_offset_in_an_open_transaction_stays_with_the_deleted_topic(commits, 
     if reloads:
         lab.act(GROUPS.of(lab.node.broker).hosts[0].load)
     lab.sleep(100)
-    assert x.committed(client, "g", "t").committed_offset == -1
+    assert x.committed(client, "g", "t").committed_offset == 0
     assert producer.end(commits) == 0
 
-    assert x.committed(client, "g", "t").committed_offset == -1
+    assert x.committed(client, "g", "t").committed_offset == 0
     assert restore(lab, "old").error_code == 0
     lab.sleep(100)
     assert x.committed(client, "g", "old").committed_offset == expected

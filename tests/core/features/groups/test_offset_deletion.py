@@ -58,7 +58,7 @@ def test_the_next_coordinator_deletes_what_the_last_one_left() -> None:
     assert GROUPS.of(lab.node.broker).hosts[0].shard.stored_groups.offsets
     client = Lab(files=lab.files, config=config).boot().connect()
     create(client, "t", 20)
-    assert committed(client, "g", "t").committed_offset == -1
+    assert committed(client, "g", "t").committed_offset == 0
 
 
 def test_refused_tombstones_are_written_again_after_a_pause(make_lab: Any) -> None:

@@ -115,9 +115,9 @@ def test_a_deleted_topic_takes_its_offsets_along() -> None:
     commit(client, "g", "t", 5)
     client.request(deletion("t"))
     create(client, "t")
-    assert committed(client, "g", "t").committed_offset == -1
+    assert committed(client, "g", "t").committed_offset == 0
     client = Lab(files=lab.files).boot().connect()
-    assert committed(client, "g", "t").committed_offset == -1
+    assert committed(client, "g", "t").committed_offset == 0
 
 
 def test_without_a_coordinator_every_partition_says_so() -> None:

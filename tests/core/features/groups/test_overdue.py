@@ -5,6 +5,7 @@ import pytest
 
 from odradek.core.config.values import parse_broker
 from odradek.core.features.groups.context.config import group_config
+from odradek.core.features.groups.shard.expiry import TOO_MANY_OVERDUE
 from odradek.core.features.groups.stored.memory_budget import GROUP_OVERHEAD
 from odradek.core.features.groups.stored.overdue import BUDGET_DIVISOR, OverdueGroup, OverdueGroups
 from odradek.core.limits import Limits
@@ -71,6 +72,20 @@ def test_the_oldest_groups_of_all_shards_expire_beyond_the_limit(limit, limits):
     assert lab.noted("committed offsets dropped")
 
 
+@pytest.mark.parametrize("limit", [3, 6])
+def test_the_largest_family_loses_its_oldest_groups_first_and_the_node_warns(limit):
+    lab, client = node(SHORT | {LIMIT: str(limit)})
+    throwaways = [f"console-consumer-{number}" for number in range(5)]
+    for group in ("billing", *throwaways):
+        assert x.commit(client, group, "t", 7) == 0
+        lab.sleep(10)
+
+    lab.sleep(MINUTE_MS + 5_000)
+
+    assert with_offset(client, ["billing", *throwaways]) == ["billing", *throwaways[1 - limit :]]
+    assert bool(lab.noted(TOO_MANY_OVERDUE)) == (limit <= len(throwaways))
+
+
 def test_a_group_that_still_commits_keeps_the_offset_of_an_idle_partition_before_newer_groups():
     lab, client = node(SHORT | {LIMIT: "1"})
     assert x.commit(client, "running", "t", 7) == 0
@@ -114,4 +129,4 @@ def test_a_topic_is_marked_as_overdue_only_on_request_and_when_all_of_its_offset
 def test_a_group_that_is_too_large_to_keep_does_not_displace_older_ones():
     overdue = OverdueGroups(100 * BUDGET_DIVISOR)
 
-    assert overdue.keep_newest(0, [OverdueGroup(1, "old", 100), OverdueGroup(2, "large", 101)], 10) == ["large"]
+    assert overdue.limit(0, [OverdueGroup(1, "old", 100), OverdueGroup(2, "large", 101)], 10) == ["large"]

@@ -64,10 +64,11 @@ def test_a_new_topic_does_not_get_the_open_offsets_of_a_deleted_one() -> None:
     p.client.request(deletion("t"))
     create(p.client, "t")
     p.end()
-    assert stable(p) == (0, -1)
+    assert stable(p) == (0, 0)
     empty(lab, "t")
     lab.sleep(100)
-    assert (stable(p), GROUPS.of(lab.node.broker).memory_budget.used) == ((0, -1), 0)
+    assert stable(p) == (0, 0)
+    assert list(GROUPS.of(lab.node.broker).host_of("g").shard.stored_groups.offsets_of("g")) == [("t", 0)]
 
 
 def test_an_offset_does_not_expire_under_an_open_transaction() -> None:

@@ -54,6 +54,16 @@ class ConsumerRules(EpochRules[ConsumerGroup]):
         else:
             classic_members.leave(ctx, group, request, version, ticket)
 
+    def has_stale_position(
+        self, ctx: ShardContext, group: ConsumerGroup, member_id: str, topic: str, partition: int
+    ) -> bool:
+        """Return whether the member lacks this partition, but has the one with its number in a deleted topic."""
+        image, member = ctx.cluster.image, group.members.get(member_id)
+        if member is None or TopicPartition(image.topics[topic].topic_id, partition) in member.assigned:
+            return False
+        held = [key.topic_id for key in (*member.assigned, *member.revoking) if key.partition == partition]
+        return image.topics[topic].topic_id not in held and any(topic_id not in image.topics_by_id for topic_id in held)
+
     def check_commit(
         self, ctx: ShardContext, group: ConsumerGroup, request: OffsetCommitRequest, version: int, transactional: bool
     ) -> None:
