@@ -50,6 +50,8 @@ class Emulation(NamedTuple):
     """A running consumer then does not notice that its topic is new, and keeps its position."""
     created_topic_is_first_unknown: bool = False
     """The Metadata request that creates a topic gets UNKNOWN_TOPIC_OR_PARTITION."""
+    registry_topic_is_ordinary: bool = False
+    """The topic `_schemas` is neither compacted by default, nor protected from deletion."""
 
     # Records
 

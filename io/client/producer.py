@@ -185,6 +185,8 @@ class Producer:
         self._identity = identity
         self._idempotent = idempotent
         self._needs_identity = idempotent and acks != 0 and identity[0] == NO_PRODUCER
+        self.creates_topics = True
+        """Whether a broker may create a missing topic for this producer."""
         self.repeated = 0
         """Without `idempotent`, the number of records that were sent again although they may have been written."""
         self._on_delivery = told
@@ -365,7 +367,7 @@ class Producer:
             backoff = Backoff(min(5.0, self._client.patience_s), self._client.deadline)
             while True:
                 try:
-                    metadata = self._client.topic(topic, create=True)
+                    metadata = self._client.topic(topic, create=self.creates_topics)
                     if len(metadata.partitions) >= at_least or not backoff.pause():
                         break
                     self._client.forget()

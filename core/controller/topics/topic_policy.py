@@ -62,11 +62,21 @@ def check_reassignment(view: View, name: str, partition: PartitionImage, factor:
             _check_min_isr(view.config, subject, after)
 
 
+def is_registry_topic(view: View, name: str) -> bool:
+    """Whether the topic is taken to hold a registry's schemas, without which no record can be decoded. It is then
+    compacted and protected from deletion, unless its own settings say otherwise."""
+    return name == REGISTRY_TOPIC and not view.image.emulation.registry_topic_is_ordinary
+
+
 def check_deletion(view: View, name: str) -> None:
     """Check that a topic may be deleted."""
     protection = DELETION_PROTECTION.name
-    if is_true(view.image.settings(TOPIC_RESOURCE, name).get(protection)):
-        raise _violation(f"Topic '{name}' has {protection}=true. Set {protection}=false before you delete it.")
+    value = view.image.settings(TOPIC_RESOURCE, name).get(protection)
+    advice = f"Set {protection}=false before you delete it."
+    if is_true(value):
+        raise _violation(f"Topic '{name}' has {protection}=true. {advice}")
+    if value is None and is_registry_topic(view, name):
+        raise _violation(f"Topic '{name}' has the schemas without which records cannot be decoded. {advice}")
 
 
 def check_topic_change(view: View, name: str, overrides: Mapping[str, str]) -> None:

@@ -130,7 +130,9 @@ class Writer:
             raise
 
     def _producing_as(self, producer_id: int, epoch: int) -> Producer:
-        return Producer(self._client, identity=(producer_id, epoch), told=self._delivered)
+        producer = Producer(self._client, identity=(producer_id, epoch), told=self._delivered)
+        producer.creates_topics = False  # A deleted topic would come back without compaction.
+        return producer
 
     def _delivered(self, delivery: Delivery) -> None:
         """Remember where an acknowledged batch ends. A broker may acknowledge a duplicate without its offset."""

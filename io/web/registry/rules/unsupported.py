@@ -71,11 +71,11 @@ def check_no_tag_search(call: Call) -> None:
 
 
 def edit_tags(call: Call) -> NoReturn:
-    raise RegistryError(Code.NOT_PERMITTED, f"Editing tags is not supported: {WRITE_TAGS}, and register it")
+    raise RegistryError(Code.NOT_IMPLEMENTED, f"Editing tags is not supported: {WRITE_TAGS}, and register it")
 
 
 def associations(call: Call) -> NoReturn:
-    raise RegistryError(Code.NOT_PERMITTED, "Associations are not supported: name subjects by topic or by record")
+    raise RegistryError(Code.NOT_IMPLEMENTED, "Associations are not supported: name subjects by topic or by record")
 
 
 def _check_extras(body: Document, metadata_fields: Collection[str], rule_set_fields: Collection[str]) -> None:

@@ -46,7 +46,7 @@ def test_propagating_tags_needs_a_schema_that_has_them(kind, schema):
         (REGISTER, {"schemaTagsToRemove": [TAG]}, 42205),
         ("POST /subjects/s", {"schemaTagsToAdd": [TAG]}, 42205),
         ("POST /compatibility/subjects/s/versions", {"schemaTagsToAdd": [TAG]}, 42205),
-        ("POST /subjects/s/versions/1/tags", {"tagsToAdd": [TAG]}, 42205),
+        ("POST /subjects/s/versions/1/tags", {"tagsToAdd": [TAG]}, 501),
         ("GET /subjects/s/versions/1?findTags=*", {}, 42205),
         ("GET /schemas/ids/1?findTags=PII", {}, 42205),
         (REGISTER, {"rule_set": {}}, 400),
@@ -57,9 +57,9 @@ def test_propagating_tags_needs_a_schema_that_has_them(kind, schema):
         (REGISTER, {"schema": "", "references": [{"name": "R", "subject": "s", "version": 1}]}, 42201),
         ("PUT /config", {"normalize": True, "compatibilty": "NONE"}, 400),
         ("PUT /config/s", {"level": "NONE"}, 400),
-        ("POST /associations", {}, 42205),
-        ("POST /associations:batchMutate", {}, 42205),
-        ("DELETE /associations/resources/r", {}, 42205),
+        ("POST /associations", {}, 501),
+        ("POST /associations:batchMutate", {}, 501),
+        ("DELETE /associations/resources/r", {}, 501),
     ],
 )
 def test_what_would_be_dropped_is_rejected(request_line, fields, code):
