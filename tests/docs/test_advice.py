@@ -146,6 +146,7 @@ FILLED_IN = {
     "odradek acl add": "odradek acl add --allow-principal User:shop --operation Read --topic t",
     "odradek broker alter --defaults -c {}={}": "odradek broker alter --defaults -c min.insync.replicas=1",
     "odradek broker describe {} --all-configs": "odradek broker describe 0 --all-configs",
+    "odradek group alter GROUP -c {}=VALUE": "odradek group alter readers -c share.delivery.count.limit=3",
     "odradek group describe NAME --status": "odradek group describe readers --status",
     "odradek group explain": "odradek group explain readers",
     "odradek group reset-offsets": "odradek group reset-offsets readers --topic t --to-earliest --execute",
@@ -167,6 +168,7 @@ FILLED_IN = {
     "odradek quota": "odradek quota list",
     "odradek quota set --default-client": "odradek quota set --default-client producer_byte_rate=100000000",
     "odradek schema check --against": "odradek schema check SCHEMA --against SCHEMA",
+    "odradek schema delete {} --version {}": "odradek schema delete withdrawn --version 1",
     "odradek schema list SUBJECT": "odradek schema list t-value",
     "odradek topic alter": "odradek topic alter t -p 2",
     "odradek topic alter {} --delete-config {} --delete-config {}": (
@@ -251,7 +253,8 @@ def test_the_commands_that_messages_recommend_succeed(odradek, node, tmp_path):
     producer.produce("t", b"open")
     producer.flush(60)
     with SchemaRegistry(lambda: Client(node.bootstrap_servers, security=LOGIN)) as registry:
-        odradek.ok("schema", "register", "t-value", schema, "--registry", registry.url)
+        for subject in ("t-value", "withdrawn"):
+            odradek.ok("schema", "register", subject, schema, "--registry", registry.url)
         for command in sorted(commands - offline):
             other_options = ("--registry", registry.url) if command.startswith("odradek schema") else ()
             run(command, *(node.options if CLUSTER_COMMAND.match(command) else other_options))

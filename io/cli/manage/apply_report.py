@@ -69,6 +69,9 @@ class Report:
         """Print what stays in the cluster and the summary, and return the exit code."""
         for difference, reason, is_drift in self._plan.leftovers:
             self._show(difference, Result.UNDECLARED if is_drift else Result.KEPT, reason=reason)
+        for difference, advice in self._plan.manual:
+            self._show(difference, Result.DIFFERS)
+            warn([shown(advice)])
         if self._is_strict or self._plan.options.prunes:
             gaps = self._plan.state.gaps
             self._errors += len(gaps)
@@ -120,9 +123,11 @@ class Report:
         show_result(self._output, shown(text), **fields, result=result.value, **given)
 
     def _summary(self) -> str:
-        if self._results[Result.DIFFERS]:
+        if self._results[Result.DIFFERS] > len(self._plan.manual):
             consents = dict.fromkeys(step.missing_consent.value for step in self._plan.steps if step.missing_consent)
             return f"Nothing was changed: add {' '.join(('--execute', *consents))}."
+        if self._plan.manual:
+            return f"The cluster has {plural(len(self._plan.manual), 'difference')} that --execute does not remove."
         declared = self._plan.declared
         undeclared = self._results[Result.UNDECLARED]
         uncompared = self._uncompared()

@@ -6,6 +6,7 @@ new level of compatibility or a new version that it refers to, it is judged here
 
 import argparse
 import os
+import shlex
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
@@ -47,7 +48,7 @@ class SchemaPlanner:
         self._registry = registry
         self._add = add
         self._warn = warn
-        self.schemas = sorted(schemas, key=lambda schema: schema.subject is not None)
+        self.schemas = _in_order(sorted(schemas, key=lambda schema: schema.subject is not None))
         """The entries in the order in which they must be planned: the level of the whole registry is first."""
         self._last_with_level = {schema.subject: schema for schema in schemas if schema.compatibility}
         self._pending_levels: dict[str | None, DeclaredSchema] = {}
@@ -60,6 +61,8 @@ class SchemaPlanner:
         """A cache of the version numbers that each subject has in the registry."""
         self._declared_versions: dict[str, set[int]] = {}
         """The numbers that the entries so far have in the registry, or will get."""
+        self._declared_latest: dict[str, int] = {}
+        """For each subject, the number of the version that the entries so far declare to be the latest."""
         self._renumbered: dict[tuple[str, int], int] = {}
         """The number in the registry for each subject and `version` of an entry."""
 
@@ -77,6 +80,8 @@ class SchemaPlanner:
             number = self._plan_version(schema, schema.subject, source)
             if number is not None:
                 self._declared_versions.setdefault(schema.subject, set()).add(number)
+                if schema.version is None or number == max(self._declared_versions[schema.subject]):
+                    self._declared_latest[schema.subject] = number
                 if schema.version is not None:
                     self._renumbered[schema.subject, schema.version] = number
 
@@ -88,11 +93,27 @@ class SchemaPlanner:
             default_level = self._level(None)
             if plan.declared.scope is None and None not in declared and default_level != DEFAULT_LEVEL:
                 plan.leave([Difference(_name(None), "compatibility", default_level, None)], NEVER_PRUNED)
+            if not any(step.error for step in plan.steps):  # Or a declared version may be missing.
+                plan.manual += filter(None, map(self._reversion, self._declared_latest))
             for subject in filter(None, (schema.subject for schema in plan.state.declared.schemas)):
                 if subject in declared:
                     plan.leave(self._undeclared_parts(plan, subject, default_level), NEVER_PRUNED)
                 elif plan.declared.is_compared("topics", subject):
                     plan.leave([Difference(_name(subject), "schema", "registered", None)], NEVER_PRUNED)
+
+    def _reversion(self, subject: str) -> tuple[Difference, str] | None:
+        """Serializers take the latest version, so a subject differs if that is not the declared one. Registering the
+        declared schema again would change nothing."""
+        declared = self._declared_latest[subject]
+        later = [number for number in self._numbers(subject) if number > declared]
+        if not later:
+            return None
+        commands = "; ".join(f"odradek schema delete {shlex.quote(subject)} --version {number}" for number in later)
+        advice = (
+            f"Producers of subject {subject} get version {max(later)}, and the file ends with version {declared}. "
+            f"Declare the latest schema last, or withdraw the later ones, whose records stay readable: {commands}"
+        )
+        return Difference(_name(subject), "latest version", str(max(later)), str(declared)), advice
 
     def _undeclared_parts(self, plan: Plan, subject: str, default_level: str) -> list[Difference]:
         """A file often has only the newest version of a subject. So earlier versions are no drift."""
@@ -101,7 +122,8 @@ class SchemaPlanner:
         later = [number for number in undeclared if number > max(declared, default=0)]
         if later != undeclared and EARLIER_VERSIONS not in plan.uncompared:
             plan.uncompared.append(EARLIER_VERSIONS)
-        differences = [Difference(_name(subject), "schema", f"version {number}", None) for number in later]
+        is_reported = subject in self._declared_latest and not any(step.error for step in plan.steps)
+        differences = [Difference(_name(subject), "schema", f"version {n}", None) for n in later if not is_reported]
         if subject not in self._last_with_level and (level := self._level(subject)) != default_level:
             differences.append(Difference(_name(subject), "compatibility", level, None))
         return differences
@@ -181,8 +203,12 @@ class SchemaPlanner:
         return [*self._stored(subject), *self._new_versions.get(subject, ())]
 
     def _with_real_number(self, used: Reference, holder: str) -> Reference:
-        """Replace the `version` of an earlier entry by the number that it has in the registry."""
-        return used._replace(version=self._renumbered.get((_target(used, holder), used.version), used.version))
+        """Replace the `version` of an earlier entry by the number that it has in the registry. A reference without a
+        version means the declared schema, even if the registry has a later one."""
+        subject = _target(used, holder)
+        if used.version == LATEST and subject not in self._new_versions:
+            return used._replace(version=self._declared_latest.get(subject, LATEST))
+        return used._replace(version=self._renumbered.get((subject, used.version), used.version))
 
     def _pinned(self, used: Reference, holder: str) -> Reference:
         """Replace a reference to the latest version by one to the new version, if an earlier step registers one."""
@@ -238,6 +264,33 @@ class SchemaPlanner:
         except ModuleNotFoundError:
             self._warn([f"The schema of subject {subject} is not validated in advance: {install_command('registry')}"])
             return []
+
+
+def _in_order(schemas: Sequence[DeclaredSchema]) -> list[DeclaredSchema]:
+    """Keep the order of the file, but let an entry wait until each declared subject that it refers to has an entry."""
+    ordered: list[DeclaredSchema] = []
+    unseen = {schema.subject for schema in schemas if schema.has_version}
+    while schemas:
+        waiting: list[DeclaredSchema] = []
+        blocked: set[str | None] = set()
+        for schema in schemas:
+            if schema.subject in blocked or unseen & _referred_subjects(schema):
+                waiting.append(schema)
+                blocked.add(schema.subject)
+            else:
+                ordered.append(schema)
+                unseen -= {schema.subject} if schema.has_version else set()
+        if len(waiting) == len(schemas):  # They refer to each other.
+            return ordered + waiting
+        schemas = waiting
+    return ordered
+
+
+def _referred_subjects(schema: DeclaredSchema) -> set[str]:
+    try:
+        return {_target(reference(text), schema.subject or "") for text in schema.references} - {schema.subject}
+    except ValueError, argparse.ArgumentTypeError:  # Planning the entry reports this.
+        return set()
 
 
 def _name(subject: str | None) -> str:

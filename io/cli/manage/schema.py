@@ -145,6 +145,10 @@ def _register(argv: list[str]) -> int:
         f"{shown(stored.subject)}: {'already ' * bool(known)}registered as version {stored.version}, id {stored.id}\n"
     )
     put(_json(_version_fields(stored) | {"new": not known}) if args.output == "json" else text)
+    if known and (latest := max(client.versions(stored.subject))) != stored.version:
+        warn(
+            [f"Producers still get version {latest}, the latest. To withdraw it, use odradek schema delete --version."]
+        )
     return 0
 
 

@@ -164,6 +164,8 @@ class Plan:
         self.options = options
         self.steps: list[Step] = []
         self.leftovers: list[Leftover] = []
+        self.manual: list[tuple[Difference, str]] = []
+        """The drift that no step removes, each with a sentence that says how the user can."""
         self.unread_secrets = 0
         """How many optional secrets were not compared, because their source is missing."""
         self.uncompared: list[str] = []

@@ -157,7 +157,7 @@ class Replay:
         try:
             return letter._replace(target_partition=partition_of(letter.record.key, letter.record.value is None))
         except DoubtfulWrite as error:
-            remedy = "" if error.is_about_schema else "; `odradek topic replay --partitioner` names the hash"
+            remedy = "" if error.is_about_schema else "; in `odradek topic replay`, --partitioner names the hash"
             return letter._replace(obstacle=f"{error}{remedy}")
 
     def _candidate(self, letter: Letter) -> Candidate | None:

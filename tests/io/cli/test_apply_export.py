@@ -119,12 +119,11 @@ def test_undeclared_subjects_later_versions_and_levels_are_drift_and_are_never_p
         assert outcome.code == 3, outcome.err
         return {(row["resource"], row["current"]) for row in outcome.objects}
 
-    in_scope = {("subject shop.a", "version 3"), ("subject shop.a", "NONE")}
+    in_scope = {("subject shop.a", "3"), ("subject shop.a", "NONE")}
     assert undeclared(text) == in_scope | {("subject other", "registered")}
     assert undeclared(f"scope: {{topics: [shop.]}}\n---\n{text}") == in_scope
-    assert (
-        apply(text=text).lines[-1].endswith("Not compared: versions of subjects that are older than the declared ones.")
-    )
+    latest = json.dumps({"schemas": [{"subject": "shop.a", "schema": record("A", a="double").text}]})
+    assert apply(text=latest).lines[-1].endswith("versions of subjects that are older than the declared ones.")
     assert contents(registry) == before
 
 

@@ -153,10 +153,12 @@ def test_execute_does_what_the_preview_shows_and_nothing_else(seed, servers, odr
             executed = odradek(*command, "--execute")
             after = observed(client, registry)
 
-            pending = rows_with(preview, "differs", "unknown")
+            reverted = rows_with(executed, "differs")
+            assert reverted == [row for row in rows_with(preview, "differs") if row["property"] == "latest version"]
+            pending = [row for row in rows_with(preview, "differs", "unknown") if row not in reverted]
             lacks_flag = any("needs" in row for row in pending)
             assert rows_with(executed, "changed") == [row for row in pending if "needs" not in row], executed.err
-            assert executed.code == (1 if preview.code == 1 or lacks_flag else 0), executed.err
+            assert executed.code == (1 if preview.code == 1 or lacks_flag else 3 if reverted else 0), executed.err
             assert rows_with(executed, "undeclared", "kept") == rows_with(preview, "undeclared", "kept")
             check_effects(rows_with(executed, "changed"), before, after)
             changes += len(rows_with(executed, "changed"))
