@@ -565,17 +565,20 @@ def bounded_query(
     memory_bytes: int = 256 << 20,
     rows_max: int = 1000,
     decoders: Mapping[str, Decoders] | None = None,
+    zone: str = "UTC",
 ) -> Answer:
     """Run one query with limits on time, memory and rows, and without access to files.
 
     SQL sees a record only as `mask` returns it; keys and values that have a schema are decoded to JSON before the mask
-    is applied. `memory_bytes` bounds DuckDB's tables. Raises `QueryError` and `ClientError`.
+    is applied. `memory_bytes` bounds DuckDB's tables. A time that names no zone is in `zone`.
+    Raises `QueryError` and `ClientError`.
     """
     settings: dict[str, str | int | bool] = {"memory_limit": f"{memory_bytes}B", "threads": 1}
     late = f"the query took more than {seconds:g} s: narrow it by _timestamp, _partition or _offset"
     with closing(
         Session(client, decode, mask=mask, settings=settings, decoders=decoders, search=SEARCH_RECORDS // 10)
     ) as session:
+        session.database.execute("set TimeZone = ?", [zone])
         session.database.execute("set enable_external_access = false; set lock_configuration = true")
         statements = session.statements(text)
         if [statement.type for statement in statements] != [SELECT]:

@@ -14,6 +14,8 @@ A path without a root is the name of a column: a field of the value or, in a mes
 `TABLE_COLUMNS`. A filter that begins with such a name, as `level=error` does, may also be a piece of a log line. So it
 matches both the messages that fulfil its conditions and those that contain it as text.
 
+A literal that is a date or an age is compared as a time with every field that holds one.
+
 A filter outside the grammar is rejected if it is clearly meant as a condition. If it only contains a comparison, as the
 log line `level=error msg=full` does, it is searched as text, with advice.
 """
@@ -23,10 +25,12 @@ import operator
 import re
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from datetime import datetime, timedelta, tzinfo
 from decimal import Decimal
 from itertools import chain
 from typing import Any, NamedTuple
 
+from odradek.io.base.quantities import SECONDS_BELOW
 from odradek.io.web.console.contents import Content, Message
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.jsontext import INVALID, parsed
@@ -41,6 +45,7 @@ from odradek.io.web.console.sieve import (
     field_needles,
     text_needles,
 )
+from odradek.io.web.console.wording import EPOCH
 
 LENGTH_MAX = 500
 SYNTAX = (
@@ -89,10 +94,48 @@ TABLE_COLUMNS = {
 }
 """The columns that every list of messages has, by their names in lower case, with the words that describe them."""
 
-ParseTime = Callable[[str], int]
-"""Returns the milliseconds since 1970 for a time as users write it. Raises `Rejected`."""
+GROUPED_NUMBER = re.compile(r"[+-]?[1-9][0-9]{0,2}(?:,[0-9]{3})+(?:\.[0-9]+)?")
+"""A number as the pages print it."""
+DATE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
+
 Step = str | int | None
 """A field, an index, or None for all children."""
+
+
+class Calendar(NamedTuple):
+    """How a visitor's times are read. The functions return the first and the last millisecond since 1970 of a time as
+    users write it, and raise `Rejected`."""
+
+    first_ms: Callable[[str], int]
+    last_ms: Callable[[str], int]
+    zone: tzinfo
+
+
+class Period(NamedTuple):
+    """The milliseconds that a typed time stands for: "14:50:35" includes 14:50:35.670."""
+
+    first_ms: int
+    last_ms: int
+    zone: tzinfo
+    """The zone of a time in a message that names none."""
+
+    def compare(self, sign: str, time_ms: int) -> bool:
+        if sign in ("=", "==", "!="):
+            return (self.first_ms <= time_ms <= self.last_ms) != (sign == "!=")
+        return bool(OPERATORS[sign](time_ms, self.last_ms if sign == "<=" else self.first_ms))
+
+    def time_ms_of(self, value: Any) -> int | None:
+        """Read a field as a time: ISO 8601, or seconds, milliseconds, microseconds or nanoseconds since 1970."""
+        if (count := _number(value)) is not None and 0 <= count < SECONDS_BELOW * 10**9:
+            count *= 1000
+            while count >= SECONDS_BELOW * 1000:
+                count /= 1000
+            return int(count)
+        if isinstance(value, str) and DATE.match(value):
+            with suppress(ValueError, OverflowError):
+                moment = datetime.fromisoformat(value.partition("[")[0])  # Java appends the zone's name.
+                return (moment.replace(tzinfo=moment.tzinfo or self.zone) - EPOCH) // timedelta(milliseconds=1)
+        return None
 
 
 class Condition(NamedTuple):
@@ -110,6 +153,8 @@ class Condition(NamedTuple):
     """The same comparison on one of `TABLE_COLUMNS`, for messages whose value lacks the field."""
     misread_column: str = ""
     """The one of `TABLE_COLUMNS` that the path names, if the literal is not a value of that column."""
+    period: Period | None = None
+    """The literal as a time, if it is a date or an age."""
 
     def __str__(self) -> str:
         """The condition with its root, as a user could write it."""
@@ -123,6 +168,8 @@ class Condition(NamedTuple):
             return self.column.holds(message)
         if self.root in ("time", "timestamp", "partition", "offset", "size"):
             numbers = {"partition": message.partition, "offset": message.offset, "size": message.value.size}
+            if self.period and self.root not in numbers:
+                return self.period.compare(self.sign, message.timestamp)
             return self._compare(Decimal(numbers.get(self.root, message.timestamp)))
         contents, steps = self._start(message)
         if self.sign == "~" and not steps:
@@ -141,6 +188,8 @@ class Condition(NamedTuple):
         part = HEADERS if self.root.startswith("header") else KEY if self.root == "key" else VALUE
         steps = self.steps[1:] if part == HEADERS else self.steps
         name = steps[-1] if steps and isinstance(steps[-1], str) else None
+        if self.period or (self.sign != "~" and GROUPED_NUMBER.fullmatch(self.word)):  # It is stored in another form.
+            return [] if name is None else field_needles(part, name)
         if self.sign in ("=", "==") and self.literal is not None:
             number = self.literal if isinstance(self.literal, Decimal) else _number(self.word)
             return field_needles(part, name, self.word if number is None else number)
@@ -164,9 +213,13 @@ class Condition(NamedTuple):
             return True
         if self.sign == "~":
             return isinstance(value, str | Decimal) and self.word.casefold() in str(value).casefold()
+        if self.period and (time_ms := self.period.time_ms_of(value)) is not None:
+            return self.period.compare(self.sign, time_ms)
+        if self.period and self.sign[0] in "<>":
+            return False
         compare = OPERATORS[self.sign]
         if isinstance(value, Decimal) or self.sign[0] in "<>":  # Also 007, +7 and "7" are numbers here.
-            left, right = _number(value), _number(self.word)
+            left, right = _number(value), _typed_number(self.word)
             if left is not None and right is not None:
                 return bool(compare(left, right))
         if isinstance(self.literal, Decimal):
@@ -210,8 +263,8 @@ class Filter:
         )
 
 
-def compiled(text: str, parse_time: ParseTime | None = None) -> Filter | None:
-    """Compile the text of a filter, and return None if it is empty. Without `parse_time`, times are milliseconds since
+def compiled(text: str, calendar: Calendar | None = None) -> Filter | None:
+    """Compile the text of a filter, and return None if it is empty. Without `calendar`, times are milliseconds since
     1970. Raises `Rejected` if the filter is invalid."""
     text = text.strip()
     if len(text) > LENGTH_MAX:
@@ -220,7 +273,7 @@ def compiled(text: str, parse_time: ParseTime | None = None) -> Filter | None:
         return None
     if re.fullmatch(QUOTED, text):
         return Filter([], _unquoted(text))
-    alternatives, end = _alternatives(text, parse_time)
+    alternatives, end = _alternatives(text, calendar)
     is_valid = end == len(text) and bool(alternatives[-1])
     rest = text[end : end + 30].strip()
     compares = any(condition.sign for condition in chain(*alternatives))
@@ -275,7 +328,7 @@ def _path(text: str, at: int) -> tuple[Condition, int]:
     return Condition(root[0] if root else "", tuple(steps)), at
 
 
-def _alternatives(text: str, parse_time: ParseTime | None) -> tuple[list[list[Condition]], int]:
+def _alternatives(text: str, calendar: Calendar | None) -> tuple[list[list[Condition]], int]:
     """Parse conditions for as long as the text follows the grammar. Returns them, and the index after them."""
     alternatives: list[list[Condition]] = [[]]
     at = 0
@@ -288,8 +341,12 @@ def _alternatives(text: str, parse_time: ParseTime | None) -> tuple[list[list[Co
             sign, word = comparison.groups()
             condition = condition._replace(sign=sign, word=_unquoted(word), literal=parsed(word))
             at = comparison.end()
+            if calendar and sign != "~" and _number(condition.word) is None:
+                with suppress(Rejected):
+                    period = Period(calendar.first_ms(condition.word), calendar.last_ms(condition.word), calendar.zone)
+                    condition = condition._replace(period=period)
         if not condition.root:
-            condition = _with_table_column(condition._replace(root="$"), parse_time)
+            condition = _with_table_column(condition._replace(root="$"), calendar)
         alternatives[-1].append(condition)
         if not (joint := JOINT.match(text, at)):
             return alternatives, at
@@ -298,16 +355,16 @@ def _alternatives(text: str, parse_time: ParseTime | None) -> tuple[list[list[Co
         at = joint.end()
 
 
-def _with_table_column(condition: Condition, parse_time: ParseTime | None) -> Condition:
+def _with_table_column(condition: Condition, calendar: Calendar | None) -> Condition:
     """Add to a condition the same comparison on the column that its path names, if it names one."""
     name = str(condition.steps[0]).lower()
     if len(condition.steps) > 1 or name not in TABLE_COLUMNS or not condition.sign:
         return condition
     word = condition.word
-    if TABLE_COLUMNS[name] == "timestamp" and parse_time:
+    if TABLE_COLUMNS[name] == "timestamp" and calendar:
         with suppress(Rejected):
-            word = str(parse_time(word))
-    if name not in ("key", "value") and _number(word) is None:
+            word = str(calendar.first_ms(word))
+    if name not in ("key", "value") and _typed_number(word) is None:
         return condition._replace(misread_column=name)
     return condition._replace(column=condition._replace(root=name, steps=(), word=word))
 
@@ -322,6 +379,10 @@ def _number(value: Any) -> Decimal | None:
     if isinstance(value, str) and NUMBER.fullmatch(value):
         return Decimal(value)
     return value if isinstance(value, Decimal) else None
+
+
+def _typed_number(word: str) -> Decimal | None:
+    return _number(word.replace(",", "") if GROUPED_NUMBER.fullmatch(word) else word)
 
 
 def _unquoted(word: str) -> str:

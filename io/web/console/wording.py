@@ -64,7 +64,7 @@ def sentence(error: object) -> str:
     """Give a text its capital and its full stop. A name such as `orders-0` or `retention.ms` keeps its spelling."""
     text = str(error)
     capitalized = text if BEGINS_WITH_NAME.match(text) else text[:1].upper() + text[1:]
-    return capitalized + ("" if text.endswith((".", "?")) else ".")
+    return capitalized + ("" if text.endswith((".", "?", "^")) else ".")
 
 
 def visible(text: str) -> Markup:

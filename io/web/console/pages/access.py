@@ -12,7 +12,7 @@ from odradek.io.client import Client
 from odradek.io.client.admin import users as client_users
 from odradek.io.client.admin.acls import list_acls
 from odradek.io.client.admin.quotas import list_quotas
-from odradek.io.client.errors import ClientError
+from odradek.io.client.errors import ClientError, is_denied
 from odradek.io.web.console.listing import listing
 from odradek.io.web.console.rendering import url
 from odradek.io.web.console.survey import is_unavailable
@@ -94,7 +94,7 @@ def unavailable(error: ClientError) -> tuple[str, str]:
     does not permit it. Any other error is raised again."""
     if not is_unavailable(error):
         raise error
-    return "Not available on this cluster", sentence(error)
+    return "Not allowed" if is_denied(error) else "Not available on this cluster", sentence(error)
 
 
 def word(kind: type[IntEnum], code: int) -> str:

@@ -24,7 +24,7 @@ from odradek.core.security.acl import (
     bits,
 )
 from odradek.io.client import Client
-from odradek.io.client.admin.acls import create_acls, delete_acls, list_acls
+from odradek.io.client.admin.acls import create_acls, delete_acls, list_acls, why_doubtful
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.destructive.acls import removing_acls
 from odradek.io.web.console.errors import Rejected
@@ -55,6 +55,8 @@ def create(visit: Visit) -> Response:
         if not bits(acl.operation) & (APPLICABLE[acl.resource_type] | bits(Operation.ALL)):
             operation, kind = word(Operation, acl.operation), word(ResourceType, acl.resource_type)
             raise Rejected(f"The operation “{operation}” does not apply to a {kind}.")
+        if why := why_doubtful(acl, "the pattern type “Prefixed”"):
+            raise Rejected(f"{why}. If you mean just this, use odradek acl add.")
         visit.confirm(acl.principal)
         with visit.client() as client:
             create_acls(client, [acl])

@@ -22,7 +22,7 @@ from odradek.io.web.console.contents import VIEWS, Lens, Message
 from odradek.io.web.console.decoding import DECODERS, page_lens, topic_decoders
 from odradek.io.web.console.downloads import CSV_HEAD, csv_lines, json_lines
 from odradek.io.web.console.errors import Rejected
-from odradek.io.web.console.filters import compiled
+from odradek.io.web.console.filters import Calendar, compiled
 from odradek.io.web.console.outcomes import Outcomes, committed_among
 from odradek.io.web.console.pages.topics import is_other_topic, observed, topic_of
 from odradek.io.web.console.previews import field_columns, letter_source, suggestions
@@ -258,7 +258,7 @@ def _plan(visit: Visit, topic: Topic) -> Plan:
     times = _times(visit, origin)
     starts = [times[name] for name in ("at", "earliest") if name in times]
     period = range(max(starts, default=ALL_TIMES.start), times.get("latest", ALL_TIMES.stop - 1) + 1)
-    wanted = compiled(visit.text("q"), visit.parse_time)
+    wanted = compiled(visit.text("q"), Calendar(visit.parse_time, visit.parse_last_time, visit.zone))
     search = Search(_lens(visit, topic), origin == "newest", limit, wanted, record_bytes, period)
     chosen = [partition for partition in topic.partitions if only in (-1, partition.number)]
     partitions = [TopicPartition(topic.name, partition.number) for partition in chosen if partition.leader >= 0]

@@ -235,13 +235,16 @@ def _headers(text: str) -> tuple[RecordHeader, ...]:
     found: list[RecordHeader] = []
     for line in filter(str.strip, text.split("\n")):
         name, equals, value = line.partition("=")
+        if name != name.rstrip():  # Only then are the blanks not a part of the value.
+            value = value.strip()
+        name = name.strip()
         if not name or (not equals and re.search(r"[\s:]", name)):
             raise Rejected(f"The header “{line[:40]}” is not of the form name=value.")
         try:
             data = b64decode(value, validate=True) if name.endswith(":") else value.encode()
         except ValueError:
             raise Rejected(f"The header “{line[:40]}” has no valid Base64 after “:=”.") from None
-        found.append((name.removesuffix(":").encode(), data if equals else None))
+        found.append((name.removesuffix(":").rstrip().encode(), data if equals else None))
     return tuple(found)
 
 
@@ -253,7 +256,7 @@ def _copy(visit: Visit, topic: Topic) -> dict[str, str]:
         raise Rejected("The message is too large for a form: download it, and use `odradek produce`.")
     lines = []
     for name, value in message.headers:
-        if re.search(r"[=\r\n\0]|:$|^$", name.text):
+        if re.search(r"[=\r\n\0]|[:\s]$|^\s|^$", name.text):
             raise Rejected(f"The header “{name.text[:40]}” cannot be written in a form: use `odradek produce`.")
         encoding, text = _editable(value, "\r\n")
         lines.append(name.text + {"null": "", "text": "=", "base64": ":="}[encoding] + text)

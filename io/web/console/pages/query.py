@@ -111,6 +111,7 @@ def _answer(visit: Visit, text: str) -> Answer:
                 memory_bytes=MEMORY_BYTES,
                 rows_max=ROWS_MAX,
                 decoders=visit.options.decoders,
+                zone=str(visit.zone),
             )
     except QueryError as error:
         raise Rejected(str(error)) from None

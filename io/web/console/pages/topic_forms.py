@@ -3,6 +3,7 @@
 Invariant: an existing topic changes only after a confirmation.
 """
 
+import re
 from time import sleep
 
 from starlette.responses import Response
@@ -29,6 +30,8 @@ POLICIES = {
     "compact": "Compact: keep the latest of each key",
     "compact,delete": "Both",
 }
+RETENTIONS = ("retention.ms", "local.retention.ms", "retention.bytes")
+DURATIONS = "Use for example 90m, 12h, 3d, 2w or forever."
 SPREAD_PAUSES_S = (0.02, 0.05, 0.1, 0.3, 0.5, 1.0)
 """The pauses between checks whether a broker shows a change yet. A broker learns of a change a moment after the
 controller has accepted it."""
@@ -54,18 +57,26 @@ def create(visit: Visit) -> Response:
 def _retention(visit: Visit) -> str:
     """The field "Retention" as a value of `retention.ms`. A number needs a unit, because 7 would delete at once."""
     text = visit.text("retention").replace(" ", "")
-    if text.lower() in ("forever", "-1"):
+    if text not in ("", "-1") and _typed_value("retention.ms", text) == text:
+        raise Rejected(f"Retention: “{text[:40]}” is not a duration. {DURATIONS}")
+    return _typed_value("retention.ms", text)
+
+
+def _typed_value(name: str, text: str) -> str:
+    """The value of a setting as it is typed into any form. A retention below a second has probably lost its unit."""
+    text = text.replace(" ", "") if name.endswith(".ms") else text.strip()
+    if name in RETENTIONS and text.lower() == "forever":
         return "-1"
-    if text and setting_value("retention.ms", text) == text:
-        raise Rejected(f"Retention: “{text[:40]}” is not a duration. Use for example 90m, 12h, 3d, 2w or forever.")
-    return setting_value("retention.ms", text)
+    if name in RETENTIONS and re.fullmatch("[1-9][0-9]{0,2}", text) and name.endswith(".ms"):
+        raise Rejected(f"{name}: “{text}” is not a duration. {DURATIONS} For milliseconds, write {text}ms.")
+    return setting_value(name, text)
 
 
 def _pair(line: str) -> tuple[str, str]:
     name, equals, value = line.partition("=")
     if not equals:
         raise Rejected(f"The setting “{line[:60]}” is not of the form name=value.")
-    return name.strip(), setting_value(name.strip(), value.strip())
+    return name.strip(), _typed_value(name.strip(), value)
 
 
 def change(visit: Visit) -> Response:
@@ -77,7 +88,7 @@ def change(visit: Visit) -> Response:
     visit.given.setdefault("value", old.value or "")
 
     def act() -> Response:
-        value = None if visit.text("remove") else setting_value(old.name, visit.text("value").strip())
+        value = None if visit.text("remove") else _typed_value(old.name, visit.text("value"))
         changes, removals = ({}, [old.name]) if value is None else ({old.name: value}, [])
         confirmed = "old" in visit.given
         if confirmed and visit.text("old") != (old.value or ""):

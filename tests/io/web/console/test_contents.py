@@ -7,6 +7,8 @@ import json
 import re
 from contextlib import suppress
 from datetime import UTC
+from functools import partial
+from zoneinfo import ZoneInfo
 
 import pytest
 from hypothesis import given
@@ -14,11 +16,12 @@ from hypothesis import strategies as st
 
 from odradek.core.records.read import Record
 from odradek.io.base.masking import MASK
+from odradek.io.base.quantities import time_ms
 from odradek.io.tools.formats.jsonlines import BadLine, record_from
 from odradek.io.web.console.contents import Decoded, Lens
 from odradek.io.web.console.downloads import csv_lines, json_lines
 from odradek.io.web.console.errors import Rejected
-from odradek.io.web.console.filters import compiled
+from odradek.io.web.console.filters import Calendar, compiled
 from odradek.io.web.console.jsontext import indented, masked
 from odradek.io.web.console.wording import highlighted, moment, visible
 from tests.io.web.console.console_scene import order, record
@@ -231,3 +234,24 @@ def test_a_download_of_decoded_data_is_produced_with_its_bytes_unless_masks_appl
     assert record_from(line(()))[3:5] == (record.key, record.value)
     with pytest.raises(BadLine, match="masked or left out"):
         record_from(line(("password",)))
+
+
+@pytest.mark.parametrize(
+    "stored",
+    ["2026-05-01T10:50:35.670Z", "2026-05-01 12:50:35.670", 1777632635.67, 1777632635670, "1777632635670000000"],
+)
+@pytest.mark.parametrize("path", ["time", "$.at[0]"])
+def test_a_time_is_compared_as_a_time_wherever_it_stands(stored, path):
+    zone = ZoneInfo("Europe/Prague")
+    first_ms = partial(time_ms, now_ms=1777632635670 + 600_000, zone=zone)
+    calendar = Calendar(first_ms, lambda text: first_ms(text) + 999, zone)
+    message = Lens().message(0, record(json.dumps({"time": stored, "at": [stored]}).encode()))
+    holding = ["> -15m", "< -5m", '= "2026-05-01 12:50:35"', '<= "2026-05-01 12:50:35"']
+    failing = ["> -5m", "< -15m", '= "2026-05-01 10:50:35"', '!= "2026-05-01 12:50:35"']
+    assert [text for text in holding + failing if compiled(f"{path} {text}", calendar)(message)] == holding
+
+
+def test_a_number_may_be_typed_as_the_pages_print_it():
+    message = Lens().message(0, record(b'{"id": 1995, "text": "1,990"}'))
+    matches = [compiled(text)(message) for text in ("id > 1,990", "id = 1,995", "text = 1,990", "id > 1,999")]
+    assert matches == [True, True, True, False]

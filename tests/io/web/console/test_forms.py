@@ -89,7 +89,10 @@ def test_a_topic_is_purged_after_a_confirmation(world, capsys):
 
 def test_an_acl_is_created_and_only_that_one_is_deleted(world):
     create = partial(ask, f"{world.url}/create-acl")
-    form = {"principal": f"User:{MARKUP}", "confirm": f"User:{MARKUP}", "name": "*"}
+    principal = f"User:{MARKUP}".replace("*", "+")
+    form = {"principal": principal, "confirm": principal, "name": "*"}
+    for doubtful in ({"name": "shop.*"}, {"pattern_type": 4}, {"principal": "user:tmp", "confirm": "user:tmp"}):
+        assert "If you mean just this" in create(form | doubtful).text
     for wrong in ({"confirm": ""}, {"operation": 9}, {"operation": 1}, {"principal": "a", "confirm": "a"}):
         assert create(form | wrong).status == 400
     assert create(form).status == create(form | {"name": "orders"}).status == 303
@@ -241,3 +244,12 @@ def test_the_form_follows_the_subjects_and_the_partitions_of_the_newest_messages
     assert produce(form).status == 303
     written, *_ = windows(world.client, "accounts", False, {4: range(4, 5)}, True)[4]
     assert [message.value for message in written] == [closed + b"\x04"]
+
+
+@pytest.mark.parametrize(("typed", "status"), [("7", 400), ("7ms", 200), ("7 d", 200), ("forever", 200)])
+def test_all_forms_read_a_retention_alike(world, typed, status):
+    name = f"kept-{typed.replace(' ', '')}"
+    created = ask(f"{world.url}/create-topic", {"name": name, "settings": f"retention.ms={typed}"})
+    topic(world.client, f"{name}-before", [])
+    reviewed = ask(f"{world.url}/change-setting?topic={name}-before&setting=retention.ms", {"value": typed})
+    assert (created.status == 400, reviewed.status) == (status == 400, status)

@@ -91,3 +91,11 @@ def test_a_download_guards_formulas_and_has_the_masks_and_bounds_of_the_page(run
     assert (b"Brno" in people, b"example.com" in people) == (True, False)
     cut = run("from range(501)", "query-download")
     assert (cut.body.count(b"\n"), "first-500-rows" in cut.headers["content-disposition"]) == (501, True)
+
+
+def test_a_typed_time_is_in_the_chosen_zone(run):
+    assert "1777629600" in run("select epoch('2026-05-01 12:00'::timestamptz)", tz="Europe/Prague").text
+
+
+def test_an_error_keeps_the_lines_that_its_caret_points_at(run):
+    assert re.search(r"<samp>[^<]*LINE 1: [^<]*\n +\^+</samp>", run("select from where x").body.decode())
