@@ -1,18 +1,23 @@
 """The command `odradek backup` saves topics, group offsets, ACLs and quotas of a running cluster to files."""
 
+import argparse
 import sys
+from functools import partial
 from pathlib import Path
 
-from odradek.io.base.text import shown, sized
+from odradek.io.base.text import plural, shown, sized
 from odradek.io.cli.shared.choices import choice_options, groups_of
 from odradek.io.cli.shared.listings import output_option, show_errors, show_result
 from odradek.io.cli.shared.progress import Progress, StatusLine
+from odradek.io.cli.shared.registry_options import add_registry_options
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, run, warn
+from odradek.io.client import Client
 from odradek.io.client.admin.notes import note_hidden_topics
 from odradek.io.tools.backup.applications import inconsistency_warnings
-from odradek.io.tools.backup.archive import read_manifest, require_unused
+from odradek.io.tools.backup.archive import Manifest, read_manifest, require_unused
 from odradek.io.tools.backup.increments import EarlierBackup
 from odradek.io.tools.backup.save import BackupOptions, save
+from odradek.io.tools.backup.schema_scan import scan_files
 
 
 def main(argv: list[str]) -> int:
@@ -24,10 +29,11 @@ def backup(argv: list[str]) -> int:
     """Parse the options of `odradek backup DIR`, write the backup, and print its totals."""
     parser = Parser(
         "odradek backup",
-        "Save topics with their records and settings, the offsets of groups, ACLs and quotas, while the cluster runs.\n"
+        "Save topics with their records, schemas and settings, the offsets of groups, ACLs and quotas, while the "
+        "cluster runs.\n"
         "The backup is one consistent cut: it has each transaction wholly or not at all.",
         "examples:\n  odradek backup monday\n  odradek backup tuesday --since monday\n"
-        "  odradek backup monday --topic 'orders.*' --topic _schemas",
+        "  odradek backup monday --topic 'orders.*'",
     )
     parser.add_argument("home", type=Path, metavar="DIR", help="a new or empty directory")
     topic_option(parser)
@@ -38,14 +44,17 @@ def backup(argv: list[str]) -> int:
         help="if no consistent cut is found within --timeout, save what there is, and mark the backup",
     )
     parser.add_argument("--since", type=Path, metavar="DIR", help="read only what this backup lacks, and link the rest")
+    parser.add_argument("--no-schemas", action="store_true", help="leave out the schemas that the records use")
+    add_registry_options(parser)
     output_option(parser, "one object")
     add_cluster_options(parser, streams=True)
     args = parser.parse_args(argv)
     require_unused(args.home)
     earlier = None if args.since is None else EarlierBackup(args.since, read_manifest(args.since))
-    options = BackupOptions(args.topic, groups_of(args), earlier, args.allow_inconsistent)
     progress = Progress("saved", quiet=not sys.stderr.isatty())
     with client(args) as connected:
+        add_schemas = None if args.no_schemas else partial(_add_schemas, args, connected)
+        options = BackupOptions(args.topic, groups_of(args), earlier, args.allow_inconsistent, add_schemas)
         if not args.topic or any("*" in pattern for pattern in args.topic):
             note_hidden_topics(connected)
         try:
@@ -55,6 +64,9 @@ def backup(argv: list[str]) -> int:
             progress.end()
     counts = {"topics": len(manifest.topics), "groups": len(manifest.groups), "bytes": progress.bytes}
     text = f"Saved {len(manifest.topics)} topics with {sized(progress.bytes)}, and {len(manifest.groups)} groups."
+    if manifest.schemas:
+        counts["schemas"] = len(manifest.schemas)
+        text += f" The backup has the {plural(len(manifest.schemas), 'schema')} of their records."
     if earlier is not None:
         counts["linked_bytes"] = linked_bytes
         text += f" Another {sized(linked_bytes)} came from {args.since}."
@@ -63,6 +75,15 @@ def backup(argv: list[str]) -> int:
     warn(shown(omission) for omission in manifest.omitted if omission not in errors)
     warn(map(shown, inconsistency_warnings(manifest, "make a backup with all its topics")))
     return show_errors(errors)
+
+
+def _add_schemas(args: argparse.Namespace, connected: Client, manifest: Manifest, errors: list[str]) -> Manifest:
+    samples = {name: scan_files(args.home, name, topic, is_sample=True) for name, topic in manifest.topics.items()}
+    if not any(any(sample.schemas()) for sample in samples.values()):
+        return manifest
+    from odradek.io.cli.recover.saved_schemas import with_schemas  # noqa: PLC0415 - start-up time
+
+    return with_schemas(args, connected, manifest, samples, errors)
 
 
 def topic_option(parser: Parser) -> None:

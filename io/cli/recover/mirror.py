@@ -31,6 +31,7 @@ from odradek.io.tools.mirror.rounds import RoundReport, run_round
 
 if TYPE_CHECKING:
     from odradek.io.tools.mirror.verify import ComparedPartition
+    from odradek.io.tools.values.schema_ids import TopicScan
 
 POLL_S = 0.25
 NEAR_S = 3.0
@@ -142,6 +143,7 @@ def verify(argv: list[str]) -> int:
     options.source_options(parser)
     choice_options(parser, "topic", "group")
     options.registry_options(parser, "compare")
+    _same_registry_option(parser)
     output_option(parser, "one object")
     add_cluster_options(parser, streams=True)
     args = parser.parse_args(argv)
@@ -167,9 +169,26 @@ def verify(argv: list[str]) -> int:
                 progress.end()
         warnings += forecast.warnings()
         vanished = _vanished(originals, copies)
+        scans = {name: scan for name, scan in forecast.scans.items() if name not in vanished}
+        schemas = _schema_problem(args, source, target, scans, will_copy=False)
     if topics.keys() <= vanished.keys():
         raise Failed(f"nothing was compared: {'; '.join(map(str, list(vanished.values())[:5]))}")
-    return _show_comparisons(args, comparisons, verification.differences, vanished, warnings)
+    return _show_comparisons(args, comparisons, verification.differences, vanished, warnings, schemas)
+
+
+def _same_registry_option(parser: Parser) -> None:
+    about = "clients keep the source's schema registry, so the target needs no schemas"
+    parser.add_argument("--same-registry", action="store_true", help=about)
+
+
+def _schema_problem(
+    args: argparse.Namespace, source: Client, target: Client, scans: dict[str, TopicScan], will_copy: bool
+) -> str:
+    if args.same_registry or not any(any(scan.schemas()) for scan in scans.values()):
+        return ""
+    from odradek.io.cli.recover.mirror_schemas import schema_problem  # noqa: PLC0415 - start-up time
+
+    return shown(schema_problem(args, source, target, scans, will_copy))
 
 
 def _copies_to_verify(
@@ -199,6 +218,7 @@ def _show_comparisons(
     others: list[Difference],
     vanished: dict[str, Vanished],
     warnings: list[str],
+    schema_problem: str,
 ) -> int:
     """Print the result of `verify`, and return its exit code. `comparisons` are about the records, and `others` are the
     other differences. Those about `vanished` topics are left out."""
@@ -214,6 +234,9 @@ def _show_comparisons(
         else:
             differences.setdefault(difference.subject, difference.text)
             errors.append(shown(difference.text))
+    if schema_problem:
+        differences["the schemas"] = schema_problem
+        errors.append(schema_problem)
     counts = {"partitions": len(comparisons), "records": sum(comparison.records for comparison in comparisons)}
     behind = sum(comparison.behind for comparison in comparisons)
     text = f"Compared {plural(counts['records'], 'record')} in {plural(len(comparisons), 'partition')}: "
@@ -294,12 +317,17 @@ def _require_matches(args: argparse.Namespace, source: Client | None, target: Cl
 
 def _quick_forecast(args: argparse.Namespace, source: Client, target: Client) -> list[str]:
     """Return warnings about what will fail after the move. Clients are stopped meanwhile, so a broker that does not
-    respond must neither delay the promotion for long nor prevent it."""
+    respond must neither delay the promotion for long nor prevent it. Raises `Failed` if the target would
+    lack the schemas of the records."""
     try:
         with source.deadline.within(FORECAST_S_MAX), target.deadline.within(FORECAST_S_MAX):
-            return options.sampled_forecast(args, source, target, _mirrored(target, args, partitions=False))
+            forecast = options.sampled_forecast(args, source, target, _mirrored(target, args, partitions=False))
+            warnings = forecast.warnings()
     except ClientError as error:
         return [f"it was not checked what will fail after the move: {error}"]
+    if problem := _schema_problem(args, source, target, forecast.scans, will_copy=bool(args.from_registry)):
+        raise Failed(f"nothing was promoted: {problem}")
+    return warnings
 
 
 def _copying_again(kinds: list[str]) -> DestructiveStep | None:
@@ -370,6 +398,7 @@ def _promote_options(argv: list[str]) -> argparse.Namespace:
     add("--quiet", type=positive, default=2.0, metavar="S", help="how long the source must be idle (2)")
     choice_options(parser, "topic", "group")
     options.extra_options(parser)
+    _same_registry_option(parser)
     output_option(parser, "one object")
     add_cluster_options(parser, streams=True, timeout_s=60.0)
     args = parser.parse_args(argv)

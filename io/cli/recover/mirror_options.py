@@ -29,6 +29,7 @@ from odradek.io.client.errors import ClientError, NoBroker
 from odradek.io.tools.mirror.rounds import Round, RoundReport
 
 if TYPE_CHECKING:
+    from odradek.io.tools.mirror.forecast import Forecast
     from odradek.io.web.registry.importing import SchemaCopier
 
 VARIABLES = "ODRADEK_FROM_"
@@ -151,15 +152,15 @@ def extra_rounds(args: argparse.Namespace, source: Client, target: Client) -> Ro
     return rounds | {ONCE: lambda: RoundReport(access.leftovers())}
 
 
-def sampled_forecast(args: argparse.Namespace, source: Client, target: Client, topics: Iterable[str]) -> list[str]:
-    """Return warnings about what will fail after the move, judged by the newest batches of those `topics` that the
+def sampled_forecast(args: argparse.Namespace, source: Client, target: Client, topics: Iterable[str]) -> Forecast:
+    """Return what will fail after the move, judged by the newest batches of those `topics` that the
     options choose."""
     from odradek.io.tools.mirror.forecast import Forecast  # noqa: PLC0415 - start-up time
 
     with Coverage(source):
         forecast = Forecast(source, target, filter(topics_of(args).has, topics))
         forecast.sample()
-    return forecast.warnings()
+    return forecast
 
 
 def schema_copier(args: argparse.Namespace) -> SchemaCopier:

@@ -48,7 +48,10 @@ def run_mirror(argv: list[str]) -> int:
         rounds = options.extra_rounds(args, source, target)
         leftovers = rounds[options.ONCE]
         rounds[options.ONCE] = lambda: RoundReport(
-            [*leftovers().warnings, *options.sampled_forecast(args, source, target, source.metadata().topics)]
+            [
+                *leftovers().warnings,
+                *options.sampled_forecast(args, source, target, source.metadata().topics).warnings(),
+            ]
         )
         where = f", metrics on http://{_serve(args.listen, args.allow_host, watch)}/metrics" if args.listen else ""
         Thread(target=watch.repeat, args=(rounds, args.interval), name="extras", daemon=True).start()

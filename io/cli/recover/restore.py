@@ -4,6 +4,7 @@ import argparse
 import sys
 from pathlib import Path
 
+from odradek.core.config.schemas import REGISTRY_TOPIC
 from odradek.core.offline.restore.damage import DamageReport
 from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown
@@ -12,6 +13,7 @@ from odradek.io.cli.recover.restore_report import WITH_DAMAGE, damage_lines, dam
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors, show_result
 from odradek.io.cli.shared.progress import Progress, StatusLine
+from odradek.io.cli.shared.registry_options import add_registry_options
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, run, warn
 from odradek.io.cli.shared.value_types import setting_pair
 from odradek.io.tools.backup.applications import inconsistency_warnings
@@ -26,6 +28,7 @@ from odradek.io.tools.backup.restore import (
     timestamps_of,
     wanted,
     without_own_settings,
+    without_topic,
 )
 from odradek.io.tools.backup.rules import SavedRules, omission_of
 from odradek.io.tools.backup.target import Target
@@ -62,11 +65,22 @@ def restore(argv: list[str]) -> int:
     rules = SavedRules(manifest.rules.acls if args.acls else (), manifest.rules.quotas if args.quotas else {})
     with client(args) as connected:
         target = Target(connected, status, args.resume)
+        schemas = None
+        scans = {partition.topic.removeprefix(args.prefix): log.scan for partition, log in checked.items()}
+        if not args.no_schemas and (REGISTRY_TOPIC in scans or any(any(scan.schemas()) for scan in scans.values())):
+            from odradek.io.cli.recover.saved_schemas import SchemaRestore  # noqa: PLC0415 - start-up time
+
+            schemas = SchemaRestore(args, connected, saved, scans, status)
+            if schemas.merges_topic:
+                manifest = without_topic(manifest, REGISTRY_TOPIC)
+                checked = {partition: log for partition, log in checked.items() if partition.topic != REGISTRY_TOPIC}
         manifest = target.accept(without_own_settings(connected, manifest, status))
         target.check_rules(rules)
         check_expiry(target, saved, manifest, timestamps_of(checked), allows_expired=args.allow_expired)
         kept = keepable(target, manifest, not args.new_offsets)
         announce(connected, target.replaced_quotas(rules))
+        if schemas is not None:
+            schemas.write()
         progress = Progress("restored", quiet=not sys.stderr.isatty())
         try:
             with resumable(progress):
@@ -134,6 +148,7 @@ def _options(argv: list[str]) -> argparse.Namespace:
     )
     add("--allow-expired", action="store_true", help="also restore topics that retention will empty immediately")
     add("--no-groups", action="store_true", help="leave out the offsets of groups")
+    add("--no-schemas", action="store_true", help="do not register the schemas of the records, or check their ids")
     add("--acls", action="store_true", help="also create the saved ACLs, with the names that they had")
     add("--quotas", action="store_true", help="also set the saved quotas")
     add("--new-offsets", action="store_true", help="number the records from 0, as in a broker that cannot keep offsets")
@@ -145,6 +160,7 @@ def _options(argv: list[str]) -> argparse.Namespace:
     add("--list", action="store_true", help="for a bucket: only show what it has, and how old; needs no cluster")
     add("--all-uploads", action="store_true", help="for a bucket: also the uploads that its backup lacks")
     add("--no-acls", action="store_true", help="for a bucket: leave out the ACLs, which are restored by default")
+    add_registry_options(parser)
     output_option(parser, "one object")
     add_cluster_options(parser, streams=True)
     args = parser.parse_args(argv)
@@ -153,7 +169,7 @@ def _options(argv: list[str]) -> argparse.Namespace:
     if args.acls and args.no_acls:
         parser.error("use either --acls or --no-acls")
     for_bucket = ("store-config", "incarnation", "list", "all-uploads", "no-acls")
-    for flag in for_bucket if args.home else ("quotas", "new-offsets"):
+    for flag in for_bucket if args.home else ("quotas", "new-offsets", "no-schemas"):
         if getattr(args, flag.replace("-", "_")):
             parser.error(f"--{flag} needs {'--from-bucket' if args.home else 'DIR'}")
     return args

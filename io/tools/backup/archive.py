@@ -117,6 +117,8 @@ class Manifest(NamedTuple):
     """The groups of the Kafka Streams applications whose state may not match their offsets, each with the reason."""
     why_no_cut: str = ""
     """Why the backup may have only a part of some transactions; "" if it ends at a consistent cut."""
+    schemas: tuple[dict[str, Any], ...] = ()
+    """The versions of schemas that the records use, as a registry's API shows them."""
 
 
 def folder_for(number: int, topic: str) -> str:
@@ -184,7 +186,7 @@ def write_manifest(home: Path, manifest: Manifest) -> None:
         **as_rows(manifest.rules),
     }
     del content["rules"]
-    for optional in ("omitted", "shares", "group_configs", "inconsistent", "why_no_cut"):
+    for optional in ("omitted", "shares", "group_configs", "inconsistent", "why_no_cut", "schemas"):
         if not content[optional]:
             del content[optional]
     draft = home / DRAFT
@@ -231,7 +233,8 @@ def read_manifest(home: Path) -> Manifest:
         group_configs = {name: _texts(configs) for name, configs in content.get("group_configs", {}).items()}
         inconsistent = _texts(content.get("inconsistent", {}))
         marks = (inconsistent, _text(content.get("why_no_cut", "")))
-        return Manifest(*identity, topics, groups, omitted, shares, of_rows(content), group_configs, *marks)
+        schemas = tuple(map(dict, content.get("schemas", ())))
+        return Manifest(*identity, topics, groups, omitted, shares, of_rows(content), group_configs, *marks, schemas)
     except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
         why = f"{error} is missing" if isinstance(error, KeyError) else str(error)
         raise Failed(f"{path} is damaged: {why[:100]}") from None

@@ -22,6 +22,7 @@ from odradek.io.client.errors import ClientError
 from odradek.io.client.producer import encoded_sizes
 from odradek.io.client.unpack import in_pieces
 from odradek.io.tools.backup.archive import MANIFEST, RECORD_BYTES_MAX, SavedLog, SavedPart, files_of, has_checksum
+from odradek.io.tools.values.schema_ids import TopicScan
 
 
 class Contents(NamedTuple):
@@ -59,7 +60,9 @@ class BackupLog:
     reused from earlier backups are beside it. The constructor checks all files, and reports missing or damaged ones to
     `damage`. Raises `Failed` or OSError."""
 
-    def __init__(self, path: Path, log: SavedLog, damage: PartitionDamage) -> None:
+    def __init__(self, path: Path, log: SavedLog, damage: PartitionDamage, scan: TopicScan) -> None:
+        self.scan = scan
+        """It gets all records. The partitions of a topic share it."""
         self.saved = log
         self.damage = damage
         self._files = files_of(path, log)
@@ -145,6 +148,7 @@ class BackupLog:
                 first_ms = records.timestamps[0] if first_ms is None else first_ms
                 newest_ms = max(newest_ms, *records.timestamps)
                 count += len(records)
+                self.scan.add(records)
                 size = max(encoded_sizes(records))
                 largest = max(largest, size)
                 if compression and size > largest_compressed:

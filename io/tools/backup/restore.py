@@ -27,6 +27,7 @@ from odradek.io.tools.backup.keeping import keep
 from odradek.io.tools.backup.renumbering import Renumbering
 from odradek.io.tools.backup.save import selected
 from odradek.io.tools.backup.target import Target
+from odradek.io.tools.values.schema_ids import TopicScan
 
 FOREVER = str(2**63 - 1)
 WHILE_LOADING = {
@@ -92,6 +93,17 @@ def wanted(manifest: Manifest, chosen: Choice) -> Manifest:
     return manifest._replace(topics=topics, groups=groups, shares=shares, group_configs=group_configs)
 
 
+def without_topic(manifest: Manifest, left_out: str) -> Manifest:
+    """Remove a topic, and the offsets that groups have in it."""
+    groups = {
+        name: {partition: committed for partition, committed in offsets.items() if partition.topic != left_out}
+        for name, offsets in manifest.groups.items()
+    }
+    topics = {name: topic for name, topic in manifest.topics.items() if name != left_out}
+    kept = {name: offsets for name, offsets in groups.items() if offsets or name in manifest.shares}
+    return manifest._replace(topics=topics, groups=kept)
+
+
 def dropped_dead_letters(saved: Manifest, restored: Manifest, chosen: Choice) -> list[str]:
     """Return a warning for each share group from whose settings `wanted` has removed the dead-letter topic."""
     return [
@@ -108,11 +120,12 @@ def check_files(
     """Compare the checksums, read every record, and add what is wrong to `damage`.  Raises `Failed` or OSError."""
     logs = {}
     for name, topic in manifest.topics.items():
+        scan = TopicScan()
         for number, log in enumerate(topic.logs):
             partition = TopicPartition(name, number)
             reporter.show(f"checking {partition}")
             path = log_path(home, topic.folder, number)
-            logs[partition] = BackupLog(path, log, PartitionDamage(damage, name, number))
+            logs[partition] = BackupLog(path, log, PartitionDamage(damage, name, number), scan)
     return logs
 
 

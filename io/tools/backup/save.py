@@ -7,7 +7,7 @@ out, and named. So is a topic that is deleted meanwhile, which is an error only 
 """
 
 import shutil
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from fnmatch import fnmatchcase
 from itertools import count
 from pathlib import Path
@@ -44,6 +44,8 @@ class BackupOptions(NamedTuple):
     earlier: EarlierBackup | None = None
     """What this backup has is not read again."""
     allows_inconsistent: bool = False
+    add_schemas: Callable[[Manifest, list[str]], Manifest] | None = None
+    """It gets the manifest when all records are in their files, and the list of errors, to which it may add."""
 
 
 class Saved(NamedTuple):
@@ -104,6 +106,8 @@ def save(connected: Client, home: Path, options: BackupOptions, progress: Tally,
         (omitted if why.code == ErrorCode.GROUP_ID_NOT_FOUND else errors).append(f"group {name} was not saved: {why}")
     manifest = _manifest(connected, coverage, plan, saved, cut, omitted, has_all_topics=not patterns)
     manifest = manifest._replace(omitted=(*errors, *omitted))
+    if options.add_schemas is not None:
+        manifest = options.add_schemas(manifest, errors)
     write_manifest(home, manifest)
     linked_bytes = sum(part.bytes for name in saved for log in plan.topics[name].logs for part in log.parts)
     return Saved(manifest, errors, linked_bytes)

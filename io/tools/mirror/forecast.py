@@ -8,6 +8,7 @@ If something cannot be read, a warning says so, unless the user has no right to 
 Invariant: neither cluster is changed.
 """
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from time import monotonic
 
@@ -28,6 +29,7 @@ from odradek.io.client.admin.configs import BROKER, TOPIC, ConfigEntry, describe
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.errors import ClientError, Unsupported, is_denied
 from odradek.io.client.fetcher import Fetcher
+from odradek.io.tools.values.schema_ids import TopicScan
 
 SAMPLE_OFFSETS = 1000
 """`sample` reads this many of the newest offsets of each partition."""
@@ -49,6 +51,8 @@ class Forecast:
 
     def __init__(self, source: Client, target: Client, topics: Iterable[str]) -> None:
         self._source = source
+        self.scans: dict[str, TopicScan] = defaultdict(TopicScan)
+        """The schema ids in a sample of each topic's batches."""
         self._gaps: list[str] = []
         """A warning for each check that could not be made."""
         self._refusals: dict[str, str] = {}
@@ -65,6 +69,8 @@ class Forecast:
     def check(self, partition: TopicPartition, batches: Iterable[memoryview]) -> None:
         topic = partition.topic
         for batch in batches:
+            if self.scans[topic].is_sampled(len(batch)):
+                self.scans[topic].add_batch(partition, batch)
             if topic in self._rules and topic not in self._refusals and (why := refusal_of(batch, self._rules[topic])):
                 self._refusals[topic] = (
                     f"after the move, a producer of {topic} will fail with batches like that of {partition} at offset "

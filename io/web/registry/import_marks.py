@@ -32,7 +32,7 @@ def mark_import(target: Client, context: str) -> None:
     topic, or if the mirror may not write to it. The promotion then needs the registry's address."""
     with suppress(ClientError):
         if target.find_topics([REGISTRY_TOPIC]).succeeded:
-            _append(target, [Entry(_mark_key(context), encoded({}))])
+            append_entries(target, [Entry(_mark_key(context), encoded({}))])
 
 
 def end_marked_imports(target: Client) -> bool:
@@ -41,7 +41,7 @@ def end_marked_imports(target: Client) -> bool:
     if not target.find_topics([REGISTRY_TOPIC]).succeeded:
         return False
     is_marked: dict[str, bool] = {}  # For each context or subject in the mode IMPORT.
-    for record in _records(target):
+    for record in read_entries(target):
         key = _document(record.key)
         scope = str(key.get("subject") or "")
         if key.get("keytype") == "MODE":
@@ -51,7 +51,7 @@ def end_marked_imports(target: Client) -> bool:
         elif MARK in key and scope in is_marked:
             is_marked[scope] = True
     if marked := [scope for scope in is_marked if is_marked[scope]]:
-        _append(target, [subject_entry("MODE", scope, {"mode": "READWRITE"}) for scope in marked])
+        append_entries(target, [subject_entry("MODE", scope, {"mode": "READWRITE"}) for scope in marked])
     return len(marked) < len(is_marked)
 
 
@@ -59,12 +59,13 @@ def _mark_key(context: str) -> bytes:
     return key_of("NOOP", subject=context, **{MARK: True})
 
 
-def _records(client: Client) -> Iterator[Record]:
+def read_entries(client: Client) -> Iterator[Entry]:
+    """Yield all records of the registry's topic. Raises `ClientError`."""
     fetcher = Fetcher(client, offsets_at(client, {PARTITION: EARLIEST}), wait_ms=0)
     with client.deadline.within(READ_S_MAX):
         while not fetcher.at_end():
             for chunk in fetcher.poll():
-                yield from chunk.records
+                yield from (Entry(record.key or b"", record.value) for record in chunk.records)
 
 
 def _document(data: bytes | None) -> dict[str, object]:
@@ -74,7 +75,7 @@ def _document(data: bytes | None) -> dict[str, object]:
     return {}
 
 
-def _append(client: Client, entries: Iterable[Entry]) -> None:
+def append_entries(client: Client, entries: Iterable[Entry]) -> None:
     producer = Producer(client, told=lambda delivery: None)
     for entry in entries:
         producer.put(*PARTITION, Record(0, int(time() * 1000), entry.key, entry.value, ()))

@@ -35,7 +35,7 @@ class SchemaCopier:
         """The number of versions that have been imported."""
         self.on_import_mode: Callable[[str], None] = lambda context: None
         """It is called with each context that this copier has put into the mode IMPORT."""
-        self._source = source
+        self.source = source
         self._target = target
         self._rounds = 0
         self._closed: set[str] = set()
@@ -43,13 +43,13 @@ class SchemaCopier:
 
     def check_access(self) -> None:
         """Raise `Failed` if a registry hides subjects from its user. Other failures are left to the rounds."""
-        for registry in (self._source, self._target):
+        for registry in (self.source, self._target):
             with suppress(RegistryError):
                 registry.ask(list, "GET", "/subjects?limit=1")
         self._check_nothing_hidden()
 
     def _check_nothing_hidden(self) -> None:
-        for registry in (self._source, self._target):
+        for registry in (self.source, self._target):
             if registry.hides_subjects:
                 raise Failed(
                     f"the registry at {registry.url} hides subjects from this user, and a copy without them would give "
@@ -67,7 +67,7 @@ class SchemaCopier:
     def differences(self) -> list[str]:
         """Names the versions that the target lacks, or has with another id.  It changes nothing.  Raises `Failed`."""
         with _failing():
-            copies, originals = _versions(self._target, deleted=False), _versions(self._source, deleted=False)
+            copies, originals = all_versions(self._target, deleted=False), all_versions(self.source, deleted=False)
         self._check_nothing_hidden()
         return [
             f"version {version} of subject {subject} has the id {original['id']} at the source, and "
@@ -77,8 +77,8 @@ class SchemaCopier:
         ]
 
     def _round(self) -> list[str]:
-        source_live, source_all = _versions(self._source, deleted=False), _versions(self._source, deleted=True)
-        target_live, target_all = _versions(self._target, deleted=False), _versions(self._target, deleted=True)
+        source_live, source_all = all_versions(self.source, deleted=False), all_versions(self.source, deleted=True)
+        target_live, target_all = all_versions(self._target, deleted=False), all_versions(self._target, deleted=True)
         for context in sorted({"", *(_context(subject) for subject, _ in source_all)} - self._closed):
             self._target.ask(dict, "PUT", f"{_path('mode', context)}?force=true", {"mode": "IMPORT"})
             self._closed.add(context)
@@ -137,7 +137,7 @@ class SchemaCopier:
         return rejected
 
     def _copy_config(self, scope: str) -> None:
-        source, target = _config(self._source, scope), _config(self._target, scope)
+        source, target = _config(self.source, scope), _config(self._target, scope)
         if source and not source.items() <= target.items():
             source["compatibility"] = source.pop("compatibilityLevel", None)
             self._target.ask(dict, "PUT", _path("config", scope), {k: v for k, v in source.items() if v is not None})
@@ -162,7 +162,7 @@ def _failing() -> Iterator[None]:
         raise Failed(str(error)) from None
 
 
-def _versions(client: RegistryClient, deleted: bool) -> Versions:
+def all_versions(client: RegistryClient, deleted: bool) -> Versions:
     versions: Versions = {}
     for offset in range(0, PAGE * PAGES_MAX, PAGE):
         query = f"subjectPrefix=:*:&deleted={str(deleted).lower()}&offset={offset}&limit={PAGE}"

@@ -16,8 +16,9 @@ import msgspec
 from odradek.io.tools.values.decoders import INTERNAL_TOPICS
 from odradek.io.tools.values.model import Headers, Undecodable, json_text, parse_fraction, parse_json
 from odradek.io.tools.values.names import AUTO, CONNECT, SCHEMA
+from odradek.io.tools.values.schema_ids import BINARY_KEY_BYTES
 from odradek.io.tools.values.schemas import Convert
-from odradek.io.web.registry.decoding import BINARY_KEY_BYTES, SCHEMAS_MAX, Decoder, Reader, split_prefix
+from odradek.io.web.registry.decoding import SCHEMAS_MAX, Decoder, Reader, split_prefix
 from odradek.io.web.registry.formats.avro_schema import AvroSchema
 from odradek.io.web.registry.formats.avro_text import TextReader, text_reader
 from odradek.io.web.registry.formats.proto_schema import ProtoSchema

@@ -15,6 +15,7 @@ from odradek.io.client.admin.configs import TOPIC
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.backup.archive import MANIFEST, Manifest, log_path, read_manifest
 from odradek.io.tools.backup.backup_log import BackupLog
+from odradek.io.tools.values.schema_ids import TopicScan
 from tests.sim.commands.facts import Facts, require_equal, without
 from tests.sim.commands.processes import Command
 from tests.sim.commands.row import Row, commit, create_topic, may_read, produce
@@ -86,7 +87,7 @@ def _records(directory: Path, manifest: Manifest, name: str, number: int, field:
     """Return the keys or the values of a saved partition."""
     damage, topic = DamageReport(), manifest.topics[name]
     path = log_path(directory, topic.folder, number)
-    log = BackupLog(path, topic.logs[number], PartitionDamage(damage, name, number))
+    log = BackupLog(path, topic.logs[number], PartitionDamage(damage, name, number), TopicScan())
     assert not damage, f"{directory.name} is damaged"
     return [bytes(getattr(record, field)) for record in log.records()]
 
