@@ -13,7 +13,8 @@
 (* the coordinator has answered a question that is newer than the fetch,   *)
 (* so only the view of `stored.epoch` must know what is accepted.          *)
 (*                                                                         *)
-(* With `Backoff`, a released record pauses before its next delivery.      *)
+(* With `Backoff`, a released record pauses before its next delivery, if   *)
+(* it has had at least `FirstPause` deliveries.                            *)
 (* Pauses are not stored, so a leader that loads the state begins them     *)
 (* again, unless it has itself dropped its view after they had ended.      *)
 (*                                                                         *)
@@ -23,7 +24,7 @@
 (***************************************************************************)
 EXTENDS Integers, FiniteSets
 
-CONSTANTS Members, Offsets, Epochs, Limit, Letters, Backoff, Bug
+CONSTANTS Members, Offsets, Epochs, Limit, Letters, Backoff, FirstPause, Bug
 
 VARIABLES
     stored,    \* the coordinator's committed state: `start`, the leader `epoch`, and `records` that are not Fresh
@@ -102,12 +103,13 @@ Store(w) ==
 \* A leader
 
 Keys(e, offsets) == IF Backoff THEN {<<e, o>> : o \in offsets} ELSE {}
+Pausing(v, offsets) == {o \in offsets : At(v, o).count >= FirstPause}
 
 Load(e) ==
     /\ e \notin DOMAIN views \cup over
     /\ views' = With(views, e, Tidy([start |-> answers[e].start, records |-> answers[e].records]))
     /\ LET retries == {o \in DOMAIN answers[e].records : answers[e].records[o].state = Available}
-           again == IF e \in pauses.evicted \/ Bug = "unpaused" THEN {} ELSE Keys(e, retries)
+           again == IF e \in pauses.evicted \/ Bug = "unpaused" THEN {} ELSE Keys(e, Pausing(answers[e], retries))
        IN  pauses' = [pauses EXCEPT !.running = @ \cup again, !.evicted = @ \ {e}]
     /\ UNCHANGED <<stored, answers, over, sent, holds, accepted>>
 
@@ -144,7 +146,8 @@ End(e, m, offsets, state) ==
     /\ \A o \in offsets : At(views[e], o).member = m
     /\ Put(e, offsets, state, 0, "")
     /\ holds' = holds \ {<<e, m, o>> : o \in offsets}
-    /\ pauses' = IF state = Available THEN [pauses EXCEPT !.running = @ \cup Keys(e, offsets)] ELSE pauses
+    /\ pauses' = IF state # Available THEN pauses
+                 ELSE [pauses EXCEPT !.running = @ \cup Keys(e, Pausing(views[e], offsets))]
 
 Accept(e, m, offsets) == End(e, m, offsets, Done)
 
@@ -221,7 +224,7 @@ HoldersHaveLocks == \A h \in holds : At(views[h[1]], h[3]).member = h[2]
 WithinLimit == \A e \in DOMAIN views : \A o \in DOMAIN views[e].records : views[e].records[o].count <= Limit
 
 RetryAfterPause ==
-    Backoff => \A h \in holds : LET n == At(views[h[1]], h[3]).count IN n > 1 => <<h[3], n - 1>> \in pauses.served
+    Backoff => \A h \in holds : LET n == At(views[h[1]], h[3]).count IN n > FirstPause => <<h[3], n - 1>> \in pauses.served
 
 AcceptedIsStored == \A o \in accepted : Finished(stored, o)
 

@@ -105,6 +105,9 @@ class NoteKind(StrEnum):
     """Locks have expired before their records were acknowledged.  Number: `lock_ms`.  The amount counts records."""
     SHARE_LIMIT_REACHED = "share-limit-reached"
     """A share partition delivers no new records.  The reason is the setting whose limit it has reached."""
+    DEAD_LETTERS_WAIT = "dead-letters-wait"
+    """Records stay unfinished, because their dead letters cannot be written.  The reason says why, in words.  The
+    note is removed when that is over."""
 
     RETENTION_BLOCKED = "retention-blocked"
     """A timestamp in the future keeps a segment from expiring.  Numbers: the `timestamp` and its `offset`, the
@@ -236,10 +239,11 @@ class ClientNotes:
         note = self.by_kind.get(event.kind, {}).get(_subject(_with_short_texts(event)))
         return note.latest if note is not None and note.topic_id == self._id_of(event.topic) else None
 
-    def remove(self, kind: NoteKind, topic: str, partition: int) -> None:
+    def remove(self, kind: NoteKind, topic: str, partition: int, group: str = "", reason: str = "") -> None:
         """Remove the note about a partition that names no client, if there is one."""
         if notes := self.by_kind.get(kind):
-            notes.pop(_subject(ClientEvent(kind, topic=topic, partition=partition)), None)
+            event = ClientEvent(kind, topic=topic, partition=partition, group=group, reason=cut(reason))
+            notes.pop(_subject(event), None)
 
     def remove_groups(self, groups: Collection[str]) -> None:
         """Remove the notes about deleted groups."""

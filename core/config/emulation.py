@@ -120,8 +120,12 @@ class Emulation(NamedTuple):
     """Acknowledging a record before the start offset succeeds, and one after the last delivered is INVALID_REQUEST."""
     record_locks_limit_distance: bool = False
     """`share.partition.max.record.locks` also counts the finished records behind an unfinished one."""
+    share_retries_are_immediate: bool = False
+    """`share.retry.backoff.ms` is 0, unless a group sets it."""
+    waiting_records_hold_locks: bool = False
+    """`share.partition.max.paused.records` is 0, unless a group sets it."""
     gives_up_dead_letters: bool = False
-    """A record is archived without its dead letter if that topic stays unavailable."""
+    """A record is archived without its dead letter if that topic cannot take it, or stays unavailable."""
 
     # Transactions
 

@@ -1,4 +1,4 @@
-"""This module checks when a share group with a retry backoff or a delivery delay gets its records.
+"""This module checks when a share group gets its records, given its retry backoff and its delivery delay.
 
     RetryAfterPause     A record is not acquired again before its pause is over, also by another leader.
     PauseEnds           A leader pauses a record no longer than the settings say.
@@ -30,6 +30,9 @@ EARLY_DELIVERY: Final = "DeliveryAfterDelay"
 RETRIES_CHECKED: Final = "retries after a pause"
 DELAYS_CHECKED: Final = "deliveries after a delay"
 
+DEFAULT_PAUSES_MS: Final = (0, 3_000, 6_000, 12_000)
+"""The pauses between the five deliveries of a group that sets no backoff, as the manual states them."""
+
 
 class RecordState(NamedTuple):
     """The state of a record that is acquired, or available for a retry."""
@@ -43,12 +46,15 @@ class RecordState(NamedTuple):
 class ShareWaits:
     """This `Watcher` checks the rules above for one group and one topic."""
 
-    def __init__(self, group: str, topic: str, settings: Mapping[str, str], drift_ppm: int) -> None:
+    def __init__(
+        self, group: str, topic: str, settings: Mapping[str, str], drift_ppm: int, *, emulates_kafka: bool
+    ) -> None:
         self.group = group
         self.topic = topic
-        self.backoff_ms = int(settings[RETRY_BACKOFF])
-        self.backoff_max_ms = int(settings[RETRY_BACKOFF_MAX])
-        self.delay_ms = int(settings[DELIVERY_DELAY])
+        self.has_default_backoff = RETRY_BACKOFF not in settings and not emulates_kafka
+        self.backoff_ms = int(settings.get(RETRY_BACKOFF, 0))
+        self.backoff_max_ms = int(settings.get(RETRY_BACKOFF_MAX, 0))
+        self.delay_ms = int(settings.get(DELIVERY_DELAY, 0))
         self.drift_ppm = drift_ppm
         """The most by which the clock of any node runs fast."""
         self.released: dict[tuple[int, Offset, int], Instant] = {}
@@ -132,6 +138,8 @@ class ShareWaits:
         return {record: before.get(record, host.mono) for record in records}
 
     def _pause_ms(self, deliveries: int) -> int:
+        if self.has_default_backoff:
+            return DEFAULT_PAUSES_MS[deliveries - 1]
         return min(self.backoff_ms * (1 << deliveries) // 2, self.backoff_max_ms)
 
     def _elapsed_ms(self, host: Host, since: Instant) -> int:

@@ -11,14 +11,17 @@ acquired.
 from collections.abc import Callable, Generator
 from typing import Any, Final
 
+from odradek.core.config.shares import TAKES_DEAD_LETTERS
+from odradek.core.controller.state.image import TOPIC_RESOURCE
 from odradek.core.errors import ErrorCode
-from odradek.core.types import MS
+from odradek.core.types import MS, Instant
 from odradek.core.wire import configs, share_offsets
 from odradek.core.wire import share as wire
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import messages
 from odradek.sim.clients.client import COORDINATOR_MOVED, RETRIABLE, Client, ClientOperation, Program, Sleep
 from odradek.sim.clients.consumer import Consumer
+from odradek.sim.clients.operators import alteration
 from odradek.sim.world import Violation
 from odradek.sim.world.randomness import between, chosen
 
@@ -49,6 +52,8 @@ class ShareGroup:
         self.settings = settings
         self.unaware: list[str] | None = None
         """The brokers that have not yet reported the group's settings; None until the settings are set."""
+        self.enables_letters_at: Instant | None = None
+        """When the dead-letter topic is to get the setting without which it takes no letters; None if it has it."""
         self.accepted: Callable[[NamedPartition, list[int]], None] = lambda partition, offsets: None
         """Called with the partition and the offsets whenever a broker has confirmed that records were accepted."""
 
@@ -81,11 +86,21 @@ class ShareGroup:
             else:
                 yield client.pause()
 
+    def _enable_letters(self, client: Client) -> Step:
+        """Make one attempt to enable the dead-letter topic, if it is time."""
+        if self.enables_letters_at is not None and (client.final or client.world.now >= self.enables_letters_at):
+            client.activity = "enabling the dead-letter topic"
+            request = alteration(TOPIC_RESOURCE, DEAD_LETTERS, {TAKES_DEAD_LETTERS: "true"})
+            response = yield from client.request(request)
+            if response is not None and not response.responses[0].error_code:
+                self.enables_letters_at = None
+
     def member(self, client: Client) -> Program:
         """Run a member, and start it again whenever it has crashed."""
         yield from self.configured(client)
         consumer = ShareConsumer(client, self)
         while client.more():
+            yield from self._enable_letters(client)
             yield from consumer.work()
             client.world.count("client operations")
             if consumer.happens("crashes"):
@@ -113,6 +128,7 @@ class ShareGroup:
         yield from self.configured(client)
         consumer = ShareConsumer(client, self)
         while (starts := (yield from self._starts(client))) is None:
+            yield from self._enable_letters(client)
             for _ in range(20):
                 if ms_max is not None and client.world.now - began > ms_max * MS:
                     return

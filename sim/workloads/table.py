@@ -273,7 +273,7 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "trash": Workload(trash.extend, trash.attach, share=0.08, fits=trash.fits),
     "trespass": Workload(trespass.extend, trespass.attach, share=0.7, fits=trespass.fits, needs=("access",)),
     "uneven": Workload(uneven.extend, fits=uneven.fits),
-    "waiting": Workload(waiting.extend, waiting.attach, share=0.5, fits=waiting.fits, needs=("shares",)),
+    "waiting": Workload(waiting.extend, share=0.5, fits=waiting.fits, needs=("shares",)),
     "walkthroughs": Workload(walkthroughs.extend, walkthroughs.attach, share=0.0, is_in_fleets=False),
     "upgrade": Workload(
         upgrade.extend, upgrade.attach, share=0.12, fits=upgrade.fits, is_first=True, others=upgrade.others

@@ -1,15 +1,12 @@
-"""The workload `waiting` gives the share group of the workload `shares` a pause before retries, and often a delivery
-delay. `checkers.share_waits` checks the times, and the checkers of `shares` that no record is lost."""
+"""The workload `waiting` gives the share group of the workload `shares` a backoff of its own, and often a delivery
+delay. The checkers of `shares` check the times, and that no record is lost."""
 
 from random import Random
 
 import attrs
 
 from odradek.core.config.shares import DELIVERY_DELAY, PAUSED_MAX, RETRY_BACKOFF, RETRY_BACKOFF_MAX
-from odradek.sim.checkers.share_waits import ShareWaits
-from odradek.sim.clients.share_consumers import GROUP
 from odradek.sim.plans.plan import Plan, configured
-from odradek.sim.simulation import Simulation
 from odradek.sim.workloads import shares
 from odradek.sim.world.randomness import chosen
 
@@ -36,10 +33,3 @@ def extend(plan: Plan, rng: Random) -> Plan:
         for client in plan.clients
     ]
     return attrs.evolve(configured(plan, {}, limits), clients=tuple(clients))
-
-
-def attach(run: Simulation) -> None:
-    """Attach the checker, unless the plan was shrunk until no member was left."""
-    if settings := shares.added_settings(run.plan):
-        drift_ppm = max(abs(node.drift_ppm) for node in run.plan.nodes)
-        run.watch.others.append(ShareWaits(GROUP, shares.TOPIC, settings, drift_ppm))

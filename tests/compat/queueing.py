@@ -73,6 +73,7 @@ class Queue:
             "share.auto.offset.reset": "earliest",
             "share.delivery.count.limit": str(LIMIT),
             "share.record.lock.duration.ms": str(lock_ms),
+            "share.retry.backoff.max.ms": "500",
             "errors.deadletterqueue.topic.name": DEAD_LETTERS,
             "errors.deadletterqueue.copy.record.enable": "true",
         }

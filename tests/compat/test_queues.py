@@ -36,7 +36,11 @@ def test_a_worker_accepts_releases_rejects_and_renews(library, tmp_path):
 @each_library(LIBRARIES)
 def test_released_jobs_pause_while_the_others_are_finished(library, tmp_path):
     with Broker(config=SETTINGS) as broker, closing(Queue(broker.bootstrap_servers, tmp_path, 60_000, 0)) as queue:
-        settings = {"share.retry.backoff.ms": "3600000", "share.delivery.delay.ms": "200"}
+        settings = {
+            "share.retry.backoff.ms": "3600000",
+            "share.retry.backoff.max.ms": "0",
+            "share.delivery.delay.ms": "200",
+        }
         queue.client.change_configs(GROUP_RESOURCE, GROUP, settings)
         queue.write(1)
         released = {offset for offset, value in queue.jobs.items() if value.startswith((b"retry", b"poison"))}

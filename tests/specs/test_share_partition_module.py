@@ -10,6 +10,7 @@ from tests.specs.test_consumer_group_module import HOME, configured
 COUNTS = {
     "SharePartition": 192,
     "SharePartition/backoff": 149,
+    "SharePartition/default_backoff": 385,
     "SharePartition/failover": 897,
     "SharePartition/moving_start_offset": 3631,
     "SharePartition/two_records": 149,

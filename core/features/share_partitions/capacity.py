@@ -1,7 +1,7 @@
 """This module decides how many more records a share partition may deliver, and which limit says so.
 
 Only unfinished records count, except with `emulate.kafka`. Up to `share.partition.max.paused.records` of them may wait
-for a retry for free, and all others count against `share.partition.max.record.locks`.
+for a retry or for their dead letter for free, and all others count against `share.partition.max.record.locks`.
 """
 
 from typing import Final, NamedTuple
@@ -34,15 +34,19 @@ class Capacity(NamedTuple):
 
 def capacity_of(in_flight: InFlightRecords, settings: ShareSettings, memory: CoordinatorMemory) -> Capacity:
     """Return the capacity of a share partition with these records in flight."""
-    waiting = in_flight.records_by_state[AVAILABLE]
-    free_locks = settings.locks_max - in_flight.records_by_state[ACQUIRED] - in_flight.records_by_state[ARCHIVING]
+    archiving = in_flight.records_by_state[ARCHIVING]
+    waiting = in_flight.records_by_state[AVAILABLE] + archiving
+    free_locks = settings.locks_max - in_flight.records_by_state[ACQUIRED]
     # Without `paused_max`, a retry has its lock already, even if its batch has exceeded the limit.
     records = min(ACQUIRED_MAX, free_locks if settings.paused_max else free_locks + ACQUIRED_MAX)
     by_settings = free_locks - max(0, waiting - settings.paused_max)
     if settings.locks_limit_distance:
         by_settings = settings.locks_max - (in_flight.end - in_flight.start)
-    by_memory = max((memory.bytes_max - memory.used) // RECORD_BYTES, LOCKS_GUARANTEED - in_flight.unfinished)
+    # Queues whose jobs fail leave a quarter of the node's budget to those that work.
+    reserved_bytes = memory.bytes_max // 4 if waiting >= settings.locks_max else 0
+    free_bytes = memory.bytes_max - memory.used - reserved_bytes
+    by_memory = max(free_bytes // RECORD_BYTES, LOCKS_GUARANTEED - in_flight.unfinished)
     if by_memory < by_settings:
         return Capacity(records, by_memory, "limits.shares.bytes")
-    is_for_pauses = free_locks > 0 and in_flight.paused > 0 and waiting > settings.paused_max
+    is_for_pauses = free_locks > 0 and in_flight.paused + archiving > 0 and waiting > settings.paused_max
     return Capacity(records, by_settings, PAUSED_MAX if is_for_pauses else "share.partition.max.record.locks")

@@ -4,8 +4,8 @@ A dead letter is a record in the group's dead-letter topic. Its headers identify
 copy of the key and the value. While the original waits for its letter, it is in the state ARCHIVING.
 
 Invariant: a letter is written only after ARCHIVING is stored, and its record is archived only after the letter is
-committed. So each such record has at least one letter. The only exception, as in Kafka, is a topic that cannot take
-letters at all. With `emulate.kafka`, so is a topic that stays unavailable.
+committed. So each such record has at least one letter, however long it has to wait, unless its group gives up its
+dead-letter topic. With `emulate.kafka`, a letter is dropped if the topic cannot take it or stays unavailable.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from bisect import bisect_left
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from odradek.core.base.client_notes import NoteKind
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Computation, Sliced
 from odradek.core.config.shares import TAKES_DEAD_LETTERS
@@ -40,6 +41,10 @@ RECORD_OVERHEAD: Final = 64
 RETRY_MS: Final = 500
 COMMIT_MS: Final = 5_000
 
+RETRIES_PER_STATE_CHECK: Final = 20
+"""After so many retries, a share partition without workers reads its state. Nothing else would tell it that its group
+was deleted or reset."""
+
 EMULATED_RETRIES_MAX: Final = 60
 """How often a batch is retried with `emulate.kafka`. That takes about as long as the five attempts of Kafka."""
 
@@ -57,7 +62,7 @@ NOT_RETRIABLE: Final = (
     ErrorCode.MESSAGE_TOO_LARGE,
     ErrorCode.RECORD_LIST_TOO_LARGE,
 )
-"""The errors of a produce request that are not retriable: the topic will never accept these letters."""
+"""The errors of a produce request that last until someone changes the topic's settings."""
 
 Originals = dict[Offset, Record]
 
@@ -73,7 +78,17 @@ class DeadRecord(NamedTuple):
 class DeadLetters:
     """The writer of the dead letters of one share partition. It has one batch in flight at a time."""
 
-    __slots__ = ("batch", "is_reading", "logged_reason", "omissions", "partition", "reading", "retries", "stored")
+    __slots__ = (
+        "batch",
+        "is_reading",
+        "logged_reason",
+        "obstacle",
+        "omissions",
+        "partition",
+        "reading",
+        "retries",
+        "stored",
+    )
 
     def __init__(self, partition: SharePartition) -> None:
         self.partition = partition
@@ -86,6 +101,8 @@ class DeadLetters:
         """For each letter of the current batch that lacks the copy of its record, the reason."""
         self.logged_reason = ""
         """The last reason of a failure that was logged, so that it is not logged again."""
+        self.obstacle = ""
+        """Why the current batch waits, as the node's notes have it; empty if it does not."""
         self.retries = 0
         """How often the current batch was retried."""
         self.is_reading = False
@@ -103,8 +120,13 @@ class DeadLetters:
         partition, log = self.partition, self.partition.leader.log
         partition.shares.broker.timers.cancel(self)
         self.is_reading = False
+        if self.retries:
+            partition.refresh(now, out)  # The group may name another topic now, and have no worker that fetches.
         self.batch = self._next_batch()
         if not self.batch:
+            self._end_retries(now)
+            return
+        if not self._check_topic(now, out):  # This comes first, so that waiting letters cause no reads of the log.
             return
         first, after = self.batch[0].offset, min(self.batch[-1].offset + 1, partition.leader.high_watermark)
         if not partition.settings.dead_letters_have_copies or first < log.earliest:
@@ -119,7 +141,7 @@ class DeadLetters:
                 first, after, partition.leader.high_watermark, READ_BYTES, at_least_one=True, out=out
             )
         except Refused as refused:
-            self._retry(refused.code.name, now, out)
+            self._retry(f"their records cannot be read: {refused.code.name}", now, out)
             return
         if batches is None:
             self.is_reading = True
@@ -155,7 +177,7 @@ class DeadLetters:
         broker = self.partition.shares.broker
         topic = broker.topics.get(self.partition.settings.dead_letter_topic)
         if topic is None:
-            self._send({}, now, out)  # It creates the topic or gives up, and writes no letter.
+            self._send({}, now, out)  # It creates the topic or waits for it, and writes no letter.
             return
         offsets = [dead.offset for dead in self.batch]
         search = partial(_originals, data, offsets, topic.config.max_message_bytes, topic.rules.decompressed_bytes_max)
@@ -171,10 +193,7 @@ class DeadLetters:
     def _send(self, originals: Originals, now: Now, out: Out) -> None:
         partition, shares = self.partition, self.partition.shares
         name, broker = partition.settings.dead_letter_topic, shares.broker
-        if partition.failure is not None:
-            return
-        if (why := self._why_unusable(name)) is not None:
-            self._finish(why, now, out)
+        if partition.failure is not None or not self._check_topic(now, out):
             return
         topic, topic_image = broker.topics.get(name), broker.metadata.image.topics.get(name)
         if topic is None or topic_image is None:
@@ -191,18 +210,26 @@ class DeadLetters:
         request = ProduceRequest(acks=-1, timeout_ms=COMMIT_MS, topic_data=topics)
         shares.peers.send_request(topic_image.partitions[index].leader, request, self, now, out)
 
+    def _check_topic(self, now: Now, out: Out) -> bool:
+        """Return whether the group's dead-letter topic may get letters. If not, retry or finish the current batch."""
+        name = self.partition.settings.dead_letter_topic
+        if not name:
+            self._finish("errors.deadletterqueue.topic.name of the group is empty", now, out)
+            return False
+        if (why := self._why_unusable(name)) is not None:
+            self._retry(why, now, out, needs_operator=True)
+        return why is None
+
     def _why_unusable(self, name: str) -> str | None:
         broker = self.partition.shares.broker
         prefix, topic = broker.config.errors_deadletterqueue_topic_name_prefix, broker.topics.get(name)
-        if not name:
-            return "errors.deadletterqueue.topic.name of the group is empty"
         if not name.startswith(prefix):
-            return f"{name} does not begin with errors.deadletterqueue.topic.name.prefix ({prefix})"
+            return f"the name of their topic does not begin with errors.deadletterqueue.topic.name.prefix ({prefix})"
         if topic is None:
             creates = broker.config.errors_deadletterqueue_auto_create_topics_enable
-            return None if creates else f"{name} does not exist: create it with {TAKES_DEAD_LETTERS}=true"
+            return None if creates else f"their topic does not exist: create it with {TAKES_DEAD_LETTERS}=true"
         enabled = takes_dead_letters(broker.metadata.image, name)
-        return None if enabled else f"{name} needs {TAKES_DEAD_LETTERS}=true"
+        return None if enabled else f"their topic needs {TAKES_DEAD_LETTERS}=true"
 
     def _letters(self, originals: Originals, bytes_max: int, now: Now) -> list[Record]:
         """Build as many dead-letter records as fit into one batch. A letter that is too large by itself is built
@@ -239,28 +266,49 @@ class DeadLetters:
         return letters
 
     def on_response(self, body: ProduceResponse, now: Now, out: Out) -> None:
-        """Handle the produce response: retry after a retriable error, otherwise archive the records."""
+        """Handle the produce response: archive the records, or retry after an error."""
         code = received_code(body.responses[0].partition_responses[0].error_code)
-        if code and code not in NOT_RETRIABLE:
-            self._retry(code.name, now, out)
+        if code:
+            self._retry(f"their topic refuses them with {code.name}", now, out, needs_operator=code in NOT_RETRIABLE)
         else:
-            self._finish(code.name if code else "", now, out)
+            self._finish("", now, out)
 
     def on_no_response(self, why: object, now: Now, out: Out) -> None:
         """Retry later, because the produce request got no response."""
-        self._retry("the leader of the topic does not answer", now, out)
+        self._retry("the leader of their topic does not answer", now, out)
 
-    def _retry(self, why: str, now: Now, out: Out) -> None:
-        gives_up = self.partition.shares.broker.metadata.image.emulation.gives_up_dead_letters
-        if gives_up and self.retries >= EMULATED_RETRIES_MAX:
+    def _retry(self, why: str, now: Now, out: Out, *, needs_operator: bool = False) -> None:
+        """Try the current batch again later, and report why it waits. `why` is empty while the topic is being created.
+        `needs_operator` says that the obstacle will not pass by itself."""
+        partition, broker = self.partition, self.partition.shares.broker
+        gives_up = broker.metadata.image.emulation.gives_up_dead_letters
+        if gives_up and (needs_operator or self.retries >= EMULATED_RETRIES_MAX):
             self._finish(f"{why or 'the topic was not created'}, and Kafka would not retry again", now, out)
             return
         self.retries += 1
         self._log_failure("dead letters wait for their topic", "warning", why, out)
-        self.partition.shares.broker.timers.set(self, now.mono + RETRY_MS * MS)
+        self._note_obstacle(why or "their topic has not been created yet", now)
+        broker.timers.set(self, now.mono + RETRY_MS * MS)
+        if not partition.users and self.retries % RETRIES_PER_STATE_CHECK == 0:
+            partition.require_request(partition.last_request_sent + 1, now, out)
+
+    def _note_obstacle(self, why: str, now: Now) -> None:
+        """Replace the note from which the group's status learns why its letters wait; with "", just remove it."""
+        partition, notes = self.partition, self.partition.shares.broker.client_notes
+        subject = (NoteKind.DEAD_LETTERS_WAIT, partition.leader.name, partition.key.partition, partition.key.group)
+        if self.obstacle not in ("", why):
+            notes.remove(*subject, self.obstacle)
+        self.obstacle = why
+        if why:
+            partition.note(NoteKind.DEAD_LETTERS_WAIT, now, reason=why)
+
+    def _end_retries(self, now: Now) -> None:
+        self.retries = 0
+        self._note_obstacle("", now)
 
     def _finish(self, failure: str, now: Now, out: Out) -> None:
         partition = self.partition
+        self._end_retries(now)
         if partition.in_flight_records is None:
             return
         self._log_failure("records are archived without dead letters", "error", failure, out)
@@ -270,7 +318,6 @@ class DeadLetters:
         for dead in self.batch:
             partition.in_flight_records.archive(dead.offset, dead.offset + 1)
         self.batch = []
-        self.retries = 0
         partition.changed(now, out)
 
     def _report_omissions(self, out: Out) -> None:
@@ -290,7 +337,9 @@ class DeadLetters:
 
     def _log_failure(self, text: str, level: str, why: str, out: Out) -> None:
         if why and why != self.logged_reason:
-            out.note(text, level=level, group=self.partition.key.group[:255], topic=self.partition.leader.name, why=why)
+            partition = self.partition
+            names = {"topic": partition.leader.name, "dead_letter_topic": partition.settings.dead_letter_topic}
+            out.note(text, level=level, group=partition.key.group[:255], **names, why=why)
         self.logged_reason = why
 
 

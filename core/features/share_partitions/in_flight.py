@@ -8,7 +8,7 @@ The base class, `SpanTable`, has the spans, their lists by state (such as `ready
 the numbers of records (`records_by_state`). A span's `due` is the end of its lock or pause, and its `batch` is the
 range of records that were first acquired together, which need not be a batch of the log.
 
-With `share.retry.backoff.ms`, a released record is *paused*: it is available, but is not acquired until its pause has
+A released record is *paused* for `ShareSettings.pause_ms`: it is available, but is not acquired until its pause has
 ended. Pauses are not stored, just like locks.
 
 Invariant: only an available record is acquired, and only the member that holds it acknowledges it. A finished record
@@ -254,7 +254,7 @@ class InFlightRecords(SpanTable):
         self._set(span, AVAILABLE if span.delivery_count < settings.delivery_limit else spent, "Release")
         if span.state != AVAILABLE:
             self._count_exhausted(span)
-        if settings.backoff_ms and span.state == AVAILABLE:
+        elif settings.pause_ms(span.delivery_count):
             self._pause(span, settings, now)
 
     def _count_exhausted(self, span: InFlightSpan) -> None:
@@ -307,7 +307,8 @@ class InFlightRecords(SpanTable):
         """Begin a whole pause for the spans that `load` has returned. A new leader does this, because it does not know
         when these records were released."""
         for span in retries:
-            self._pause(span, settings, now)
+            if settings.pause_ms(span.delivery_count):
+                self._pause(span, settings, now)
 
     def end_pauses(self, now: Instant) -> bool:
         """End the pauses that are over, of at most `SLICE_SPANS` spans. Returns whether there were any."""

@@ -61,7 +61,7 @@ TOTALS = Table(
         _counter("dead_letters", "Records written to dead-letter topics.", lambda shares: shares.letters["written"]),
         _counter(
             "dead_letters_lost",
-            "Records that were archived without a dead letter, because its topic cannot take any.",
+            "Records that were archived without a dead letter, because their group gave up its dead-letter topic.",
             lambda shares: shares.letters["lost"],
         ),
         _counter(
@@ -86,12 +86,12 @@ PARTITIONS = Table(
         ),
         Metric(
             f"{_PREFIX}_records_paused",
-            "Records that wait for a retry because of share.retry.backoff.ms.",
+            "Records that wait for the end of the pause before their retry.",
             lambda partition: 0 if partition.in_flight_records is None else partition.in_flight_records.paused,
         ),
         Metric(
             f"{_PREFIX}_partitions_at_limit",
-            "Share partitions that deliver no new records, because too many are locked or paused.",
+            "Share partitions that deliver no new records, because too many are locked or waiting.",
             lambda partition: int(bool(partition.limit_reached)),
         ),
         Metric(

@@ -162,7 +162,7 @@ def _of_notes(group: GroupLag, notes: Sequence[ClientNote], bounds: LogBounds) -
     subscribed = {partition.topic for member in group.group.members for partition in member.assigned or ()}
     others = [note for note in notes if note.kind not in LOSS_KINDS or note.age_ms > LOSS_MS]
     for note, observation in observations_of(others, bounds):
-        if observation.cause in HOLDS_BACK_MEMBERS:
+        if observation.cause in (Cause.ACCESS_DENIED, Cause.QUOTA):
             yield _where_it_holds(group, note, observation)
         elif observation.cause is Cause.OFFSETS_EXPIRED and group.group.members and note.topic not in subscribed:
             yield observation._replace(warns=False, is_recent=False)  # The group no longer reads this topic.

@@ -368,6 +368,12 @@ def _share_limit_reached(noted: Noted) -> Observation:
     return noted.of_cluster(Cause.SHARE_LIMIT, fact, "finish the records that are held, or raise that setting")
 
 
+def _dead_letters_wait(noted: Noted) -> Observation:
+    fact = f"records of {noted.where} wait for their dead letters: {escaped(noted.note.reason)}"
+    advice = "fix the topic in the group's errors.deadletterqueue.topic.name, or remove that setting to drop them"
+    return noted.of_cluster(Cause.DEAD_LETTERS_WAIT, fact, advice)._replace(warns=True)
+
+
 # Retention ------------------------------------------------------------------------------------------------------------
 
 
@@ -416,6 +422,7 @@ _SENTENCES: Mapping[NoteKind, Callable[[Noted], Observation | None]] = {
     NoteKind.SHARE_DELIVERY_FAILED: _share_delivery_failed,
     NoteKind.SHARE_LOCKS_EXPIRED: _share_locks_expired,
     NoteKind.SHARE_LIMIT_REACHED: _share_limit_reached,
+    NoteKind.DEAD_LETTERS_WAIT: _dead_letters_wait,
     NoteKind.RETENTION_BLOCKED: _retention_blocked,
     NoteKind.OLD_TIMESTAMPS_DELETED: _old_timestamps_deleted,
 }

@@ -19,6 +19,7 @@ class Cause(StrEnum):
     RECORDS_LOST = "records-lost"
     OFFSET_BEYOND_END = "offset-beyond-end"
     OLD_TIMESTAMPS = "old-timestamps"
+    DEAD_LETTERS_WAIT = "dead-letters-wait"
     QUOTA = "quota"
     REBALANCING = "rebalancing"
     SHARED_INSTANCE_ID = "shared-instance-id"
@@ -49,7 +50,13 @@ class Cause(StrEnum):
     TOPIC_CREATED = "topic-created"
 
 
-HOLDS_BACK_MEMBERS = (Cause.PENDING_OFFSETS, Cause.OPEN_TRANSACTION, Cause.ACCESS_DENIED, Cause.QUOTA)
+HOLDS_BACK_MEMBERS = (
+    Cause.PENDING_OFFSETS,
+    Cause.OPEN_TRANSACTION,
+    Cause.ACCESS_DENIED,
+    Cause.DEAD_LETTERS_WAIT,
+    Cause.QUOTA,
+)
 """The causes by which the cluster keeps records from a member, so that a stall is not the member's fault."""
 
 

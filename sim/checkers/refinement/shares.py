@@ -57,9 +57,9 @@ ARCHIVING_ACTIONS: Final = ("Reject", "Release", "Skip", "Archive")
 
 
 @lru_cache(maxsize=8)
-def module(limit: int, letters: bool, backoff: bool) -> Spec:
+def module(limit: int, letters: bool, backoff: bool, first_pause: int) -> Spec:
     """The specification for a delivery limit, with or without dead letters and pauses before retries."""
-    constants = {"Limit": limit, "Letters": boolean(letters), "Backoff": boolean(backoff)}
+    constants = {"Limit": limit, "Letters": boolean(letters), "Backoff": boolean(backoff), "FirstPause": first_pause}
     return load_module("SharePartition", constants)
 
 
@@ -119,7 +119,7 @@ class SharePartitions(Tie):
         group: str,
         limit: int,
         letters: bool,
-        backoff: bool = False,
+        has_own_backoff: bool = False,
         *,
         emulates_kafka: bool = False,
     ) -> None:
@@ -127,7 +127,7 @@ class SharePartitions(Tie):
         self.emulates_kafka = emulates_kafka
         """Whether an acknowledgement of a record before the stored start offset succeeds, however the record ended."""
         self.group = group
-        self.spec = module(limit, letters, backoff)
+        self.spec = module(limit, letters, has_own_backoff or not emulates_kafka, 1 if has_own_backoff else 2)
         self.walks: dict[int, LabelledWalk] = {}
         """The state of the specification for each partition of the topic, by its index."""
         self.epochs: dict[int, int] = {}

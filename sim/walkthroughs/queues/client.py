@@ -6,6 +6,7 @@ Invariant: when a walkthrough is over and its sessions are closed, the nodes kee
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final, NamedTuple
 
+from odradek.core.config.shares import RETRY_BACKOFF
 from odradek.core.controller.state.image import GROUP_RESOURCE
 from odradek.core.errors import ErrorCode
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
@@ -59,7 +60,8 @@ class QueueClient(SandboxClient):
     """A client of a new cluster that has the topic `TOPIC`, and these settings for the group `GROUP`.
 
     With `partitions`, the topic has that many, and the group already has the start offset 0 in each. Otherwise the
-    topic has one partition, perhaps with small segments, and the group does not exist yet.
+    topic has one partition, perhaps with small segments, and the group does not exist yet. Unless the settings say
+    otherwise, the group has no backoff.
     """
 
     def __init__(
@@ -80,7 +82,7 @@ class QueueClient(SandboxClient):
             self.succeed(offsets_reset(GROUP, {(TOPIC, index): 0 for index in range(partitions)}), GROUP_COORDINATOR)
         else:
             self.create_topic(TOPIC, 1, {"segment.bytes": sandbox.rng.choice((4096, 1 << 20))})
-        self.configure_group({RESET: "earliest", **of_group})
+        self.configure_group({RESET: "earliest", RETRY_BACKOFF: 0, **of_group})
         sandbox.at_end.insert(0, self._check_memory_is_freed)  # It runs when the work of the cluster has ended.
 
     @property

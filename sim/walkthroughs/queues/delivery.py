@@ -214,7 +214,8 @@ def removed_records_are_skipped(sandbox: Sandbox) -> None:
 
 
 def dead_letters_describe_records(sandbox: Sandbox) -> None:
-    """Exactly the rejected and the exhausted records get a letter, which has the promised headers and contents."""
+    """Exactly the rejected and the exhausted records get a letter, which has the promised headers and contents.
+    While its topic cannot take it, the record waits."""
     copies = sandbox.happens()
     letters, enable = ("dlq.jobs", 0), "errors.deadletterqueue.group.enable"
     client = QueueClient(sandbox, {LIMIT: 2, "errors.deadletterqueue.copy.record.enable": str(copies).lower()})
@@ -248,9 +249,16 @@ def dead_letters_describe_records(sandbox: Sandbox) -> None:
         client.delete_topic(letters[0])
     client.produce(JOBS)
     worker.drain("reject")
-    sandbox.eventually("the position without a letter", lambda: client.share_position(GROUP, JOBS), (9, 0))
+    sandbox.sleep(1000)
+    sandbox.expect("the position without a letter", client.share_position(GROUP, JOBS), (8, 1))
     if obstacle:
-        sandbox.expect(f"the number of letters with {obstacle}", client.offset(letters), len(promised))
+        client.configure(letters[0], {enable: "true", "max.message.bytes": 1000})
+    else:
+        client.create_topic(letters[0], 1, {enable: "true"})
+    sandbox.eventually("the position with the letter", lambda: client.share_position(GROUP, JOBS), (9, 0))
+    sandbox.expect(
+        f"the number of letters after {obstacle}", client.offset(letters), len(promised) * bool(obstacle) + 1
+    )
 
 
 def dead_letters_are_retried(sandbox: Sandbox) -> None:

@@ -50,7 +50,7 @@ class LetterReader:
 
 def every_failure_gets_one_letter(sandbox: Sandbox) -> None:
     """Each failed record gets one letter with its cause, also when its worker has left or the limit is lowered.
-    A letter lacks the value only if that is deleted or too large. Letters that cannot be written are counted."""
+    A letter lacks the value only if that is deleted or too large. Letters that cannot be written wait."""
     rng = sandbox.rng
     of_brokers = {"errors.deadletterqueue.auto.create.topics.enable": "true"}
     limits = {"work_per_turn": rng.choice((50, 10_000)), "recent_batches": 2}
@@ -113,12 +113,17 @@ def _check_causes(client: QueueClient, session: SessionClient, reader: LetterRea
     client.create_topic("unprefixed", 1, {ENABLE: "true"})
     client.create_topic("dlq.disabled")
     client.create_topic("dlq.tiny", 1, {ENABLE: "true", "max.message.bytes": 70})
-    for name in ("unprefixed", "dlq.disabled", "dlq.tiny", "dlq.tiny", ""):
-        client.configure_group({NAME: name})
-        client.produce(JOBS)
-        session.acknowledge(session.fetch(), REJECT)
-        reader.expect(f"a group with the dead-letter topic {name!r}", [])
-    client.expect_metrics(dead_letters_total=reader.position, dead_letters_lost_total=4)
+    client.configure_group({NAME: "unprefixed"})
+    (waiting,) = client.produce(JOBS)
+    session.acknowledge(session.fetch(), REJECT)
     logged = client.cluster.logged
-    sandbox.expect("the errors in the log, one for each cause", len(logged("records are archived without")), 3)
+    earlier = len(logged("dead letters wait"))
+    for name in ("dlq.disabled", "dlq.tiny", "dlq.tiny"):
+        client.configure_group({NAME: name})
+        sandbox.sleep(1000)
+        sandbox.expect(f"the position with {name}", client.share_position(GROUP, JOBS), (waiting.offset, 1))
+    sandbox.expect("the further warnings, one for each cause", len(logged("dead letters wait")) - earlier, 2)
+    client.configure_group({NAME: ""})
+    reader.expect("a group that has given up its dead-letter topic", [])
+    client.expect_metrics(dead_letters_total=reader.position, dead_letters_lost_total=1)
     sandbox.expect("the warnings about the creation of topics", logged("a topic that share groups need"), [])

@@ -202,11 +202,19 @@ def share_loss(stage):
     keep_sharing(stage, AcknowledgeType.ACCEPT)
 
 
-def share_poison(stage):
+def failing_job(stage, outcome, settings):
     stage.create()
     stage.write(1)
-    change_configs(stage.admin, GROUP, stage.name, {"share.auto.offset.reset": "earliest"})
-    keep_sharing(stage, AcknowledgeType.RELEASE)
+    change_configs(stage.admin, GROUP, stage.name, {"share.auto.offset.reset": "earliest", **settings})
+    keep_sharing(stage, outcome)
+
+
+def share_poison(stage):
+    failing_job(stage, AcknowledgeType.RELEASE, {"share.retry.backoff.ms": "0"})
+
+
+def dead_letter_topic_is_absent(stage):
+    failing_job(stage, AcknowledgeType.REJECT, {"errors.deadletterqueue.topic.name": "dlq.absent"})
 
 
 def keep_sharing(stage: Stage, outcome: AcknowledgeType, work_s: float = 0.0) -> None:
@@ -576,6 +584,11 @@ RELATIVES = [
         java_shared_instance_id,
         {GROUP_STATUS: "static member worker-0 was replaced 4 times"},
         needs_java=True,
+    ),
+    Row(
+        "letters-wait",
+        dead_letter_topic_is_absent,
+        {GROUP_STATUS: "records of NAME-0 wait for their dead letters: their topic does not exist"},
     ),
     Row("poison-share", share_poison, {GROUP_STATUS: "1 record of NAME-0 reached the limit of 5 deliveries"}),
     Row(

@@ -15,7 +15,7 @@ from tests.support.validating import VALUES, WITH_REGISTRY
     [
         ({}, "t", {}, "confluent.schema.registry.url"),
         (WITH_REGISTRY, "_schemas", {}, "no schema ids"),
-        (WITH_REGISTRY, "dlq.t", {"errors_deadletterqueue_group_enable": "true"}, "would be lost"),
+        (WITH_REGISTRY, "dlq.t", {"errors_deadletterqueue_group_enable": "true"}, "never be written"),
         (WITH_REGISTRY, "t", {"confluent_value_subject_name_strategy": "my.Strategy"}, "RecordNameStrategy"),
         (WITH_REGISTRY, "t", {"confluent_schema_validation_context_name": "a&deleted=true"}, "a context has"),
     ],

@@ -230,6 +230,7 @@ def test_the_command_and_the_console_name_a_full_partition(odradek, broker, clie
     scene.write(client, name, [scene.record(b"job")] * 100)
     client.set_share_offsets(name, {TopicPartition(name, 0): 6})
     odradek("group alter NAME -c share.retry.backoff.ms=3600000 -c share.partition.max.record.locks=100")
+    odradek("group alter NAME -c share.partition.max.paused.records=0")
     with ShareConsumer(client, name, (name,)) as consumer:
         assert len(taken(consumer, 100)) == 100
     scene.write(client, name, [scene.record(b"blocked")])

@@ -15,9 +15,9 @@ from odradek.sim.canaries.scene_builder import Scene
 from odradek.sim.checkers import standstill
 from odradek.sim.checkers.obligations import background, checker
 from odradek.sim.checkers.obligations.table import never_arose
-from odradek.sim.clients.share_consumers import DEAD_LETTERS
 from odradek.sim.plans.plan import configured
 from odradek.sim.run import perform
+from odradek.sim.workloads.shares import DEAD_LETTER_TOPIC
 
 SEED = "omitted"
 
@@ -59,8 +59,8 @@ def compared_cluster(kills=False):
 
 
 def with_dead_letters():
-    plans = (with_workload(str(seed), 6000, "shares") for seed in range(20))
-    return attrs.evolve(next(plan for plan in plans if plan.topics[-1].name == DEAD_LETTERS), tied=True)
+    plans = (with_workload(str(seed), 6000, "shares", rejects=0.3) for seed in range(20))
+    return attrs.evolve(next(plan for plan in plans if plan.topics[-1] == DEAD_LETTER_TOPIC), tied=True)
 
 
 EXPIRING = {"transactional.id.expiration.ms": "2500"}

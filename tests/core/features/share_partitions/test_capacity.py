@@ -5,6 +5,7 @@ import pytest
 from odradek.core.base.notes import SHARE_LIMIT_REACHED
 from odradek.core.config.shares import PAUSED_MAX
 from odradek.core.features.share_partitions import in_flight
+from odradek.core.features.share_partitions.capacity import RECORD_BYTES
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.limits import Limits
 from tests.support.default_log import default_log
@@ -64,6 +65,30 @@ def test_a_partition_stops_at_its_limit_and_says_so(paused_max):
     configure(client, share_partition_max_paused_records="1000")
     assert waits(client).limit_reached == ""
     assert work(member) == list(range(100 + paused_max, JOBS))
+
+
+def test_by_default_neither_paused_jobs_nor_waiting_letters_hold_up_the_others():
+    _, _, member = queue(*[50] * 12, **SETTINGS, errors_deadletterqueue_topic_name="dlq.absent")
+
+    assert work(member, FAILING) == list(range(JOBS))
+
+
+def test_waiting_letters_stop_their_partition_at_the_limit():
+    settings = {"errors_deadletterqueue_topic_name": "dlq.absent", "share_partition_max_paused_records": "50"}
+    _, client, member = queue(*[50] * 12, **SETTINGS, **settings)
+
+    assert len(work(member)) < JOBS
+    assert waits(client).limit_reached == PAUSED_MAX
+
+
+def test_a_failing_queue_leaves_memory_for_the_others():
+    lab, client, member = queue(*[50] * 12, limits=Limits(share_bytes_total=JOBS * RECORD_BYTES), **SETTINGS)
+    work(member, range(JOBS))
+    assert waits(client).limit_reached == "limits.shares.bytes"
+    configure(client, "other", share_auto_offset_reset="earliest")
+
+    ((first, last, _),) = Sharer(lab, member.topic_id, group="other").join().take(max_records=50, share_acquire_mode=1)
+    assert (first, last) == (0, 49)
 
 
 def test_exactly_the_paused_jobs_return_after_a_crash():

@@ -1,17 +1,19 @@
 """Dead letters (KIP-1191)."""
 
-import pytest
-
+from odradek.core.base.client_notes import NoteKind
 from odradek.core.base.work import finished
-from odradek.core.controller.state.image import BROKER_RESOURCE
+from odradek.core.controller.state.image import BROKER_RESOURCE, TOPIC_RESOURCE
+from odradek.core.features.share_partitions.dead_letters import RETRIES_PER_STATE_CHECK, RETRY_MS
+from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.records.batch import ZSTD, parse
 from odradek.core.records.build import Record, build
 from odradek.core.records.read import keys_and_values
+from odradek.core.wire.groups import DeleteGroupsRequest
 from tests.support.exchanges import alter, batch, create, deletion, fetch, fetched_records, produce
 from tests.support.lab import Lab
-from tests.support.noted import writers
+from tests.support.noted import noted, writers
 from tests.support.odd_batches import batch_of
-from tests.support.sharing import ACCEPT, REJECT, RELEASE, SMALL, Sharer, positions, queue
+from tests.support.sharing import ACCEPT, REJECT, RELEASE, SMALL, Sharer, configure, positions, queue
 from tests.support.transacting import hold_appends, release_appends
 from tests.support.trash import restore
 
@@ -114,14 +116,52 @@ def test_a_letter_that_is_refused_for_a_while_is_sent_again():
     assert len(letters(client)) == 1
 
 
-@pytest.mark.parametrize(("name", "settings"), [("other", ENABLED), ("dlq.t", {})])
-def test_a_topic_that_takes_no_letters_is_reported_and_does_not_stop_the_queue(name, settings):
-    lab, client, a = queue(1, **LETTERS)
-    create(client, name, **settings)
+def obstacles(client):
+    return [note.reason for note in noted(client, NoteKind.DEAD_LETTERS_WAIT)]
+
+
+def with_waiting_letter():
+    """A queue without workers, whose only record waits for a dead-letter topic that does not exist."""
+    lab, client, a = queue(1, **COPIES)
     a.take()
     a.ack((0, 0, REJECT))
+    a.leave()
+    assert positions(client) == {("t", 0): (0, 1)}
+    return lab, client
+
+
+def test_a_record_waits_until_its_topic_takes_the_letter_and_the_note_names_the_latest_obstacle():
+    lab, client = with_waiting_letter()
+    assert "does not exist" in obstacles(client)[0]
+    create(client, "dlq.t", max_message_bytes="70")
+    lab.sleep(RETRY_MS)
+    assert obstacles(client) == ["their topic needs errors.deadletterqueue.group.enable=true"]
+    alter(client, TOPIC_RESOURCE, "dlq.t", **ENABLED)
+    lab.sleep(2 * RETRIES_PER_STATE_CHECK * RETRY_MS)
+    assert obstacles(client) == ["their topic refuses them with MESSAGE_TOO_LARGE"]
+
+    alter(client, TOPIC_RESOURCE, "dlq.t", max_message_bytes=None)
+    lab.sleep(RETRY_MS)
+
+    assert [value for value, _ in letters(client)] == [b"v0"]
+    assert (positions(client), obstacles(client)) == ({("t", 0): (1, 0)}, [])
+
+
+def test_a_group_that_gives_up_its_topic_drops_the_waiting_letters():
+    lab, client = with_waiting_letter()
+    configure(client, errors_deadletterqueue_topic_name=None)
+    lab.sleep(RETRY_MS)
+
     assert lab.noted("records are archived without dead letters")
-    assert positions(client) == {("t", 0): (1, 0)}
+    assert (positions(client), obstacles(client)) == ({("t", 0): (1, 0)}, [])
+
+
+def test_the_letters_of_a_deleted_group_stop_waiting():
+    lab, client = with_waiting_letter()
+    assert client.request(DeleteGroupsRequest(groups_names=("g",))).results[0].error_code == 0
+    lab.sleep((RETRIES_PER_STATE_CHECK + 1) * RETRY_MS)
+
+    assert (SHARE_PARTITIONS.of(lab.node.broker).partitions, obstacles(client)) == ({}, [])
 
 
 def test_the_headers_of_a_record_are_not_read_for_its_copy():

@@ -213,3 +213,21 @@ def test_a_dead_letter_is_given_up_only_with_emulation(emulates):
     lab.sleep(2 * RETRY_MS)
 
     assert positions(client) == {("t", 0): (1, 0) if emulates else (0, 1)}
+
+
+@both_modes
+def test_a_letter_for_an_absent_topic_is_dropped_at_once_only_with_emulation(emulates):
+    _, client, member = queue(1, config=config(emulates), errors_deadletterqueue_topic_name="dlq.t")
+    member.take()
+    member.ack((0, 0, REJECT))
+
+    assert positions(client) == {("t", 0): (1, 0) if emulates else (0, 1)}
+
+
+@both_modes
+def test_the_second_retry_is_immediate_only_with_emulation(emulates):
+    _, _, member = queue(1, config=config(emulates))
+    member.take()
+    member.take((0, 0, RELEASE))
+
+    assert member.take((0, 0, RELEASE)) == [(0, 0, 3)] * emulates

@@ -91,7 +91,7 @@ def test_only_released_records_come_again_and_the_lag_counts_the_unfinished():
 
 
 def test_a_record_is_archived_after_its_last_delivery_and_travels_alone_before():
-    _, client, a = queue(8)
+    _, client, a = queue(8, share_retry_backoff_ms="0")
     seen = []
     while ranges := a.take():
         ((first, last, count),) = ranges

@@ -26,6 +26,36 @@ def test_the_pause_doubles_up_to_its_limit_and_the_last_release_finishes_the_rec
     assert positions(client) == {("t", 0): (1, 0)}
 
 
+@pytest.mark.parametrize(
+    ("settings", "pauses_s"),
+    [
+        ({}, [3, 6, 12]),
+        ({"share_delivery_count_limit": "9"}, [3, 6, 12, 24, 48, 60, 60]),
+        ({"share_retry_backoff_max_ms": "4000"}, [3, 4, 4]),
+    ],
+)
+def test_by_default_the_first_retry_is_immediate_and_the_others_outlast_an_outage(settings, pauses_s):
+    _, client, member = queue(1, **settings)
+    member.take()
+    assert member.take((0, 0, RELEASE)) == [(0, 0, 2)]
+    member.ack((0, 0, RELEASE))
+
+    for count, pause_s in enumerate(pauses_s, 3):
+        member.lab.sleep((pause_s - 1) * 1000)
+        assert arriving_after(member, 1000) == [(0, 0, count)]
+        member.ack((0, 0, RELEASE))
+
+    assert positions(client) == {("t", 0): (1, 0)}
+
+
+def test_by_default_a_new_leader_does_not_delay_the_first_retry():
+    lab, _, member = queue(1)
+    member.take()
+    member.ack((0, 0, RELEASE))
+
+    assert Sharer(Lab(lab.files, SMALL).boot(), member.topic_id).join().take() == [(0, 0, 2)]
+
+
 def test_other_records_are_delivered_during_a_pause_even_from_the_same_batch():
     lab, client, member = released(3)
     member.ack((2, 2, RELEASE))

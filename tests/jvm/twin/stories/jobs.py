@@ -8,7 +8,7 @@ from tests.jvm.twin.messages import Batch
 from tests.jvm.twin.side import TIMEOUT_S
 from tests.jvm.twin.stories.examples import attempt, one_record
 from tests.jvm.twin.stories.logs import MIB, PAST_MS, produce
-from tests.jvm.twin.stories.share_groups import ACCEPT, CLOSE, OPEN, begin_at_zero, prepare
+from tests.jvm.twin.stories.share_groups import ACCEPT, CLOSE, OPEN, RELEASE, begin_at_zero, prepare
 from tests.jvm.twin.stories.transactions import Producer
 from tests.jvm.twin.story import story
 from tests.jvm.twin.twin import DEADLINE_MS_MIN, Diverged
@@ -59,10 +59,8 @@ class Worker:
         sizes = {"max_records": 500, "batch_size": 500, "max_bytes": max_bytes, "min_bytes": 1}
         self._send("ShareFetch", label, max_wait_ms=max_wait_ms, **sizes)
 
-    def accept(self, first, last):
-        self._send(
-            "ShareAcknowledge", "", [{"first_offset": first, "last_offset": last, "acknowledge_types": [ACCEPT]}]
-        )
+    def acknowledge(self, first, last, kind):
+        self._send("ShareAcknowledge", "", [{"first_offset": first, "last_offset": last, "acknowledge_types": [kind]}])
 
     def close(self):
         self._send("ShareAcknowledge", "", share_session_epoch=CLOSE)
@@ -141,9 +139,19 @@ def slow_job(t):
     worker = Worker(t, begin_at_zero(t, prepare(t, share_partition_max_record_locks=LOCKS_MIN)))
     produce(t, "", worker.topic, 0, Batch([Record(at, PAST_MS, b"k", b"v", ()) for at in range(LOCKS_MIN)], {}))
     worker.fetch()
-    worker.accept(1, LOCKS_MIN - 1)
+    worker.acknowledge(1, LOCKS_MIN - 1, ACCEPT)
     produce(t, "", worker.topic, 0, one_record())
     worker.fetch("behind_a_slow_record")
+
+
+@story()
+def job_that_fails_twice(t):
+    worker = Worker(t, begin_at_zero(t, prepare(t)))
+    produce(t, "", worker.topic, 0, one_record())
+    for _ in range(2):
+        worker.fetch()
+        worker.acknowledge(0, 0, RELEASE)
+    worker.fetch("second_retry", max_wait_ms=1_000)  # Well within the default pause of 3 s.
 
 
 @story()

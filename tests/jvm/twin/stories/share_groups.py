@@ -233,6 +233,9 @@ class SharedPartition:
 def share_redeliveries(t):
     """A batch is released until the delivery limit.  Its portions shrink, and the last deliveries are single."""
     queue = SharedPartition(t)
+    if not t.emulates:
+        no_backoff = resource(GROUP, queue.group, configs=[{"name": "share.retry.backoff.ms", "value": "0"}])
+        t.sides[1].request("IncrementalAlterConfigs", 1, resources=[no_backoff])
     member = queue.members[0]
     produce(t, "", t.name("a"), 0, Batch([some_records(t)[0]._replace(offset=at) for at in range(21)], {}))
     sizes = {"max_records": 500, "batch_size": 500, "max_bytes": MIB, "max_wait_ms": 10_000, "min_bytes": 1}
