@@ -42,6 +42,7 @@ from odradek.core.kernel.broker import Broker
 from odradek.core.kernel.features import Features
 from odradek.core.kernel.lifecycle import Lifecycle, Stage
 from odradek.core.kernel.machine_settings import bounded_by
+from odradek.core.kernel.retention_changes import RETENTION_FILE
 from odradek.core.limits import Limits
 from odradek.core.log import facts as log_facts
 from odradek.core.log.files.tokens import Appended, Copied, ProducersRead
@@ -83,8 +84,8 @@ the present therefore cannot keep the node from serving its clients."""
 
 def _is_known(file: str) -> bool:
     """Return whether a file that belongs to no log is one that the node itself keeps in its data directory: quorum
-    metadata, the scrub's state, or the tier cache."""
-    return is_quorum_file(file) or file == SCRUB_FILE or file.startswith(CACHE)
+    metadata, the state of the scrub or of retention, or the tier cache."""
+    return is_quorum_file(file) or file in (RETENTION_FILE, SCRUB_FILE) or file.startswith(CACHE)
 
 
 class Node:

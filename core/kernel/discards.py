@@ -22,12 +22,14 @@ from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import REPLICA_REMOVED
+from odradek.core.controller.state import level
 from odradek.core.controller.state.image import Image
 from odradek.core.controller.state.records import EraseTopicRecord, MetadataRecord, RemoveTopicRecord
 from odradek.core.kernel.broker import Broker
 from odradek.core.log.files.losses import LOSSES_FILE, Loss
 from odradek.core.log.files.trash_names import TRASH_FOLDERS, Reason
 from odradek.core.log.partition.log import Log
+from odradek.core.log.segments.segment import Segment
 from odradek.core.log.store import log_name, partition_of
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.replica.follower import Follower
@@ -58,6 +60,7 @@ class Discards:
         self._topics_on_disk: set[str] = set()
         """The ids, in hexadecimal, of the topics that had logs at the start or at the last `review`."""
         broker.store.committer.before_reset = self._before_reset
+        broker.store.committer.before_expiry = self._before_expiry
 
     def load(self, now: Now, out: Out) -> None:
         """Open the trash if earlier runs or the recovery have left something for it."""
@@ -80,6 +83,13 @@ class Discards:
 
     def _before_reset(self, log: Log, now: Now, out: Out) -> None:
         self._keep_files(log, Reason.DAMAGED if log.quarantined else Reason.RESET, now, out)
+
+    def _before_expiry(self, log: Log, segments: list[Segment], now: Now, out: Out) -> None:
+        """Keep what retention may be removing by mistake. On a full disk, a shorter retention is the remedy."""
+        broker = self._broker
+        has_trash = broker.config.log_trash_ms > 0 and level.reached(self._image, level.RETENTION_IN_TRASH)
+        if has_trash and not broker.store.committer.fullness.full:
+            broker.open_trash().keep_expired(log, segments, now, out)
 
     def _keep_files(self, log: Log, reason: Reason, now: Now, out: Out) -> Entry | None:
         return self._broker.open_trash().keep_files(log, reason, now, out) if log.size else None

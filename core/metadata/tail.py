@@ -16,7 +16,7 @@ from odradek.core.controller.state import records as r
 from odradek.core.controller.state.records import MetadataRecord
 from odradek.core.records.batch import parse, scan
 from odradek.core.records.read import records
-from odradek.core.types import Buffer, Offset
+from odradek.core.types import NO_TIMESTAMP, Buffer, Offset, WallMs
 from odradek.core.wire.primitives import WireError
 
 CACHED_BYTES_MAX: Final = 1024
@@ -30,6 +30,8 @@ class TailBatch(NamedTuple):
     """The offset after the batch."""
     records: tuple[MetadataRecord, ...]
     """The metadata records of the batch; empty for a batch of Raft's control records."""
+    written_at: WallMs = NO_TIMESTAMP
+    """The controller's time when it wrote the batch; known only for a batch that was decoded."""
 
 
 def read(batches: memoryview) -> list[TailBatch]:
@@ -48,7 +50,8 @@ def _decoded(batch: Buffer) -> TailBatch:
     values = [] if header.is_control else [record.value for record in records(batch)]
     if None in values:
         raise WireError(f"a metadata record at offset {header.base_offset} has no value")
-    return TailBatch(header.next_offset, tuple([r.decode(value) for value in values if value is not None]))
+    decoded = tuple([r.decode(value) for value in values if value is not None])
+    return TailBatch(header.next_offset, decoded, header.max_timestamp)
 
 
 @lru_cache(maxsize=512)

@@ -5,6 +5,7 @@ placeholder name.
 
 A client without a right on the cluster sees and restores only the deleted topics that it owns: those that it may read
 and delete under their old names. Read keeps it from getting records under a new name that it could not read before.
+The same holds for the records that retention has removed from a topic.
 """
 
 from __future__ import annotations
@@ -21,9 +22,10 @@ from odradek.core.controller.state.image import DeletedTopic
 from odradek.core.controller.state.records import EraseTopicRecord
 from odradek.core.controller.state.view import Decision, View
 from odradek.core.controller.topics.restore import restore
+from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
-from odradek.core.log.files.trash_names import SET_ASIDE_FOLDER
+from odradek.core.log.files.trash_names import SET_ASIDE_FOLDER, Reason
 from odradek.core.log.store import partition_of
 from odradek.core.requests.decisions import SPREAD_MS, respond
 from odradek.core.requests.node_state import visible_topic_name
@@ -36,6 +38,7 @@ from odradek.core.wire.refusal import refusal
 from odradek.core.wire.schema import INT64_MAX
 from odradek.core.wire.trash import (
     ITEMS_MAX,
+    READ_BYTES_MAX,
     DescribeTrashRequest,
     DescribeTrashResponse,
     EmptyTrashRequest,
@@ -61,11 +64,18 @@ def describe_trash(broker: Broker, call: Call[DescribeTrashRequest], now: Now, o
             why = f"This needs {right(Operation.CREATE, ResourceType.TOPIC)} for the name that the topic is to get."
             broker.reply(call, refusal(call.body, call.version, ErrorCode.TOPIC_AUTHORIZATION_FAILED, why), out)
         return
+    if call.body.read_path:
+        _read_entry(broker, call, out)
+        return
     entries = broker.open_trash().entries
     topics = {topic_id.hex(): topic for topic_id, topic in broker.metadata.image.trash.items()}
     if not sees_all:
-        topics = {key: topic for key, topic in topics.items() if _owns(broker, call, topic)}
-        entries = {path: entry for path, entry in entries.items() if _is_log_of(entry, topics)}
+        topics = {key: topic for key, topic in topics.items() if _owns(broker, call, topic.name)}
+        entries = {
+            path: entry
+            for path, entry in entries.items()
+            if _is_log_of(entry, topics) or _owns_expired(broker, call, entry)
+        }
     keys = [key for key in (*topics, *entries) if key > call.body.cursor and _is_visible(broker, call, key)]
     page = nsmallest(ITEMS_MAX, keys)
     response = DescribeTrashResponse(
@@ -81,14 +91,73 @@ def _may_on_cluster(broker: Broker, call: Call, operation: Operation) -> bool:
     return broker.authorizer.allows(call.session, operation, ResourceType.CLUSTER, CLUSTER_NAME)
 
 
-def _owns(broker: Broker, call: Call, topic: DeletedTopic) -> bool:
-    return all(broker.authorizer.allows(call.session, needed, ResourceType.TOPIC, topic.name) for needed in OF_OWNER)
+def _owns(broker: Broker, call: Call, topic: str) -> bool:
+    return all(broker.authorizer.allows(call.session, needed, ResourceType.TOPIC, topic) for needed in OF_OWNER)
+
+
+def _owns_expired(broker: Broker, call: Call, entry: Entry) -> bool:
+    """Whether an entry has what retention has removed from a topic that the client owns."""
+    topic_ids = entry.topic_ids if entry.origin.reason is Reason.RETENTION else []
+    return any(_owns(broker, call, broker.open_trash().name_of(topic_id)) for topic_id in topic_ids)
 
 
 def _is_log_of(entry: Entry, topics: Container[str]) -> bool:
     """Whether an entry is a log of one of the topics with these ids, in hexadecimal."""
     partition = partition_of(entry.origin.log)
     return entry.is_open_log and partition is not None and partition.topic_id.hex() in topics
+
+
+def _read_entry(broker: Broker, call: Call[DescribeTrashRequest], out: Out) -> None:
+    """Respond with the next bytes of an entry that retention has made."""
+    trash, position = broker.open_trash(), call.body.read_position
+    entry = trash.entries.get(call.body.read_path)
+    if entry is None or entry.origin.reason is not Reason.RETENTION or not entry.topic_ids or position < 0:
+        why = "The trash has no such entry with the reason retention, or the position is negative."
+        broker.reply(call, DescribeTrashResponse(error_code=ErrorCode.INVALID_REQUEST, error_message=why), out)
+        return
+    if not broker.authorizer.admits(call, Operation.READ, ResourceType.TOPIC, trash.name_of(entry.topic_ids[0]), out):
+        broker.reply(call, DescribeTrashResponse(error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED), out)
+        return
+    for file, size in sorted(entry.files.items()):
+        if position < size:
+            reading = EntryRead(broker, call)
+            if broker.park(call, reading, None):
+                out.do(Read(file, position, min(READ_BYTES_MAX, size - position), broker.expect_read(reading)))
+            else:
+                broker.reply(call, DescribeTrashResponse(error_code=ErrorCode.REQUEST_TIMED_OUT), out)
+            return
+        position -= size
+    broker.reply(call, DescribeTrashResponse(), out)
+
+
+class EntryRead:
+    """A DescribeTrash request that waits for the disk."""
+
+    __slots__ = ("_broker", "_call")
+
+    def __init__(self, broker: Broker, call: Call[DescribeTrashRequest]) -> None:
+        self._broker = broker
+        self._call = call
+
+    def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
+        """Respond with the bytes."""
+        self._respond(DescribeTrashResponse(content=bytes(data)), out)
+
+    def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
+        """Respond with the error, so that the client uses the copy of another broker."""
+        self._respond(DescribeTrashResponse(error_code=ErrorCode.KAFKA_STORAGE_ERROR, error_message=why), out)
+
+    def expire(self, now: Now, out: Out) -> None:
+        """Give up the wait."""
+        self._respond(DescribeTrashResponse(error_code=ErrorCode.REQUEST_TIMED_OUT), out)
+
+    def abandon(self, out: Out) -> None:
+        """Do nothing: the read ends by itself, and then finds the call no longer parked."""
+
+    def _respond(self, response: DescribeTrashResponse, out: Out) -> None:
+        if self._call in self._broker.parked:
+            self._broker.unpark(self._call)
+            self._broker.reply(self._call, response, out)
 
 
 def _topic_in_path(path: str) -> str:
@@ -146,7 +215,7 @@ def restore_topics(broker: Broker, call: Call[RestoreTopicsRequest], now: Now, o
     def decide(view: View, request: RestoreTopicsRequest) -> Decision[RestoreTopicsResponse]:
         for wanted in request.topics:
             topic = view.image.trash.get(bytes(wanted.deleted_id))
-            if not _may_on_cluster(broker, call, Operation.ALTER) and not (topic and _owns(broker, call, topic)):
+            if not _may_on_cluster(broker, call, Operation.ALTER) and not (topic and _owns(broker, call, topic.name)):
                 # This logs the denial. It does not name the topic, which the client may not know.
                 broker.authorizer.admits(call, Operation.ALTER, ResourceType.CLUSTER, CLUSTER_NAME, out)
                 raise Refused(ErrorCode.TOPIC_AUTHORIZATION_FAILED, NOT_OWNER)

@@ -6,10 +6,12 @@ from typing import Final
 
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.registry import body_of
-from odradek.core.wire.schema import array, boolean, int16, int32, int64, string, struct, uuid
+from odradek.core.wire.schema import array, boolean, bytes_, int16, int32, int64, string, struct, uuid
 
 ITEMS_MAX: Final = 500
 """The most entries and topics in one response to DescribeTrash, and in one EmptyTrash request."""
+READ_BYTES_MAX: Final = 1 << 20
+"""The most bytes of an entry's files in one response to DescribeTrash."""
 GROUPS_MAX: Final = 10
 """The most groups of each kind in one response to DescribeTrash."""
 
@@ -24,6 +26,11 @@ class DescribeTrashRequest:
     of a page."""
     restored_id: bytes = uuid(tag=1)
     """With `readers_of`, the id of the topic that is to be restored."""
+    read_path: str = string(tag=2)
+    """The path of an entry with the reason `retention`. If it is set, the response has bytes of that entry, instead of
+    a page. This needs Read on the entry's topic."""
+    read_position: int = int64(tag=3)
+    """With `read_path`, the first byte to read. The entry's files count as one, in the order of their offsets."""
 
 
 @struct
@@ -76,6 +83,8 @@ class DescribeTrashResponse:
     standalone_groups: tuple[str, ...] = array(string, tag=1)
     """The groups whose consumers assign partitions themselves, and have committed offsets in a newer topic with that
     name. A broker cannot see whether they still run."""
+    content: bytes = bytes_(tag=2)
+    """The next bytes of `read_path`, which may end inside a batch; empty at the end of the entry."""
 
 
 @struct

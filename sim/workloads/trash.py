@@ -2,6 +2,8 @@
 
 `RestoreIsComplete`: the topic can be restored, and a partition for which the restore reports no gap has every record
 that was acknowledged. At the end, the account reads these records back like those of any other topic.
+
+A second client shortens the retention of another topic by mistake, and takes that back (`checkers/mistaken_retention`).
 """
 
 from collections.abc import Generator
@@ -11,11 +13,14 @@ from typing import Any, Final
 
 import attrs
 
+from odradek.core.controller.state.image import TOPIC_RESOURCE
 from odradek.core.wire import trash
 from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
+from odradek.sim.checkers.mistaken_retention import MistakenRetention
 from odradek.sim.checkers.model import NamedPartition, Payload
 from odradek.sim.clients.admins import setup
 from odradek.sim.clients.client import Client, ClientOperation, Program, Sleep
+from odradek.sim.clients.operators import alteration
 from odradek.sim.clients.producer import write_one
 from odradek.sim.operating.acts import REQUEST_MS, Operator
 from odradek.sim.plans.plan import ClientPlan, Plan, TopicPlan, configured
@@ -25,6 +30,9 @@ from odradek.sim.world.host import Host
 
 KIND: Final = "undeleter"
 TOPIC: Final = TopicPlan(name="undeleted", partitions=2, config={"durability": "sync", "retention.ms": "-1"})
+MISTAKER: Final = "mistaker"
+SHORTENED: Final = TopicPlan(name="shortened", partitions=1, config=TOPIC.config | {"cleanup.policy": "delete"})
+STEADY: Final = TopicPlan(name="steadily-emptied", partitions=1, config=SHORTENED.config | {"retention.bytes": "0"})
 ROUNDS: Final = 5
 RULE: Final = "RestoreIsComplete"
 RESTORED: Final = "partitions restored from the trash without a gap"
@@ -37,17 +45,32 @@ def fits(plan: Plan) -> bool:
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Add the client, and let no topic expire when a clock jumps. No disk is lost or fills up, and no machine is gone
+    """Add the clients, and let no topic expire when a clock jumps. No disk is lost or fills up, and no machine is gone
     for good, because nothing copies a log in the trash again: the restored partition would rightly wait for ever."""
     faults = tuple(fault for fault in plan.faults if fault.kind not in ("full", "wipe"))
     plan = attrs.evolve(plan, faults=faults, dead=())
     client = ClientPlan(name=KIND, kind=KIND, start_ms=0, ops=ROUNDS, gap_ms=plan.safety_ms // ROUNDS // 3, options={})
-    return attrs.evolve(configured(plan, {"log.trash.ms": str(10**12)}, {}), clients=(*plan.clients, client))
+    clients = (*plan.clients, client, attrs.evolve(client, name=MISTAKER, kind=MISTAKER))
+    return attrs.evolve(configured(plan, {"log.trash.ms": str(10**12)}, {}), clients=clients)
 
 
 def attach(run: Simulation) -> None:
-    """Register the client."""
+    """Register the clients and the checker."""
     run.programs[KIND] = partial(_delete_and_restore, operator=run.operator)
+    run.programs[MISTAKER] = partial(_shorten_retention, operator=run.operator)
+    run.watch.others.append(MistakenRetention(run.watch.marks, SHORTENED.name, STEADY.name))
+
+
+def _shorten_retention(client: Client, operator: Operator) -> Program:
+    """Write under an unlimited retention and under one of 7 ms in turn. The last change is the mistake."""
+    yield from setup(client, (SHORTENED, STEADY))
+    while client.more() and not client.final:
+        for retention_ms in ("-1", "7"):
+            change = alteration(TOPIC_RESOURCE, SHORTENED.name, {"retention.ms": retention_ms})
+            yield from client.request(change, REQUEST_MS)
+            for topic in (SHORTENED, STEADY):
+                yield from write_record(client, operator, (topic.name, 0), b"key")
+            yield client.gap()
 
 
 def _delete_and_restore(client: Client, operator: Operator) -> Program:

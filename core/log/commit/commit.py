@@ -52,7 +52,7 @@ from odradek.core.log.partition.log import Log
 from odradek.core.log.partition.producer_snapshots import snapshot_file
 from odradek.core.log.producers.producer_budget import ProducerBudget
 from odradek.core.log.segments.index_cache import IndexCache
-from odradek.core.log.segments.segment import Mark
+from odradek.core.log.segments.segment import Mark, Segment
 from odradek.core.types import MS, Buffer, FileName, Instant, Now, Offset, made
 
 APPEND_BYTES: Final = 2048
@@ -72,6 +72,7 @@ class Committer:
     __slots__ = (
         "_is_frozen",
         "batches",
+        "before_expiry",
         "before_reset",
         "bytes_to_journal",
         "checkpoint",
@@ -123,6 +124,8 @@ class Committer:
         self.recorder = Recorder(limits, rng, self.logs)
         self.fullness = Fullness(limits)
         self.watermarks = Watermarks()
+        self.before_expiry: Callable[[Log, list[Segment], Now, Out], None] = lambda log, segments, now, out: None
+        """Called with the segments that a log is about to remove, if that may be a mistake in its settings."""
         self.before_reset: Callable[[Log, Now, Out], None] = lambda log, now, out: None
         """Is called with a log that is about to be emptied, so that the trash can keep its files."""
         self.journal_overdue = False

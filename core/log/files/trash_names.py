@@ -44,6 +44,8 @@ class Reason(Enum):
     DAMAGED = "damaged"
     """A replica emptied a damaged log. An entry without a log has commit journals that recovery could not
     use in full."""
+    RETENTION = "retention"
+    """Retention or compaction removed these records because a setting had just changed, or they arrived expired."""
     DELETED = "deleted"
     """The topic was deleted."""
     LOST = "lost"

@@ -38,6 +38,7 @@ from odradek.core.log.partition.checked import Checked, Unchecked
 from odradek.core.log.partition.lookup import TimeLookup
 from odradek.core.log.partition.reader import Probe, Slice
 from odradek.core.log.partition.rebuild import Rebuild
+from odradek.core.log.partition.retention import Remover, RetentionLimits
 from odradek.core.log.partition.state import NO_COPY, UNCLEANED, Cleaned, CompactedCopy, LogState
 from odradek.core.log.partition.tier import CACHE, RemoteRecords, Tier, refuse_if_state_is_uploaded
 from odradek.core.log.producers import producers as producer_rules
@@ -82,6 +83,7 @@ class Log:
         "epochs",
         "extent",
         "flush_requested",
+        "former_retention",
         "generation",
         "is_replicated",
         "is_writing_closed_segment",
@@ -190,6 +192,8 @@ class Log:
         self.remote: RemoteRecords | None = None
         self.mirrored: tuple[ErrorCode, str] | None = None
         """The error for `append` while the log is a copy that only its mirror appends to; otherwise None."""
+        self.former_retention: RetentionLimits | None = None
+        """What the log kept before a recent change of its settings made it keep less; None under a steady retention."""
         self.last_copy_from: Offset = AFTER_ALL_OFFSETS
         """The first offset at which this log may have a record, and all other replicas a gap from a repair."""
         self.disputed_gap_from: Offset = AFTER_ALL_OFFSETS
@@ -939,7 +943,9 @@ class Log:
 
     # Retention and compaction ------------------------------------------------------------------------------------
 
-    def advance_start(self, offset: Offset, high_watermark: Offset, now: Now, out: Out) -> None:
+    def advance_start(
+        self, offset: Offset, high_watermark: Offset, now: Now, out: Out, remover: Remover = Remover.REQUEST
+    ) -> None:
         """Move the log start to `offset` for DeleteRecords, so that earlier records are no longer served.
 
         Refuses with OFFSET_OUT_OF_RANGE above the high watermark, and with KAFKA_STORAGE_ERROR while the directory is
@@ -958,7 +964,7 @@ class Log:
         is_ordinary = not (self.config.system or self.config.tiered or self.cleaning or self.quarantined)
         if is_ordinary and offset >= self.end and active is not None and active.size == active.written.position:
             self.roll(now, out)
-        self._start_at(offset, now, out)
+        self._start_at(offset, remover, now, out)
 
     def raise_start(self, offset: Offset, now: Now, out: Out) -> None:
         """Follow the leader's log start: begin at `offset`, or at this log's own end if that is smaller.
@@ -966,7 +972,7 @@ class Log:
         The start never moves back.  A follower whose end lies before the leader's start must `reset` to that start,
         because the records that it gets next do not follow those it has.
         """
-        self.advance_start(min(offset, self.end), self.end, now, out)
+        self.advance_start(min(offset, self.end), self.end, now, out, Remover.LEADER)
 
     def retain(self, now: Now, high_watermark: Offset, out: Out) -> None:
         """Remove segments that are too old, or too many, oldest first.  A segment that reaches beyond the high
@@ -986,6 +992,8 @@ class Log:
             self.producers.expire(now.wall - config.producer_expiration_ms)
         if not self.segments:
             return
+        if self.active is not None and not self.active.size and self.tier is None:
+            self.active.created = now.wall  # Its records arrive later, and `retention.mistaken` needs to know when.
         if retention.must_close_active_segment(self, now):
             self.roll(now, out)
         start = retention.retained_start(self, now, high_watermark)
@@ -994,18 +1002,20 @@ class Log:
 
         if start >= self.end:
             self.roll(now, out)  # The active segment is removed too.
-        self._start_at(start, now, out)
+        self._start_at(start, Remover.RETENTION, now, out)
 
-    def _start_at(self, offset: Offset, now: Now, out: Out) -> None:
+    def _start_at(self, offset: Offset, remover: Remover, now: Now, out: Out) -> None:
+        count = 0
+        while count < len(self.segments) - 1 and self.segments[count].next <= offset:
+            count += 1
+        gone = self.segments[:count]
+        if mistaken := retention.mistaken(self, gone, remover, now):
+            self.committer.before_expiry(self, mistaken, now, out)
         if self.epochs.at(offset) != self.epochs.at(self.start):
             self.committer.resume_points.renew_before_epoch(self, offset, now, out)
         self.start = offset
         self.epochs.cut_start(offset)
         self.producers.cut_start(offset)
-        count = 0
-        while count < len(self.segments) - 1 and self.segments[count].next <= offset:
-            count += 1
-        gone = self.segments[:count]
         del self.segments[:count], self.bases[:count]
         self.size -= sum(segment.size for segment in gone)
         self.windows = [pair for pair in self.windows if not self.bases or pair[0] >= self.bases[0]]
@@ -1041,6 +1051,8 @@ class Log:
         old = self.segments[span]
         assert (old[0].base, old[-1].next) == (first, end)
         assert old[-1] is not self.active
+        if mistaken := retention.mistakenly_compacted(self, old):
+            self.committer.before_expiry(self, mistaken, now, out)
 
         new = [Segment(self.name, summary.base, summary.created, revision) for summary, _ in copies]
         for segment, (summary, mark) in zip(new, copies, strict=True):

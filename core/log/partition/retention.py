@@ -1,5 +1,7 @@
 """The rules of retention by time and size. They decide where a log begins; `Log.retain` removes the segments.
 
+A removal may be a mistake, and `mistaken` chooses the segments that the trash keeps for that case.
+
 Invariants:
 
 * The start never passes the high watermark (KAFKA-5634), which the caller supplies.
@@ -8,15 +10,52 @@ Invariants:
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from enum import Enum
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.core.log.partition import gate
 from odradek.core.log.partition.tier import continues, is_locally_older
-from odradek.core.types import Now, Offset
+from odradek.core.types import Now, Offset, WallMs
 
 if TYPE_CHECKING:
+    from odradek.core.log.config import LogConfig
     from odradek.core.log.partition.log import Log
     from odradek.core.log.segments.segment import Segment
+
+TRANSIT_MS: Final = 120_000
+"""A younger record is not called expired on arrival. Under a very short retention, every record expires on its way,
+which may take a producer's `delivery.timeout.ms`, or a replica's restart."""
+
+
+class RetentionLimits(NamedTuple):
+    """What the settings of a log let it keep. A limit that does not apply is -1."""
+
+    ms: int
+    bytes: int
+    compacts: bool
+
+    @staticmethod
+    def of(config: LogConfig) -> RetentionLimits:
+        ms, size = (config.retention_ms, config.retention_bytes) if config.deletes else (-1, -1)
+        return RetentionLimits(max(-1, ms), max(-1, size), config.compaction is not None)
+
+    def longer(self, other: RetentionLimits) -> RetentionLimits:
+        """Return the limits that keep whatever these or the `other` ones keep."""
+        ms = -1 if min(self.ms, other.ms) < 0 else max(self.ms, other.ms)
+        size = -1 if min(self.bytes, other.bytes) < 0 else max(self.bytes, other.bytes)
+        return RetentionLimits(ms, size, self.compacts and other.compacts)
+
+    def removes(self, segment: Segment, later_bytes: int, now: WallMs) -> bool:
+        """Whether a log's first segment is beyond these limits, if `later_bytes` follow it."""
+        return 0 <= self.bytes <= later_bytes or segment.is_older(self.ms, now)
+
+
+class Remover(Enum):
+    """What removes segments from a log."""
+
+    REQUEST = "DeleteRecords, or the owner of an internal log"
+    RETENTION = "this replica's retention"
+    LEADER = "the leader or the controller, which do not say why"
 
 
 def retained_start(log: Log, now: Now, high_watermark: Offset) -> Offset:
@@ -79,3 +118,35 @@ def is_purged(log: Log, segment: Segment) -> bool:
     Retention removes it whatever its age and the cleanup policy; Kafka keeps it until it is closed or expired.
     """
     return segment.next <= log.start and 0 < segment.size == segment.written.position
+
+
+def mistaken(log: Log, removed: list[Segment], remover: Remover, now: Now) -> list[Segment]:
+    """Of the first segments of a log, which are about to be `removed`, return those that a steady retention would not
+    remove: the log's former retention keeps them, or their records had expired before they arrived.
+
+    Old timestamps count only for this replica's own retention, because the leader may be serving DeleteRecords.
+    """
+    if remover is Remover.REQUEST or log.mirrored is not None or log.config.system:
+        return []
+    present, former = RetentionLimits.of(log.config), log.former_retention
+    later_bytes = log.size
+    kept: list[Segment] = []
+    for segment in removed:
+        later_bytes -= segment.size
+        if segment.next <= log.start:
+            continue  # DeleteRecords has deleted its records.
+        if segment.written.position < segment.size or not present.removes(segment, later_bytes, now.wall):
+            break
+        is_changed = former is not None and not former.removes(segment, later_bytes, now.wall)
+        is_late = present.ms >= 0 and 0 <= segment.max_time < segment.created - max(present.ms, TRANSIT_MS)
+        # Retention goes from the oldest segment on, so one that would have stayed protects all later ones.
+        if kept or is_changed or (is_late and remover is Remover.RETENTION):
+            kept.append(segment)
+    return kept
+
+
+def mistakenly_compacted(log: Log, replaced: list[Segment]) -> list[Segment]:
+    """Return those inputs of a compaction that still have all their records, if the log has just become compacted."""
+    if log.former_retention is None or log.former_retention.compacts:
+        return []
+    return [segment for segment in replaced if not segment.revision and segment.next > log.start]

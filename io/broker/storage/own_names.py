@@ -9,8 +9,8 @@ import os
 import re
 
 NODE_FILE_NAME = (
-    r"clean|disk-failed|high-watermarks|losses\.json|quorum\.state|reserve|scrub\.state|second-cluster"
-    r"|[0-9]{20}-[0-9]{10}\.checkpoint"
+    r"clean|disk-failed|high-watermarks|losses\.json|quorum\.state|reserve|retention\.json|scrub\.state"
+    r"|second-cluster|[0-9]{20}-[0-9]{10}\.checkpoint"
 )
 """The names of the files that a running node replaces or removes in the root of its directory."""
 NODE_FOLDER_NAME = r"damaged|journal|set-aside|tier-cache|trash|[0-9a-f]{32}-[0-9]+"

@@ -1,8 +1,9 @@
-"""The command `odradek trash` lists what a cluster has discarded, restores deleted topics, and erases entries.
+"""The command `odradek trash` lists what a cluster has discarded, restores topics, and erases entries.
 
 Invariant: nothing changes without `--execute`.
 """
 
+import sys
 import time
 from collections.abc import Callable, Sequence
 
@@ -12,6 +13,7 @@ from odradek.core.wire.trash import RestoredPartition
 from odradek.io.base.text import shown, sized
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors, show_rows
+from odradek.io.cli.shared.progress import Progress
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, put, run, verbs, warn
 from odradek.io.client import missing
 from odradek.io.client.admin import trash
@@ -30,7 +32,7 @@ def main(argv: list[str]) -> int:
     """Run `odradek trash …`; returns the exit code."""
     known = {
         "list": (listing, "list deleted topics, and the records that nodes have discarded"),
-        "restore": (restore, "bring a deleted topic back"),
+        "restore": (restore, "bring back a deleted topic, or what a mistaken retention has removed"),
         "empty": (empty, "erase the trash, or a part of it, for good"),
     }
     return run(lambda rest: verbs(PROG, "Deleted topics, and other discarded records.", known, rest), argv)
@@ -70,12 +72,14 @@ def _show(output: str, items: list[trash.Item]) -> None:
 def _row(output: str, item: trash.Item) -> tuple[object, ...]:
     summary = item.summary
     numbers = sorted({entry.partition_index for _, entry in item.entries if entry.partition_index >= 0})
+    first = min((entry.first_offset for _, entry in item.entries), default=-1)
+    end = max((entry.end_offset for _, entry in item.entries), default=-1)
     is_range = output == "text" and len(numbers) > 2 and numbers[-1] == len(numbers) - 1
     return (
         summary.topic or None,
         summary.reason,
         f"0-{numbers[-1]}" if is_range else numbers,
-        *((None, None) if item.is_topic else _offsets(summary.first_offset, summary.end_offset)),
+        *((None, None) if item.is_topic or len(numbers) > 1 else _offsets(first, end)),
         sorted({node for node, _ in item.entries}),
         item.size,
         _time(summary.discarded_ms),
@@ -97,7 +101,8 @@ def restore(argv: list[str]) -> int:
     """Run `odradek trash restore`. The exit code is 1 if records are or may be missing."""
     parser = Parser(
         f"{PROG} restore",
-        "Bring a deleted topic back, with its records at their offsets, its settings and the offsets of its groups.",
+        "Bring a deleted topic back, with its records at their offsets, its settings and the offsets of its groups. "
+        "What a mistaken retention has removed comes back in a copy of its topic, which needs another name.",
         f"examples:\n  {PROG} restore events\n  {PROG} restore events --as events-old --execute",
     )
     parser.add_argument("name", metavar="TOPIC|ID", help="the topic's name or, if several had that name, its id")
@@ -116,12 +121,20 @@ def restore(argv: list[str]) -> int:
         name = item.summary.topic if args.new_name is None else args.new_name
         if not name:
             raise ClientError("the topic needs a name: give it one with --as NAME")
-        request = trash.restore_request(reports, item, name, not args.execute)
         try:
-            partitions = trash.restore_topic(connected, request, args.force, lambda text: warn([text]))
+            if item.is_expired_records:
+                from odradek.io.tools.backup.from_trash import restore_expired  # noqa: PLC0415 - start-up time
+
+                progress = Progress("restored", quiet=not sys.stderr.isatty()) if args.execute else None
+                partitions: Sequence[RestoredPartition] = restore_expired(connected, reports, item, name, progress)
+            else:
+                request = trash.restore_request(reports, item, name, not args.execute)
+                partitions = trash.restore_topic(connected, request, args.force, lambda text: warn([text]))
         except trash.GroupsAreRunning as error:
             raise ClientError(f"{error}; --force restores it anyway") from error
         except ClientError as error:
+            if error.code == ErrorCode.TOPIC_ALREADY_EXISTS and item.is_expired_records:
+                raise ClientError(f"topic {name} exists: restore the records in a new topic with --as NAME") from error
             if error.code == ErrorCode.TOPIC_ALREADY_EXISTS and item.deleted is not None:
                 raise ClientError(
                     f"topic {name} exists: delete it first with its records, or restore with --as NAME"
@@ -129,7 +142,7 @@ def restore(argv: list[str]) -> int:
             raise
         rows = [_restored_row(name, partition) for partition in partitions]
         show_rows(args.output, "TOPIC PARTITION NODE FIRST-OFFSET LAST-OFFSET GAP", rows)
-        if args.execute:
+        if args.execute and item.is_topic:
             warn(trash.abort_orphaned_transactions(connected, name, partitions))
     _conclude(args.output, args.execute, f"Restored topic {name}.")
     gaps = sum(bool(partition.gap) for partition in partitions)
@@ -138,9 +151,9 @@ def restore(argv: list[str]) -> int:
 
 def _topic_to_restore(items: list[trash.Item], name: str) -> trash.Item:
     matching = _selected(items, [name])
-    topics = [item for item in matching if item.is_topic]
+    topics = [item for item in matching if item.is_topic] or [item for item in matching if item.is_expired_records]
     if len(topics) > 1:
-        choices = ", ".join(f"{item.id} (deleted at {_time(item.summary.discarded_ms)})" for item in topics)
+        choices = ", ".join(f"{item.id} (discarded at {_time(item.summary.discarded_ms)})" for item in topics)
         raise ClientError(f"the trash has {len(topics)} topics named {name}; give the id of one: {choices}")
     if topics:
         return topics[0]

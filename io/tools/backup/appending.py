@@ -157,9 +157,9 @@ class _Pipeline:
         while self._ready and size < REQUEST_BYTES and len(appends) < w.PARTITIONS_MAX:
             filling = self._ready.popleft()
             if filling.appends is not None and filling not in appends:
+                filling.in_flight += 1  # First: if `next` waits for a broker, no response may restart the partition.
                 append = appends[filling] = next(filling.appends)
                 size += sum(header.size for header in append.headers)
-                filling.in_flight += 1
                 if not append.headers:
                     filling.appends = None
         self._ready.extendleft(filling for filling in reversed(appends) if filling.appends is not None)

@@ -20,7 +20,7 @@ from odradek.io.tools.apply.deleting_settings import (
     normalized,
     values_in_force,
 )
-from odradek.io.tools.destructive.steps import DestructiveStep, briefly, named
+from odradek.io.tools.destructive.steps import DestructiveStep, briefly, named, way_back_from_retention
 from odradek.io.tools.topics.retention import Shortening
 
 Changes = Mapping[str, str | None]
@@ -82,10 +82,11 @@ def changing_settings(
         if any(
             can_delete_records(key) if text is None else deletes_records(key, text, old) for key, text in new.items()
         ):
-            loss = Shortening(f"This may delete records of every topic that inherits from {resource}, for good.")
+            loss = Shortening(f"This may delete records of every topic that inherits from {resource}.")
     former = ", ".join(shown(f"{key}={old[key]}") for key in keys if key in old) or "the former value"
     if loss is not None:
         way_back = f"Setting {former} again saves only the records that the brokers have not deleted by then."
+        way_back += f" {way_back_from_retention(client)}"
         return DestructiveStep(" ".join((loss.text, *_unit_hints(changes))), way_back, protections)
     if protections:
         what = f"This changes {named('setting', keys)} of {resource}."

@@ -52,10 +52,22 @@ def briefly(client: Client) -> AbstractContextManager[object]:
 
 
 def deleting_topics(client: Client, names: Collection[str]) -> DestructiveStep:
-    return DestructiveStep(f"This deletes {named('topic', names)} with all records.", _way_back_from_trash(client))
+    way_back = _way_back_from_trash(client, "a topic back while `odradek trash list` shows it")
+    return DestructiveStep(f"This deletes {named('topic', names)} with all records.", way_back)
 
 
-def _way_back_from_trash(client: Client) -> str:
+def way_back_from_retention(client: Client) -> str:
+    """Say whether the records that a change of settings deletes can be restored."""
+    from odradek.io.client.admin.cluster import features_at  # noqa: PLC0415 - start-up time
+
+    with suppress(ClientError), briefly(client):
+        levels = {feature.name: feature.level for feature in features_at(client.controller())[0]}
+        if levels.get(level.FEATURE, 0) < level.RETENTION_IN_TRASH:
+            return f"The others are lost. {FOR_GOOD}"
+    return _way_back_from_trash(client, "the others back in a new topic while `odradek trash list` shows them")
+
+
+def _way_back_from_trash(client: Client, what: str) -> str:
     # This remains for a user who may not read the brokers' settings, and so is probably no operator.
     limit = ", by default for an hour. That needs Read and Create on the topic: without them, ask an operator in time"
     with suppress(ClientError), briefly(client):
@@ -67,7 +79,7 @@ def _way_back_from_trash(client: Client) -> str:
                 return f"{FOR_GOOD} The trash is off, because log.trash.ms is 0."
             if entry.value is not None and entry.value.isdecimal():
                 limit = f", for at most {lasting(int(entry.value) / 1000)}"
-    return f"`odradek trash restore` brings a topic back while `odradek trash list` shows it{limit}."
+    return f"`odradek trash restore` brings {what}{limit}."
 
 
 def deleting_records(partitions: Collection[TopicPartition], which: str = "the oldest records") -> DestructiveStep:

@@ -139,7 +139,7 @@ def shortening(client: Client, topic: str, changes: Mapping[str, str | None]) ->
 
 
 def _unknown(topic: str, error: Exception) -> Shortening:
-    return Shortening(f"This may delete records of topic {shown(topic)} for good. How many is not known: {error}")
+    return Shortening(f"This may delete records of topic {shown(topic)}. How many is not known: {error}")
 
 
 def _old_and_new(client: Client, topic: str, changes: Mapping[str, str | None]) -> tuple[Retention, Retention]:
@@ -156,7 +156,7 @@ def _uncounted_effects(topic: str, old: Retention, new: Retention) -> Iterator[s
     if new.compacts and not old.compacts:
         yield (
             f"Compaction will delete all but the last record of each key in topic {shown(topic)}, and all its records "
-            "without a key, for good."
+            "without a key."
         )
     elif new.tombstone_age_ms < old.tombstone_age_ms:
         yield (
@@ -202,12 +202,13 @@ def _beyond_limits(client: Client, topic: str, old: Retention, new: Retention) -
 
     text = f"Topic {shown(topic)} will keep records {_limits_text(new)}."
     is_counted = True
+    ending = ", for good if they are only in remote storage" if old.is_tiered else ""
     if expired_records and old.compacts:  # Compaction leaves offsets that have no record.
-        text += f" This deletes what compaction has left of about {plural(expired_records, 'record')}, for good."
+        text += f" This deletes what compaction has left of about {plural(expired_records, 'record')}."
         is_counted = False
     elif expired_records:
         space = f" ({sized(expired_bytes)})" if sizes else ""
-        text += f" This deletes about {expired_records:,} of its {plural(total, 'record')}{space}, for good."
+        text += f" This deletes about {expired_records:,} of its {plural(total, 'record')}{space}{ending}."
     if not sizes and new.partition_bytes < old.partition_bytes:
         text += " What the size limit deletes is not known: the brokers do not report the whole size of the topic."
         is_counted = False

@@ -6,6 +6,7 @@ topics too.
 Invariant: a record counts as deleted with its topic only if a client has requested that, and the metadata shows it.
 """
 
+import re
 from typing import Any
 
 from odradek.core.controller.state.image import TOPIC_RESOURCE, TopicImage
@@ -30,6 +31,8 @@ class CreatedTopics(Account):
         """The names and ids in DeleteTopics requests, whatever the responses."""
         self._unsynced_requested: set[str] = set()
         """The topics for which a client has requested another durability than `sync`, whatever the response."""
+        self._shortest_retention_ms: dict[str, int] = {}
+        """By topic, the shortest `retention.ms` that a client has requested, whatever the response."""
 
     def sent(self, request: Any) -> None:
         if type(request) is DeleteTopicsRequest:
@@ -37,6 +40,7 @@ class CreatedTopics(Account):
             self._deletion_requested.update(topic.name or bytes(topic.topic_id) for topic in request.topics)
         elif type(request) is IncrementalAlterConfigsRequest:
             self._follow_durability(request)
+            self._follow_retention(request)
         self._follow_topics_of(request)
         super().sent(request)
 
@@ -47,6 +51,21 @@ class CreatedTopics(Account):
                 self._unsynced_requested.add(resource.resource_name)
         for (topic, _), partition in self.evidence.partitions.items():
             partition.is_synced &= topic not in self._unsynced_requested
+
+    def _follow_retention(self, request: IncrementalAlterConfigsRequest) -> None:
+        for resource in request.resources:
+            for entry in resource.configs:
+                if entry.name == "retention.ms" and re.fullmatch("[0-9]{1,18}", entry.value or ""):
+                    ms = int(entry.value or "")
+                    name = resource.resource_name
+                    self._shortest_retention_ms[name] = min(ms, self._shortest_retention_ms.get(name, ms))
+        for partition in self.evidence.partitions.values():
+            self._allow_shortest_retention(partition)
+
+    def _allow_shortest_retention(self, partition: Partition) -> None:
+        ms = self._shortest_retention_ms.get(partition.name[0])
+        if ms is not None and not 0 <= partition.deletions.retention_ms <= ms:
+            partition.deletions.retention_ms = ms
 
     def received(self, node: str, request: Any, response: Any, sent_at: int) -> None:
         self._follow_topics_of(request)  # The topic may be younger than the request.
@@ -74,6 +93,7 @@ class CreatedTopics(Account):
         settings = self._planned.image.settings(TOPIC_RESOURCE, topic.name)
         partition = Partition(name, settings)
         partition.is_synced &= topic.name not in self._unsynced_requested
+        self._allow_shortest_retention(partition)
         self.evidence.add(partition, self._planned)
 
     def has_unread(self) -> bool:

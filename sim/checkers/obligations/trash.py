@@ -35,6 +35,11 @@ class Extent(NamedTuple):
     files: list[FileName]
     is_quarantined: bool
 
+    @staticmethod
+    def of(log: Log) -> Extent:
+        files = [segment.file for segment in log.segments]
+        return Extent(log, log.generation, log.start, log.end, files, bool(log.quarantined))
+
 
 class Discards:
     """This `Watcher` follows the extent of each replica's log."""
@@ -59,21 +64,20 @@ class Discards:
                 removed, partition = extents.pop(name), partition_of(name)
                 is_moved = partition is not None and image.partition(partition) is not None
                 if is_moved and host.node.broker.config.log_trash_ms:
-                    _check(host, removed, range(removed.start, removed.end))
+                    check_kept(host, removed, range(removed.start, removed.end))
         for replica in changes.replicas:
             log = replica.log
             before = extents.get(log.name)
-            files = [segment.file for segment in log.segments]
-            extents[log.name] = Extent(log, log.generation, log.start, log.end, files, bool(log.quarantined))
+            extents[log.name] = Extent.of(log)
             if before is None or before.generation == log.generation or not host.node.broker.config.log_set_aside_ms:
                 continue
             if log.start >= before.end:
-                _check(host, before, range(before.start, before.end))
+                check_kept(host, before, range(before.start, before.end))
             elif log.end < before.end:
-                _check(host, before, range(max(before.start, log.end), before.end))
+                check_kept(host, before, range(max(before.start, log.end), before.end))
 
 
-def _check(host: Host, before: Extent, discarded: range) -> None:
+def check_kept(host: Host, before: Extent, discarded: range, rule: str = RULE) -> None:
     """Check that the trash has each record of `before` at the offsets `discarded` that the disk has."""
     if not discarded or may_be_unable_to_save(host, host.world.now) or has_damage(host):
         return
@@ -89,5 +93,5 @@ def _check(host: Host, before: Extent, discarded: range) -> None:
     missing = had.difference(*[batch.records for file in copies for batch in batches(file)])
     if missing:
         first = min(record.offset for record in missing)
-        raise Violation(RULE, f"{host.name} discards {len(missing)} records of {name} from offset {first} for good")
-    count_fulfilled(host.world, RULE)
+        raise Violation(rule, f"{host.name} discards {len(missing)} records of {name} from offset {first} for good")
+    count_fulfilled(host.world, rule)

@@ -24,7 +24,11 @@ def test_a_batch_is_read_whole_and_control_records_say_nothing() -> None:
 
     found = read(memoryview(batches))
 
-    assert found == [TailBatch(2, (setting("1"), setting("2"))), TailBatch(3, ()), TailBatch(4, (setting("3"),))]
+    assert found == [
+        TailBatch(2, (setting("1"), setting("2")), written_at=0),
+        TailBatch(3, (), written_at=0),
+        TailBatch(4, (setting("3"),), written_at=0),
+    ]
 
 
 def test_a_record_without_a_value_is_none_of_ours() -> None:

@@ -4,6 +4,7 @@ import json
 import subprocess
 
 from odradek.io.client import Client, TopicPartition
+from odradek.io.client.admin.trash import describe_trash
 from odradek.io.testing import Broker, Cluster
 from tests.support.waiting import wait_until
 
@@ -103,3 +104,35 @@ def test_a_restore_waits_for_a_running_consumer_and_an_erasure_leaves_no_byte(tm
         assert broker.bootstrap_servers in odradek(broker, "topic delete customers --json").stderr
         odradek(broker, "trash empty customers --execute")
         wait_until(files_with_records, "the erasure of all records", 0.2, accept=lambda files: files == [])
+
+
+def test_a_mistaken_retention_is_undone_without_the_broker_that_has_led():
+    from confluent_kafka import Producer  # noqa: PLC0415
+
+    def records(topic):
+        return [json.loads(line) for line in odradek(cluster, f"consume {topic} -e --json").stdout.splitlines()]
+
+    with Cluster(config=CONFIG | {"log.retention.check.interval.ms": "200"}) as cluster:
+        odradek(cluster, "topic create orders --partitions 2 --replicas 3 -c segment.bytes=1048576")
+        producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "transactional.id": "shop"})
+        producer.init_transactions(60)
+        for end in (producer.abort_transaction, producer.commit_transaction):
+            producer.begin_transaction()
+            for number in range(5):  # The marker of these records is in a segment that stays.
+                producer.produce("orders", b"%d" % number * 600_000, partition=0)
+            assert producer.flush(60) == 0
+            end(60)
+        before = records("orders")
+        assert len(before) == 5
+
+        assert "trash restore" in odradek(cluster, "topic alter orders -c retention.bytes=1").stderr
+        with Client(cluster.bootstrap_servers) as client:
+            wait_until(lambda: all(report.entries for report in describe_trash(client)), "each trash has the records")
+            leader = client.leader(TopicPartition("orders", 0))
+        assert len(records("orders")) == 1
+        assert "--as NAME" in odradek(cluster, "trash restore orders --execute", code=1).stderr
+        cluster.nodes[leader - 1].stop()
+        odradek(cluster, "trash restore orders --as whole --execute")
+
+        assert records("whole") == [record | {"topic": "whole"} for record in before]
+        assert "exists" in odradek(cluster, "trash restore orders --as whole --execute", code=1).stderr

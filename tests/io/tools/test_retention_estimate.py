@@ -102,7 +102,7 @@ def test_a_tiered_topic_is_estimated_by_age_although_its_size_is_unknown(tiered)
     assert shortening(tiered, "t", {"retention.ms": str(HOUR_MS)}).records == 1
 
     loss = shortening(tiered, "t", {"retention.ms": str(HOUR_MS), "retention.bytes": "1"})
-    assert "about 1 of its 2 records, for good. What the size limit deletes is not known" in loss.text
+    assert "about 1 of its 2 records, for good if they are only in remote storage. What the size limit" in loss.text
     assert loss.records is None
 
 

@@ -30,6 +30,7 @@ MEANINGS = {
     Reason.TAIL.value: "The broken end of a log, removed after a crash",
     Reason.RESET.value: "A log that was emptied, to be copied again or to continue at a later offset",
     Reason.DAMAGED.value: "A damaged replica that was copied again",
+    Reason.RETENTION.value: "Records that were removed because a setting had just changed, or that arrived expired",
     Reason.DELETED.value: "A deleted topic",
     Reason.LOST.value: "Truncated records that may have been committed",
     Reason.HELD.value: "A replica that has moved away, and may contain the last copy of some records",
@@ -49,7 +50,8 @@ def listed(visit: Visit) -> Response:
         empty = ("Not available on this cluster", "Only Odradek has a trash.")
     except ClientError as error:
         empty = unavailable(error)
-    items = sorted(trash.items_of(reports), key=lambda item: (not item.is_topic, -item.summary.discarded_ms))
+    items = trash.items_of(reports)
+    items.sort(key=lambda item: (not (item.is_topic or item.is_expired_records), -item.summary.discarded_ms))
     table = listing(visit, items, name=lambda item: f"{item.summary.topic} {item.id}")
     return visit.render("trash", table=table, empty=empty, meanings=MEANINGS)
 
