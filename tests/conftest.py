@@ -24,9 +24,9 @@ from hypothesis.internal import constants_ast
 from hypothesis.internal.conjecture import providers
 
 import odradek.core
-from odradek.io import testing
 from odradek.io.base.forking.starter import PLAIN_START_VARIABLE
 from odradek.io.broker import compiled
+from odradek.io.testing import brokers as testing
 from tests.powercut.mounted import why_not_here
 
 settings.register_profile("ci", derandomize=True, deadline=None, suppress_health_check=[HealthCheck.too_slow])

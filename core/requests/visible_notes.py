@@ -79,11 +79,12 @@ class NoteViewer:
         return self._within_bound((_size_of(note.latest), self._note_fields(note)) for note in notes)
 
     def notes(self, topics: frozenset[str] | None) -> list[Fields]:
-        """Return the visible notes about these topics (None: all), about the named groups, and about neither."""
+        """Return the visible notes about these topics (None: all), about the named groups, and about neither.
+        The name "*" stands for all groups, including those that nobody has managed to join."""
         groups = frozenset(self._groups)
 
         def is_wanted(event: ClientEvent) -> bool:
-            if event.group and event.group in groups:
+            if event.group and (event.group in groups or "*" in groups):
                 return self._may_see(event)
             if event.topic:
                 return (topics is None or event.topic in topics) and self._may_see(event)

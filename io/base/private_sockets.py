@@ -16,10 +16,11 @@ SECRET_BYTES = 32
 
 
 class PrivateListener:
-    """The server's end of a private socket. It replaces an earlier one of the same name. Raises OSError."""
+    """The server's end of a private socket. It replaces an earlier one of the same name. `home` is its directory,
+    if that is not the usual one of this user. Raises OSError."""
 
-    def __init__(self, name: str) -> None:
-        self._path = _path(name)
+    def __init__(self, name: str, home: str = "") -> None:
+        self._path = _path(name, home)
         with suppress(FileNotFoundError):
             os.unlink(self._path)
         self._secret = b""
@@ -51,9 +52,9 @@ class PrivateListener:
             os.unlink(self._path)
 
 
-def connect(name: str, timeout_s: float) -> socket.socket | None:
+def connect(name: str, timeout_s: float, home: str = "") -> socket.socket | None:
     """Connect to a private socket, and return None if no server has it. Raises OSError."""
-    path = _path(name)
+    path = _path(name, home)
     if sys.platform == "win32":
         try:
             with open(path, "rb") as file:
@@ -71,13 +72,11 @@ def connect(name: str, timeout_s: float) -> socket.socket | None:
     return sock
 
 
-def _path(name: str) -> str:
-    if sys.platform == "win32":  # Each user has a temporary folder of their own.
-        home = os.path.join(tempfile.gettempdir(), "odradek")
+def _path(name: str, home: str) -> str:
+    if not home:  # On Windows, each user has a temporary folder of their own.
+        home = os.path.join(tempfile.gettempdir(), "odradek" if sys.platform == "win32" else f"odradek.{os.getuid()}")
         os.makedirs(home, mode=0o700, exist_ok=True)
-    else:
-        home = os.path.join(tempfile.gettempdir(), f"odradek.{os.getuid()}")
-        os.makedirs(home, mode=0o700, exist_ok=True)
+    if sys.platform != "win32":
         status = os.lstat(home)
         if status.st_uid != os.getuid() or not stat.S_ISDIR(status.st_mode) or status.st_mode & 0o077:
             raise PermissionError(f"{home} is not a private directory of this user: remove it")

@@ -5,13 +5,17 @@ Invariant: when `add` returns, the fault is in force on each chosen node.
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from functools import partial
 from secrets import token_hex
 from typing import Any, NamedTuple
 
-from odradek.io.client import Client
+from odradek.core.errors import ErrorCode
+from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.configs import BROKER_LOGGER, change_configs, describe_configs
+from odradek.io.client.admin.offsets import LATEST, offsets_at
 from odradek.io.client.errors import ClientError, Unreachable
-from odradek.io.faults.fault import CONTROL_CLIENT, EVERY_FAULT, SETTING, Fault, decoded, encoded
+from odradek.io.client.tasks import together
+from odradek.io.faults.fault import CLEANING, CONTROL_CLIENT, EVERY_FAULT, SETTING, Fault, decoded, encoded
 
 
 class Listed(NamedTuple):
@@ -70,6 +74,20 @@ class Faults:
     def clear(self) -> None:
         """Remove all faults."""
         self.remove(EVERY_FAULT)
+
+    def clean(self, topic: str, after_ms: int) -> None:
+        """Apply retention and compaction to a topic, as if `after_ms` had passed, and return when its replicas on all
+        running nodes are done."""
+        request: dict[str, str | None] = {f"{CLEANING}{token_hex(8)}": f"{topic} {after_ms}"}
+        with self._session() as (client, by_node):
+            partitions = [TopicPartition(topic, at.number) for at in client.topics([topic])[topic].partitions]
+            offsets_at(client, dict.fromkeys(partitions, LATEST))  # It waits until each partition has a leader.
+
+            def clean_on(node: int) -> None:
+                request_once = partial(change_configs, client, BROKER_LOGGER, str(node), request)
+                client.retry(request_once, retriable=[ErrorCode.REQUEST_TIMED_OUT])
+
+            together(by_node, clean_on).checked()
 
     def listed(self) -> list[Listed]:
         with self._session() as (_, by_node):

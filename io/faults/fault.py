@@ -33,6 +33,9 @@ SETTING = "testing.faults.enable"
 CONTROL_CLIENT = "odradek-faults"
 """The client id to which no fault applies. Its requests for the loggers of a node set and list faults instead."""
 EVERY_FAULT = "*"
+CLEANING = "clean:"
+"""The prefix of a name that requests a cleaning, and no fault. Its text is `TOPIC AFTER_MS`."""
+AFTER_MS_MAX = 1000 * 366 * 86_400_000
 
 
 class Fault(NamedTuple):

@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import NO_RESPONSE, Call, Session
@@ -20,8 +20,22 @@ from odradek.core.requests.loggers import BROKER_LOGGER
 from odradek.core.types import MS, Now
 from odradek.core.wire.configs import DescribeConfigsResourceResult
 from odradek.core.wire.fetch import FetchResponse
-from odradek.io.faults.fault import CONTROL_CLIENT, EVERY_FAULT, HANDSHAKES, KEYS, Fault, decoded, encoded
+from odradek.io.faults.fault import (
+    AFTER_MS_MAX,
+    CLEANING,
+    CONTROL_CLIENT,
+    EVERY_FAULT,
+    HANDSHAKES,
+    KEYS,
+    Fault,
+    decoded,
+    encoded,
+)
 from odradek.io.faults.selection import FETCH, concerns, reject
+
+if TYPE_CHECKING:
+    from odradek.core.node import Node
+    from odradek.io.faults.cleaning import Cleaning
 
 FAULTS_MAX = 1000
 DESCRIBE_CONFIGS, INCREMENTAL_ALTER_CONFIGS = 32, 44
@@ -34,13 +48,16 @@ CLOSED_LOOK_NS = 1000 * MS
 class Injector:
     """An `Injector` holds the faults of one node. Creating it wraps the handlers of the broker."""
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, node: Node) -> None:
         self.faults: dict[str, Fault] = {}
         self.hits: Counter[str] = Counter()
         self.clogged: dict[Session, list[tuple[Handler, Call]]] = {}
         """For each connection whose incoming requests are blocked by a fault, the requests that wait."""
-        self.broker = broker
-        for served in broker.handlers_by_listener[0].values():
+        self.cleanings: dict[str, Cleaning] = {}
+        """The latest cleanings by their names, the oldest first."""
+        self.node = node
+        self.broker = node.broker
+        for served in self.broker.handlers_by_listener[0].values():
             if served.key not in HANDSHAKES:
                 served.handler = partial(self._serve, served.handler)
 
@@ -118,9 +135,32 @@ class Injector:
         for result in response.responses:
             try:
                 for change in () if result.error_code else changes:
-                    self._set(change.name[:40], change.value, now)
+                    if not change.name.startswith(CLEANING):
+                        self._set(change.name[:40], change.value, now)
+                    elif waits_for := self._clean(change.name[:40], change.value or "", now):
+                        result.error_code = ErrorCode.REQUEST_TIMED_OUT
+                        result.error_message = f"the cleaning waits for {waits_for}"
             except ValueError as error:
                 result.error_code, result.error_message = ErrorCode.INVALID_REQUEST, str(error)
+
+    def _clean(self, name: str, text: str, now: Now) -> str | None:
+        """Begin a cleaning unless this request is a repeat, and return what it waits for. The client repeats its
+        request until that is None."""
+        from odradek.io.faults.cleaning import Cleaning  # noqa: PLC0415 - start-up time
+
+        if name not in self.cleanings:
+            topic, _, after_ms = text.partition(" ")
+            if not 0 <= int(after_ms) <= AFTER_MS_MAX:
+                raise ValueError(f"the time is {after_ms} ms: use one between 0 and 1000 years")
+            if len(self.cleanings) >= FAULTS_MAX:
+                oldest = next(iter(self.cleanings))
+                if self.cleanings[oldest].waits_for:
+                    raise ValueError(f"{FAULTS_MAX} cleanings have begun since one that still runs: wait for it")
+                del self.cleanings[oldest]
+            self.cleanings[name] = Cleaning(self.node, topic, int(after_ms), now)
+        if failure := self.cleanings[name].failure:
+            raise ValueError(failure)
+        return self.cleanings[name].waits_for
 
     def _set(self, name: str, text: str | None, now: Now) -> None:
         if text is None:

@@ -13,12 +13,12 @@ from pathlib import Path
 
 import pytest
 
-from odradek.io import testing
 from odradek.io.base.forking import connection, inheritance
 from odradek.io.base.forking.process import ForkedProcess
 from odradek.io.base.forking.starter import PLAIN_START_VARIABLE, Starter
 from odradek.io.client import Client
 from odradek.io.testing import SERVE, Broker, BrokerFailed, Cluster, warm_up
+from odradek.io.testing import brokers as testing
 from tests.support.processes import descendants, survivors
 from tests.support.waiting import wait_until
 
@@ -348,7 +348,7 @@ def test_a_killed_host_leaves_no_process_and_no_file_even_if_a_fork_of_it_surviv
 def test_a_fork_of_the_host_has_its_own_server_and_no_server_outlives_its_host():
     program = """
 import os, signal, socket, sys
-from odradek.io import testing
+from odradek.io.testing import brokers as testing
 signal.signal(signal.SIGPIPE, signal.SIG_DFL)
 socket.setdefaulttimeout(0)
 def server_of_a_broker():

@@ -262,7 +262,9 @@ def test_the_nodes_of_a_cluster_divide_a_configured_directory(tmp_path):
 
 
 def test_a_cluster_that_has_started_on_existing_data_serves_every_end_offset_at_once(monkeypatch):
-    monkeypatch.setattr("odradek.io.testing.SPREAD_TIMEOUT_S", 60)  # After this time, `start` returns in any case.
+    monkeypatch.setattr(
+        "odradek.io.testing.brokers.SPREAD_TIMEOUT_S", 60
+    )  # After this time, `start` returns in any case.
     with Cluster() as cluster:
         with Client(cluster.bootstrap_servers) as client:
             create_topics(client, ["orders"], partitions=30, configs={}).checked()
@@ -279,7 +281,7 @@ def test_a_cluster_that_has_started_on_existing_data_serves_every_end_offset_at_
 
 def test_a_start_that_takes_100_seconds_is_waited_for(monkeypatch):
     readings = iter([0.0])
-    monkeypatch.setattr("odradek.io.testing.time", SimpleNamespace(monotonic=lambda: next(readings, 100.0)))
+    monkeypatch.setattr("odradek.io.testing.brokers.time", SimpleNamespace(monotonic=lambda: next(readings, 100.0)))
 
     with Broker(command=("sh", "-c", "sleep 0.2; echo odradek ready on 127.0.0.1:7; exec cat", "sh")) as broker:
         assert broker.port == 7

@@ -11,7 +11,7 @@ ERROR_LOG_VARIABLE = "ODRADEK_ERROR_LOG"
 the nodes that a supervisor or a test starts."""
 
 START_CLIENT_ID = "odradek-start"
-STARTER_CLIENT_IDS = (START_CLIENT_ID, "odradek-init", "odradek-run")
+STARTER_CLIENT_IDS = (START_CLIENT_ID, "odradek-init", "odradek-registry")
 """The client ids with which a starter waits for its cluster, creates the declared topics, and runs a registry."""
 
 

@@ -67,7 +67,13 @@ def add_start_options(parser: argparse.ArgumentParser, defaults: Defaults, add_f
         const="testing.faults.enable=true",
         help="for tests: accept the faults of odradek fault",
     )
-    add("--init", metavar="FILE", help="create the topics and records of this file, and with a registry its schemas")
+    add(
+        "--init",
+        action="append",
+        default=[],
+        metavar="FILE",
+        help="create the topics and records of this file or folder, and with a registry its schemas; may be repeated",
+    )
     add_for_node("--log-level", choices=LEVELS, help="log to stderr from this level on (serve: warning)")
     add_for_node("--log-format", choices=FORMATS, help="the format of log lines (text)")
     add("-v", "--verbose", action="store_true", help="the same as --log-level info")

@@ -25,7 +25,7 @@ from odradek.io.client.errors import ClientError
 CLUSTER_WAIT_S = 1.0
 PLAIN_NAME = re.compile(r"[\w.@+][\w.@+-]*", re.ASCII)
 """Only such names are offered. Any client can name a group, and a shell inserts a completion without quotes."""
-TOPIC_VERBS = ("describe", "alter", "delete", "size", "delete-records", "replay", "keep-local")
+TOPIC_VERBS = ("describe", "alter", "delete", "size", "delete-records", "clean", "replay", "keep-local")
 GROUP_VERBS = ("describe", "explain", "alter", "reset-offsets", "delete")
 ARGUMENTS: dict[tuple[str, ...], str] = {
     **{(command,): "TOPIC" for command in ("consume", "produce", "export")},

@@ -55,6 +55,7 @@ def main(argv: list[str]) -> int:
         "delete": (delete, "remove topics and all their records"),
         "size": (verb_in("manage.storage", "size"), "show how many bytes topics take"),
         "delete-records": (verb_in("manage.storage", "trim"), "remove the oldest records"),
+        "clean": (verb_in("manage.clean", "clean"), "for tests: apply retention and compaction now"),
         "replay": (verb_in("manage.replay", "replay"), "send dead letters back to their source, or to another topic"),
         "keep-local": (
             verb_in("manage.keep_local", "keep_local"),

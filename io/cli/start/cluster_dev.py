@@ -10,7 +10,7 @@ import time
 
 from odradek.io.base.errors import Failed
 from odradek.io.cli.shared.terminal import Parser
-from odradek.io.cli.start.dev_control import VERBS, NodeControl, control
+from odradek.io.cli.start.dev_control import VERBS, Control, NodeControl, control
 from odradek.io.cli.start.local_brokers import HazardPrinter, add_options, new_cluster, owning, showing_warnings
 from odradek.io.cli.start.starting import prepare, print_ready, provide, ready_json
 from odradek.io.testing import Broker, BrokerFailed, Cluster
@@ -81,7 +81,7 @@ def _stop(cluster: Cluster) -> int:
     return 0
 
 
-def watch(nodes: tuple[Broker, ...], orders: NodeControl | None = None) -> None:
+def watch(nodes: tuple[Broker, ...], orders: Control | None = None) -> None:
     """Serve commands from the control socket `orders`, and report hazards and each node that exits by itself.
     Returns when the last running node has exited in that way."""
     wait = time.sleep if orders is None else orders.serve

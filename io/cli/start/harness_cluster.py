@@ -4,7 +4,6 @@ Invariant: a start that fails leaves no process and no file.
 """
 
 import threading
-import time
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack, closing
 from functools import partial
@@ -15,11 +14,12 @@ from odradek.io.base.errors import Failed, Usage
 from odradek.io.broker.startup.client_listener import address_of, entries_of
 from odradek.io.cli.start.fault import parse_fault
 from odradek.io.cli.start.harness_nodes import HarnessNode
-from odradek.io.client import Client, TopicPartition
-from odradek.io.client.admin.offsets import LATEST, list_offsets
+from odradek.io.cli.start.local_brokers import nodes_of
+from odradek.io.client import Client
 from odradek.io.client.admin.topics import create_topics
 from odradek.io.faults.control import Faults, Injected
 from odradek.io.testing import Cluster, held_port
+from odradek.io.testing.topics import wait_until_served
 from odradek.io.tools.apply.declarations import DeclaredTopic
 from odradek.io.tools.apply.declared import parse_topic_entry
 from odradek.io.web.extras import require
@@ -28,7 +28,6 @@ from odradek.io.web.site import Site, bound
 FAULTS_MAX = 10_000
 CLIENT_ID = "odradek-harness"
 TOPICS_WAIT_S = 60.0
-POLL_S = 0.01
 FAULTS_PATIENCE_S = 3.0
 """For how long the client that adds a fault retries its request."""
 LOG_CHARS_SHOWN = 8000
@@ -54,7 +53,7 @@ class HarnessCluster:
     """
 
     def __init__(self, specification: Specification, node_class: type[HarnessNode]) -> None:
-        topics = dict(parse_topic_entry(text, "a topic") for text in specification.topics)
+        self._topics = dict(parse_topic_entry(text, "a topic") for text in specification.topics)
         _check(specification)
         self.lock = threading.Lock()
         """The caller of a method holds it, so the requests for one cluster are carried out one at a time."""
@@ -68,15 +67,12 @@ class HarnessCluster:
             site = Site(parts.enter_context(bound("127.0.0.1:0"))) if specification.registry else None
             if site is not None:
                 settings.setdefault(REGISTRY_URL, site.url)
-            self._nodes = _start_nodes(specification._replace(settings=settings), node_class, parts)
+            self.brokers = _start_nodes(specification._replace(settings=settings), node_class, parts)
+            self._nodes = _nodes_of(self.brokers)
             self.bootstrap_servers = ",".join(node.bootstrap_servers for node in self._nodes)
-            if topics:
-                self._create(topics)
+            self._create(self._topics)
             if site is not None:
-                from odradek.io.registry.service import SchemaRegistry  # noqa: PLC0415 - it needs an extra
-
-                connect = partial(Client, self.bootstrap_servers, client_id="odradek-registry")
-                self.registry_url = parts.enter_context(SchemaRegistry(connect, site)).url
+                self.registry_url = self.brokers.start_registry(site.sock).url
             self._parts = parts.pop_all()
 
     def close(self) -> None:
@@ -99,6 +95,12 @@ class HarnessCluster:
             if lines := [*node.setting_warnings, *log.splitlines()]:
                 sections += [f"Odradek's node {_id_of(node)} on {node.bootstrap_servers} has logged:", *lines]
         return "\n".join(sections)
+
+    def reset(self) -> None:
+        """Return to the state after the start: all nodes run, with empty topics and no faults."""
+        self.brokers.reset()
+        self._unready = []
+        self._create(self._topics)
 
     def node(self, node_id: int) -> HarnessNode:
         by_id = {_id_of(node): node for node in self._nodes}
@@ -139,6 +141,8 @@ class HarnessCluster:
     def _create(self, topics: Mapping[str, DeclaredTopic]) -> None:
         """Create topics, and wait until each node lists them and each partition's leader serves it. Some clients do not
         retry their first request."""
+        if not topics:
+            return
         with Client(self.bootstrap_servers, client_id=CLIENT_ID) as client:
             for name, topic in topics.items():
                 errors = create_topics(
@@ -146,15 +150,8 @@ class HarnessCluster:
                 )
                 if error := errors[name]:
                     raise Failed(f"the topic {name} was not created: {error}")
-        deadline = time.monotonic() + TOPICS_WAIT_S
-        for node in self._nodes:
-            with Client(node.bootstrap_servers, client_id=CLIENT_ID) as client:
-                while not (partitions := _partitions_if_listed(client, list(topics))):
-                    if time.monotonic() > deadline:
-                        raise Failed(f"node {_id_of(node)} does not list the new topics after {TOPICS_WAIT_S:.0f} s")
-                    time.sleep(POLL_S)
-                if node is self._nodes[-1]:  # The client retries until each leader responds, so once is enough.
-                    list_offsets(client, dict.fromkeys(partitions, LATEST))
+            with client.deadline.within(TOPICS_WAIT_S):
+                wait_until_served(client, self.bootstrap_servers.split(","), list(topics))
 
 
 def _check(specification: Specification) -> None:
@@ -171,16 +168,17 @@ def _check(specification: Specification) -> None:
         require("registry", "registry")
 
 
-def _start_nodes(specification: Specification, node_class: type[HarnessNode], parts: ExitStack) -> list[HarnessNode]:
+def _start_nodes(
+    specification: Specification, node_class: type[HarnessNode], parts: ExitStack
+) -> HarnessNode | Cluster:
     """Start the nodes, which end with `parts`. A single node is a standalone broker, which needs no election."""
     settings = specification.settings
     brokers: HarnessNode | Cluster
     if specification.node_count == 1:
         brokers = node_class(config={"node.id": settings.get("broker.id", "1"), **settings}, faults=True)
-        nodes = [brokers]
     else:
         brokers = Cluster(specification.node_count, config=settings, kind=node_class, faults=True)
-        nodes = [node for node in brokers.nodes if isinstance(node, HarnessNode)]
+    nodes = _nodes_of(brokers)
     parts.enter_context(closing(brokers))
     for node, port in zip(nodes, specification.ports, strict=False):
         node.port = port or node.port
@@ -188,15 +186,11 @@ def _start_nodes(specification: Specification, node_class: type[HarnessNode], pa
         # No other server gets the port while the broker is stopped. A `Cluster` reserves its ports itself.
         nodes[0].use_default_port(parts.enter_context(held_port()).getsockname()[1])
     brokers.start()
-    return nodes
+    return brokers
 
 
-def _partitions_if_listed(client: Client, names: list[str]) -> list[TopicPartition]:
-    """Return the partitions of these topics, or an empty list if the client's broker does not list all topics yet."""
-    listed = client.metadata(names).topics
-    if not all(name in listed and listed[name].partitions for name in names):
-        return []
-    return [TopicPartition(name, partition.number) for name in names for partition in listed[name].partitions]
+def _nodes_of(brokers: HarnessNode | Cluster) -> list[HarnessNode]:
+    return [node for node in nodes_of(brokers) if isinstance(node, HarnessNode)]
 
 
 def _id_of(node: HarnessNode) -> int:

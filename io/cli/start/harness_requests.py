@@ -36,6 +36,9 @@ FIELDS = {
     "start": ("nodes", "setting", "topic", "registry", "port", "directory", "env", "harness-env"),
     "close": ("cluster",),
     "warnings": ("cluster",),
+    "report": ("cluster",),
+    "clean": ("cluster", "topic", "after"),
+    "reset": ("cluster",),
     "stop-node": ("cluster", "node"),
     "kill-node": ("cluster", "node"),
     "restart-node": ("cluster", "node"),
@@ -124,7 +127,7 @@ class Harness:
     def _serve(self, request: Request) -> None:
         try:
             response = self._execute(request)
-        except (Usage, Failed, BrokerFailed, ClientError, OSError, ValueError) as error:
+        except (Usage, Failed, BrokerFailed, ClientError, OSError, ValueError, AssertionError) as error:
             response = {"error": str(error)}
         except Exception:  # The test must not wait for ever because of a bug here.
             response = {"error": traceback.format_exc()}
@@ -178,6 +181,13 @@ def _act_on(cluster: HarnessCluster, verb: str, request: Request) -> dict[str, s
             cluster.close()
         case "warnings":
             return {"text": cluster.warnings()}
+        case "report":
+            lines = cluster.brokers.report()
+            return {"text": "\n  ".join(["Kafka, since its start or reset:", *lines]) if lines else ""}
+        case "clean":
+            cluster.brokers.clean(request.text("topic"), request.text("after") or "0s")
+        case "reset":
+            cluster.reset()
         case "stop-node":
             cluster.node(_node_id(request)).stop()
         case "kill-node":

@@ -8,9 +8,9 @@ import os
 import shutil
 import signal
 import sys
+import time
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
-from functools import partial
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from odradek.io.base.errors import Failed, Usage
@@ -26,7 +26,6 @@ from odradek.io.cli.start.local_brokers import (
     showing_warnings,
 )
 from odradek.io.cli.start.starting import prepare, print_ready, provide, ready_json
-from odradek.io.client import Client
 from odradek.io.testing import Broker, BrokerFailed, Cluster
 from odradek.io.tools.apply.declarations import Declared
 from odradek.io.web.extras import require
@@ -40,6 +39,7 @@ OTHER_CLUSTER = (
 """The prefixes of the environment variables that describe another cluster. The command does not inherit them."""
 
 NOT_EXECUTABLE, NOT_FOUND = 126, 127
+INTERRUPTED = 128 + signal.SIGINT
 
 NO_CLIENT = (
     "no Kafka client ever connected to {}, so the command has not used those brokers. If its tests start a broker of "
@@ -48,6 +48,7 @@ NO_CLIENT = (
 
 EXAMPLES = f"""The address of the brokers is in {", ".join(BROKER_VARIABLES)}.
 The exit code is that of the command.  If no Kafka client has connected by then, a warning says so.
+If the command fails, the trouble that the brokers saw is printed.
 
 examples:
   odradek run -- mvn test
@@ -88,16 +89,21 @@ def _run_with_brokers(command: list[str], args: argparse.Namespace, declared: De
         brokers.start()
     if args.data_dir:
         stack.callback(_stop, brokers)
-    url = _registry(brokers.bootstrap_servers, stack) if args.registry else None
+    url = brokers.start_registry().url if args.registry else None
+    stack.callback(brokers.close_registry)
     provide(declared, brokers.bootstrap_servers, url)
     if args.ready_json:
         print_ready(ready_json(brokers, **({"schema_registry_url": url} if url else {})))
+    began = time.time()
     code = _execute(command, _environment(brokers.bootstrap_servers, url))
     warn(f"a broker ended before the command: {node.last_words()}" for node in nodes if node.exit_code is not None)
     if code is None:
         return NOT_EXECUTABLE
     if not any(path.exists() for path in first_client_files):
         warn([NO_CLIENT.format(brokers.bootstrap_servers)])
+    elif code not in (0, INTERRUPTED) and (lines := brokers.report(began)):
+        with suppress(OSError):
+            print("Kafka, while the command ran:", *lines, sep="\n  ", file=sys.stderr)
     return code
 
 
@@ -119,12 +125,6 @@ def _stop(brokers: Broker | Cluster) -> None:
         brokers.stop()
     except BrokerFailed as error:
         warn([str(error)])
-
-
-def _registry(brokers: str, stack: ExitStack) -> str:
-    from odradek.io.registry.service import SchemaRegistry  # noqa: PLC0415 - it needs an extra
-
-    return stack.enter_context(SchemaRegistry(partial(Client, brokers, client_id="odradek-run"))).url
 
 
 def _environment(brokers: str, registry_url: str | None) -> dict[str, str]:

@@ -20,12 +20,12 @@ def main(argv: list[str]) -> int:
 
 
 def _populating(args: argparse.Namespace) -> Callable[[str, bool], list[str]] | None:
-    if not args.init and not (args.env and os.environ.get("KAFKA_CREATE_TOPICS")):
+    if not any(args.init) and not (args.env and os.environ.get("KAFKA_CREATE_TOPICS")):
         return None
     from odradek.io.tools.apply.declared import read_declared  # noqa: PLC0415 - start-up time
     from odradek.io.tools.apply.populate import populate  # noqa: PLC0415
 
-    declared = read_declared([args.init] if args.init else [], os.environ if args.env else {})
+    declared = read_declared(list(filter(None, args.init)), os.environ if args.env else {})
 
     def create(brokers: str, growing: bool) -> list[str]:
         if not brokers:

@@ -6,13 +6,12 @@ Invariant: an invalid file is reported before any process starts.
 
 import argparse
 import os
-from functools import cache
 
-from odradek.io.base.errors import Failed
 from odradek.io.base.parent import end_with_parent
 from odradek.io.broker.startup.ready import ready_line
 from odradek.io.cli.shared.terminal import discard_output, warn
 from odradek.io.testing import Broker, Cluster
+from odradek.io.testing import declared as set_up
 from odradek.io.tools.apply.declarations import Declared
 from odradek.io.tools.apply.declared import read_declared
 
@@ -25,7 +24,7 @@ def prepare(args: argparse.Namespace, registry: bool) -> Declared:
     """
     if args.exit_with_parent:
         end_with_parent()
-    return read_declared([args.init] if args.init else [], os.environ, registry)
+    return read_declared(list(filter(None, args.init)), os.environ, registry)
 
 
 def print_ready(*lines: str) -> None:
@@ -37,53 +36,8 @@ def print_ready(*lines: str) -> None:
 
 
 def provide(declared: Declared, brokers: str, registry_url: str | None = None) -> None:
-    """Create the declared schemas, topics and records. Raises `Failed`."""
-    if registry_url and declared.schemas:
-        _register(declared, registry_url)
-        _encode(declared, registry_url)
-    if declared.has_resources:
-        from odradek.io.tools.apply.populate import populate  # noqa: PLC0415 - start-up time
-
-        warn(populate(brokers, declared))
-    else:
-        warn(declared.warnings)
-
-
-def _register(declared: Declared, url: str) -> None:
-    from odradek.io.cli.manage.apply_schemas import SchemaPlanner  # noqa: PLC0415 - they need an extra
-    from odradek.io.tools.apply.plan import Change  # noqa: PLC0415
-    from odradek.io.web.registry.client import RegistryClient  # noqa: PLC0415
-
-    def execute_at_once(change: Change) -> bool:
-        change.execute()
-        return True
-
-    planner = SchemaPlanner(RegistryClient(url), declared.schemas, execute_at_once, warn)
-    for schema in planner.schemas:
-        try:
-            planner.plan(schema)
-        except Failed as error:
-            raise Failed(f"{schema.origin}: {error}") from None
-
-
-def _encode(declared: Declared, url: str) -> None:
-    """Replace the JSON of the keys and values that have a schema by their encoded bytes."""
-    from odradek.io.web.registry.client import RegistryClient  # noqa: PLC0415 - they need an extra
-    from odradek.io.web.registry.decoding import Decoder  # noqa: PLC0415
-    from odradek.io.web.registry.encoding import Unencodable  # noqa: PLC0415
-    from odradek.io.web.registry.errors import RegistryError  # noqa: PLC0415
-    from odradek.io.web.registry.writing import WritingSchemas  # noqa: PLC0415
-
-    encoder_of = cache(WritingSchemas(Decoder(RegistryClient(url))).encoder)
-    for index, part in declared.unencoded:
-        origin, record = declared.records[index]
-        try:
-            data = encoder_of(record.topic, part, f"{record.topic}-{part}", None)(getattr(record, part), [])
-        except (Unencodable, RegistryError) as error:
-            raise Failed(f"{origin}: the {part}: {error}") from None
-        except Failed as error:
-            raise Failed(f"{origin}: {error}") from None
-        declared.records[index] = origin, record._replace(key=data) if part == "key" else record._replace(value=data)
+    """Create the declared schemas, topics and records, and print the warnings. Raises `Failed`."""
+    set_up.provide(declared, brokers, registry_url, warn)
 
 
 def ready_json(brokers: Broker | Cluster, **urls: str) -> str:

@@ -41,7 +41,7 @@ type Cluster struct {
 	handle  string // It names this cluster in requests.
 }
 
-// Start starts a cluster that ends with the test. If the test fails, its log gets the warnings of the brokers.
+// Start starts a cluster that ends with the test. If the test fails, its log gets the warnings and the report.
 func Start(t testing.TB, options Options) *Cluster {
 	t.Helper()
 	cluster, err := New(options)
@@ -53,6 +53,9 @@ func Start(t testing.TB, options Options) *Cluster {
 		if t.Failed() {
 			if warnings, _ := cluster.Warnings(); warnings != "" {
 				t.Log(warnings)
+			}
+			if report, _ := cluster.Report(); report != "" {
+				t.Log(report)
 			}
 		}
 		if err := cluster.Close(); err != nil {
@@ -103,6 +106,24 @@ func (c *Cluster) Close() error {
 func (c *Cluster) Warnings() (string, error) {
 	response, err := c.request("warnings", url.Values{})
 	return response.Get("text"), err
+}
+
+// Report returns the trouble that clients have had since the start or the last Reset, or "".
+func (c *Cluster) Report() (string, error) {
+	response, err := c.request("report", url.Values{})
+	return response.Get("text"), err
+}
+
+// Clean applies retention and compaction to a topic now, as if the time after had passed, such as "8d" or "0s".
+func (c *Cluster) Clean(topic, after string) error {
+	_, err := c.request("clean", url.Values{"topic": {topic}, "after": {after}})
+	return err
+}
+
+// Reset returns the brokers and the registry to their state after the start, at the same addresses.
+func (c *Cluster) Reset() error {
+	_, err := c.request("reset", url.Values{})
+	return err
 }
 
 // StopNode stops a broker in an orderly way.

@@ -38,8 +38,8 @@ async function startOdradek({ test, nodes = 1, settings = {}, topics = [], regis
     ...assignments("env", process.env),
     ...assignments("harness-env", harness.environment ?? {}),
   ]);
-  const mayHaveFailed = () => !context || context.passed === false || context.task?.result?.state === "fail";
-  const cluster = clusterOf(harness, started, mayHaveFailed);
+  const hasFailed = () => context && (context.passed === false || context.task?.result?.state === "fail");
+  const cluster = clusterOf(harness, started, hasFailed);
   if (context?.after && context.signal?.aborted) {
     await cluster.close(); // node:test has run the hooks of that test already.
     throw new Error("odradek: the test has ended during the start of its brokers: give it a longer timeout");
@@ -80,10 +80,10 @@ function closeAfterLastHook(context, close) {
 /**
  * @param {ReturnType<typeof sharedHarness>} harness
  * @param {Record<string, string>} started The response to the request "start".
- * @param {() => boolean} mayHaveFailed Whether `close` should print the warnings.
+ * @param {() => boolean | undefined} hasFailed Whether the test has failed; undefined if nothing tells.
  * @returns {Cluster}
  */
-function clusterOf(harness, started, mayHaveFailed) {
+function clusterOf(harness, started, hasFailed) {
   /** @type {(verb: string, ...fields: Field[]) => Promise<Record<string, string>>} */
   const request = (verb, ...fields) => harness.request(verb, [["cluster", started.cluster], ...fields]);
   /** @type {(verb: string) => (id: number) => Promise<void>} */
@@ -91,6 +91,7 @@ function clusterOf(harness, started, mayHaveFailed) {
     await request(verb, ["node", String(id)]);
   };
   const warnings = async () => (await request("warnings")).text;
+  const report = async () => (await request("report")).text;
   return {
     brokers: started.bootstrap_servers.split(","),
     bootstrapServers: started.bootstrap_servers,
@@ -99,6 +100,13 @@ function clusterOf(harness, started, mayHaveFailed) {
     killNode: actionOnNode("kill-node"),
     restartNode: actionOnNode("restart-node"),
     warnings,
+    report,
+    async clean(topic, after = "0s") {
+      await request("clean", ["topic", topic], ["after", after]);
+    },
+    async reset() {
+      await request("reset");
+    },
     async addFault(description) {
       const { fault } = await request("add-fault", ["description", description]);
       return {
@@ -109,8 +117,11 @@ function clusterOf(harness, started, mayHaveFailed) {
       };
     },
     async close() {
-      const text = mayHaveFailed() ? await warnings().catch(() => "") : ""; // A closed cluster has no warnings.
-      if (text) process.stderr.write(`${text}\n`);
+      const failed = hasFailed();
+      for (const read of failed ? [warnings, report] : failed === undefined ? [warnings] : []) {
+        const text = await read().catch(() => ""); // A closed cluster has neither.
+        if (text) process.stderr.write(`${text}\n`);
+      }
       await request("close");
     },
   };

@@ -2,7 +2,7 @@
 export interface Options {
   /**
    * The context of a test of `node:test` or Vitest. The cluster then ends with that test, after the hooks that the
-   * test adds later, and the test shows the warnings of the brokers if it fails. Without it, call `close`.
+   * test adds later, and the test shows the warnings and the report if it fails. Without it, call `close`.
    */
   test?: object;
   /** The number of brokers. Their ids begin with 1. */
@@ -39,6 +39,12 @@ export interface Cluster {
   addFault(description: string): Promise<Fault>;
   /** What the brokers have logged, or an empty string. */
   warnings(): Promise<string>;
+  /** The trouble that clients have had since the start or the last `reset`, or an empty string. */
+  report(): Promise<string>;
+  /** Applies retention and compaction to a topic now, as if the time `after` had passed, such as `8d`. */
+  clean(topic: string, after?: string): Promise<void>;
+  /** Returns the brokers and the registry to their state after the start, at the same addresses. */
+  reset(): Promise<void>;
   /**
    * Ends the brokers and removes their data. Without the option `test` nothing tells whether a test has failed, so this
    * prints any warnings to standard error. It fails if a broker had ended by itself. Further calls do nothing.

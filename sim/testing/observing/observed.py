@@ -3,9 +3,10 @@
 Invariant: events are plain data, in the order of their times.
 """
 
+import json
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 Partition = tuple[str, int]
 
@@ -128,6 +129,10 @@ class Message(NamedTuple):
     offset: int
     key: bytes | None
     value: bytes | None
+
+    def json(self) -> Any:
+        """The value, parsed as JSON; None for a tombstone. Raises ValueError."""
+        return None if self.value is None else json.loads(self.value)
 
 
 class Change(NamedTuple):

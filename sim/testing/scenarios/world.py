@@ -7,6 +7,7 @@ Invariant: no drawn fault begins after `settled` has stopped waiting for the fau
 
 import asyncio
 import inspect
+import json
 import os
 import time
 import zlib
@@ -48,7 +49,7 @@ from odradek.sim.testing.stores.database import Store
 from odradek.sim.testing.stores.postgres import Postgres
 from odradek.sim.testing.stores.redis import Redis
 
-Value = bytes | str | None
+Value = bytes | str | int | float | Mapping[str, Any] | list[Any] | None
 Input = Value | tuple[Value, Value]
 Pair = tuple[bytes | None, bytes | None]
 
@@ -610,5 +611,5 @@ def batches_of(pairs: list[Pair]) -> Iterator[list[Pair]]:
 
 def _bytes(value: Value) -> bytes | None:
     if value is not None and not isinstance(value, bytes | str):
-        raise TypeError(f"a key or value is bytes, text or None, not {value!r:.80}")
+        return json.dumps(value, ensure_ascii=False).encode()
     return value.encode() if isinstance(value, str) else value

@@ -5,6 +5,7 @@ import signal
 import socket
 import subprocess
 import sys
+import time
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from random import Random
@@ -12,11 +13,14 @@ from urllib.parse import parse_qsl, urlencode
 
 import pytest
 
+from odradek.core.records.read import Record
 from odradek.io.base.errors import Usage
 from odradek.io.cli.start.fault import parse_fault
 from odradek.io.cli.start.harness_nodes import OpenNodes
 from odradek.io.cli.start.harness_requests import FIELDS, Request
-from odradek.io.client import Client
+from odradek.io.client import Client, TopicPartition
+from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
+from odradek.io.client.producer import Producer
 from odradek.io.testing import held_port
 from tests.docs.markdown import ROOT
 from tests.support.processes import descendants, survivors
@@ -86,6 +90,32 @@ def start(library):
     for handle in handles:
         library.ok("close", cluster=handle)
     assert library.homes() == []
+
+
+def test_a_topic_is_cleaned_and_a_reset_forgets_what_the_report_had(library, start):
+    cluster, servers = start(topic="orders")
+
+    def write(topic):
+        with Client(servers, client_id="shop") as client:
+            producer = Producer(client, told=lambda delivery: None)
+            producer.put(topic, 0, Record(0, int(time.time() * 1000), None, b"tea"))
+            producer.flush()
+
+    def offset(which):
+        with Client(servers) as client:
+            return offsets_at(client, {TopicPartition("orders", 0): which})[TopicPartition("orders", 0)]
+
+    write("orders")
+    write("ordres")
+    library.ok("clean", cluster=cluster, topic="orders", after="8d")
+    assert offset(EARLIEST) == 1
+    assert "although orders exists" in library.ok("report", cluster=cluster)["text"]
+    assert "soon" in library.request("clean", cluster=cluster, topic="orders", after="soon")["error"]
+
+    library.ok("reset", cluster=cluster)
+
+    assert offset(LATEST) == 0
+    assert not library.ok("report", cluster=cluster).get("text")
 
 
 def test_each_node_lists_the_topics_when_the_start_returns(start):

@@ -36,6 +36,7 @@ ARGUMENTS = {
     "topic alter": "t -c retention.ms=86400000",
     "topic delete": "t",
     "topic delete-records": "t --before end --execute",
+    "topic clean": "t",
     "topic keep-local": "t:0 --execute",
     "trash restore": "t --execute",
     "topic replay": "t --execute",

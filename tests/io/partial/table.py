@@ -96,6 +96,7 @@ ROWS = [
 NOT_SWEPT = {
     "It changes something. The commands in the simulator meet faults.": (
         *("produce", "export", "restore", "fault add", "fault remove", "txn abort", "group alter", "group delete"),
+        "topic clean",
         *("topic create", "topic alter", "topic delete", "topic replay", "topic keep-local", "broker alter"),
         *("cluster rebalance", "cluster add-controller", "cluster remove-controller", "cluster unregister"),
         *("cluster upgrade", "partition reassign", "partition elect", "user create", "user alter", "user delete"),

@@ -160,6 +160,7 @@ ROWS = [step for step in STEPS if isinstance(step, Row)]
 
 NOT_COUNTED = {
     "It names one item, and sends requests only about that.": (
+        "topic clean",
         *("topic replay", "topic keep-local", "user create", "user alter", "token create", "token renew"),
         *("token expire", "cluster add-controller", "cluster remove-controller", "cluster unregister", "produce"),
         *("kafka-console-producer", "kafka-console-consumer", "kafka-console-share-consumer", "kafka-cluster"),

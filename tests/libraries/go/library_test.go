@@ -75,6 +75,13 @@ func TestAFaultRejectsRecordsUntilItIsRemoved(t *testing.T) {
 	if hits, err := fault.Hits(); hits != 1 {
 		t.Fatal(hits, err)
 	}
+	check(t, kafka.Clean("orders", "8d"))
+	expectOffset(t, kafka, 1)
+	check(t, kafka.Reset())
+	expectOffset(t, kafka, 0)
+	if report, err := kafka.Report(); report != "" || err != nil {
+		t.Fatal(report, err)
+	}
 }
 
 func TestABrokerHasTheCurrentDirectoryAndEnvironment(t *testing.T) {

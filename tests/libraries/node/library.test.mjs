@@ -51,6 +51,11 @@ test("a fault rejects records until it is removed", async (context) => {
   await fault.remove();
   assert.equal(await produce(kafka), 0);
   assert.equal(await fault.hits(), 1);
+  await kafka.clean("orders", "8d");
+  assert.equal(await produce(kafka), 1);
+  await kafka.reset();
+  assert.equal(await produce(kafka), 0);
+  assert.equal(await kafka.report(), "");
 });
 
 test("a broker has the current directory, and closing it without a test prints its warnings", async () => {

@@ -53,6 +53,11 @@ class LibraryTest {
             assertEquals(1, fault.hits());
         }
         assertEquals(0, produce(ofTheTest));
+        ofTheTest.clean("orders", "8d");
+        assertEquals(1, produce(ofTheTest));
+        ofTheTest.reset();
+        assertEquals(0, produce(ofTheTest));
+        assertEquals("", ofTheTest.report());
     }
 
     @Test

@@ -155,6 +155,21 @@ public final class Odradek
         return running().request("warnings").get("text");
     }
 
+    /** Returns the trouble that clients have had since the start or the last reset, or an empty string. */
+    public String report() {
+        return running().request("report").get("text");
+    }
+
+    /** Applies retention and compaction to a topic now, as if the time {@code after} had passed, such as "8d". */
+    public void clean(String topic, String after) {
+        running().request("clean", new Field("topic", topic), new Field("after", after));
+    }
+
+    /** Returns the brokers and the registry to their state after the start, at the same addresses. */
+    public void reset() {
+        running().request("reset");
+    }
+
     /** A fault that {@link #addFault} has added. It is removed at the end of a try-with-resources block. */
     public static final class Fault implements AutoCloseable {
         private final Running cluster;
@@ -213,15 +228,15 @@ public final class Odradek
         }
     }
 
-    /** Prints the warnings of the brokers, unless the exception only skips a test. This never hides the failure. */
+    /** Prints the warnings and the report, unless the exception only skips a test. This never hides the failure. */
     void printWarningsAfter(Throwable failure) {
         if (running == null || failure instanceof TestAbortedException) {
             return;
         }
         try {
-            String warnings = warnings();
-            if (!warnings.isEmpty()) {
-                System.err.println(warnings);
+            String text = (warnings() + "\n" + report()).strip();
+            if (!text.isEmpty()) {
+                System.err.println(text);
             }
         } catch (IllegalStateException error) {
             failure.addSuppressed(error);

@@ -22,18 +22,18 @@ from typing import TYPE_CHECKING
 
 from odradek.io.base.file_calls import remove_tree
 from odradek.io.base.forking.starter import Child, Starter
-from odradek.io.base.launcher import UnfitHost, freeze_support
+from odradek.io.base.launcher import UnfitHost
 from odradek.io.base.private_files import DIRECTORY_MODE, private_opener
 from odradek.io.base.processes import processes
 from odradek.io.broker.startup.process import ERROR_LOG_VARIABLE, SERVE, START_CLIENT_ID, STOP_TIMEOUT_S, escaped
 from odradek.io.broker.startup.starter_warnings import FILE_VARIABLE, HAZARD, SETTING, WarningReader
 from odradek.io.broker.startup.temporary_data import DATA_FOLDER, DURABILITY, EMULATE_VARIABLE
+from odradek.io.testing.kafka import Init, Kafka
 
 if TYPE_CHECKING:
     from odradek.io.faults.control import Faults
 
-__all__ = ["SERVE", "Broker", "BrokerFailed", "Cluster", "SettingWarning", "freeze_support", "held_port", "warm_up"]
-
+HOME_PREFIX = "odradek-test-"
 SETTINGS_HEAD = "# Odradek writes this file again at each start of the node.\n"
 WITH_FAULTS = {"testing.faults.enable": "true"}
 READY_TIMEOUT_S = 120.0
@@ -57,7 +57,7 @@ class SettingWarning(UserWarning):
     """A setting of a broker is not in force as it is written."""
 
 
-class Broker:
+class Broker(Kafka):
     """A `Broker` is one broker process: `with Broker() as broker:
     KafkaProducer(bootstrap_servers=broker.bootstrap_servers)`.
 
@@ -74,7 +74,8 @@ class Broker:
     Acknowledged records survive `kill()` and `restart()`, which keeps the port and the data; with durability "sync"
     they would also survive a power failure.  Any number of brokers may run at the same time.
 
-    `home` is a directory to keep: the data is in it, and nothing is removed.
+    `home` is a directory to keep: the data is in it, and nothing is removed. `init` names files or folders, as for
+    `--init`, whose topics, schemas and records the first start creates. An invalid one raises `Failed`.
     """
 
     def __init__(
@@ -86,7 +87,9 @@ class Broker:
         log_level: str | None = None,
         home: str | None = None,
         faults: bool = False,
+        init: Init = (),
     ) -> None:
+        super().__init__(init)
         self.config = {**(WITH_FAULTS if faults else {}), **(config or {})}
         self._durability = _chosen(self.config, "durability", durability)
         self.command = tuple(command)
@@ -110,6 +113,7 @@ class Broker:
         self._kept_home = home
         self._home: str | None = None
         self._process: Child | None = None
+        self._is_paused = False
         self._starter_pid = os.getpid()
         """The process that has launched `_process`."""
         self._finalizer: weakref.finalize[[str, int], Broker] | None = None
@@ -132,8 +136,11 @@ class Broker:
     @property
     def faults(self) -> Faults:
         """The control for injecting errors, delays and lost responses on this node. It needs `faults=True`."""
-        node = self.config.get("node.id") or self.config.get("broker.id") or 0
-        return _faults(self.bootstrap_servers, [int(node)])
+        return _faults(self.bootstrap_servers, [self._node_id])
+
+    @property
+    def _node_id(self) -> int:
+        return int(self.config.get("node.id") or self.config.get("broker.id") or 0)
 
     @property
     def home(self) -> str:
@@ -143,7 +150,7 @@ class Broker:
             os.makedirs(self._kept_home, DIRECTORY_MODE, exist_ok=True)
             self._home = self._kept_home
         elif self._home is None:
-            self._home = tempfile.mkdtemp(prefix="odradek-test-")
+            self._home = tempfile.mkdtemp(prefix=HOME_PREFIX)
             self._finalizer = weakref.finalize(self, _remove_own_directory, self._home, os.getpid())
         return self._home
 
@@ -198,6 +205,7 @@ class Broker:
         """Start the broker, and return when it can serve.  Raises `BrokerFailed`."""
         self.launch()
         self.wait_until_ready()
+        self._set_up()
 
     def launch(self) -> None:
         """Start the broker without waiting: a node of a cluster is only ready together with others."""
@@ -215,6 +223,7 @@ class Broker:
                 self._process = _starter.start(command, environment, self.directory, stderr)
             except UnfitHost as error:
                 raise BrokerFailed(f"no broker can be started: {error.strerror}") from None
+        self._is_paused = False
         self._starter_pid = os.getpid()
 
     def stop(self) -> None:
@@ -244,11 +253,13 @@ class Broker:
         """Suspend the process (SIGSTOP): connections stay open, and no request is answered until `resume`."""
         assert self._process is not None, "the broker does not run"
         processes.suspend(self._process)
+        self._is_paused = True
 
     def resume(self) -> None:
         """Continue the broker's process after `pause` (SIGCONT)."""
         assert self._process is not None, "the broker does not run"
         processes.resume(self._process)
+        self._is_paused = False
 
     def restart(self) -> None:
         """Start again with the same port and data; a running broker is stopped first."""
@@ -258,7 +269,9 @@ class Broker:
     def __enter__(self) -> Broker:
         try:
             self.start()
-        except (*INTERRUPTIONS, SettingWarning) as error:  # A filter may turn warnings into errors.
+        except BrokerFailed:  # The caller may want to read its log.
+            raise
+        except BaseException as error:
             self.__exit__(type(error), error, None)
             raise
         return self
@@ -267,6 +280,7 @@ class Broker:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         try:
+            self.close_registry()
             if kind is None:
                 self.stop()
             elif isinstance(error, INTERRUPTIONS) and self._keeps_data:
@@ -277,12 +291,38 @@ class Broker:
 
     def close(self) -> None:
         """Kill the broker, and remove its temporary directory."""
+        self.close_registry()
         self.kill()
         if not self._is_inherited:
             self._node_warnings.close()
         if self._finalizer is not None:
             self._finalizer()
         self._home = None
+        self._is_set_up = False
+
+    def _serving_addresses(self) -> list[str]:
+        is_serving = self.pid is not None and self.exit_code is None and not self._is_paused
+        return [self.bootstrap_servers] if is_serving else []
+
+    def _log_files(self) -> list[str]:
+        return [] if self._home is None else [self.log_file]
+
+    def _check_data_is_temporary(self) -> None:
+        if self._keeps_data or self.config.get("remote.storage.url"):
+            where = self.data_dir if self._keeps_data else "a bucket"
+            raise ValueError(f"the data is kept in {where}, and only temporary data can be reset")
+        if self._is_inherited:
+            raise ValueError("only the process that has started a broker can reset it")
+
+    def _erase(self) -> None:
+        if self.config.get("controller.quorum.voters", "").count("@") > 1:
+            raise ValueError("a node cannot be reset without the rest of its cluster")
+        self._remove_data()
+        _format([self], self.ready_line.rpartition(" ")[2])
+
+    def _remove_data(self) -> None:
+        self.kill()
+        remove_tree(self.data_dir)
 
     def _warn_once(self, sentences: list[str]) -> None:
         for sentence in sentences:
@@ -291,7 +331,7 @@ class Broker:
                 self._warn(sentence)
 
     def _warn(self, sentence: str) -> None:
-        warnings.warn(sentence, SettingWarning, skip_file_prefixes=(os.path.dirname(__file__),))
+        warnings.warn(sentence, SettingWarning, skip_file_prefixes=(os.path.dirname(os.path.dirname(__file__)),))
 
     def _settle_addresses(self) -> list[str]:
         """Use the port that `config` names for clients, unless the broker has a port already. Remove the advertised
@@ -377,7 +417,7 @@ class Broker:
         return self.log()[-LOG_BYTES_SHOWN:].strip() or "it printed nothing"
 
 
-class Cluster:
+class Cluster(Kafka):
     """A cluster of several brokers: `with Cluster() as cluster: KafkaProducer(bootstrap_servers=…)`.
 
     `nodes` are `Broker`s, each also a controller, with the ids 1, 2, … in this order: `nodes[0].kill()`, `.restart()`,
@@ -386,7 +426,8 @@ class Cluster:
     while nodes are down.
 
     `home` is a directory to keep the data in.  `base_port` is the first of twice as many ports as there are nodes:
-    those for clients, then those of the quorum.  `kind` is the subclass of `Broker` for the nodes.
+    those for clients, then those of the quorum.  `kind` is the subclass of `Broker` for the nodes.  `init` is as for a
+    `Broker`.
     """
 
     def __init__(
@@ -401,8 +442,10 @@ class Cluster:
         base_port: int = 0,
         kind: type[Broker] = Broker,
         faults: bool = False,
+        init: Init = (),
     ) -> None:
         assert nodes > 0, nodes
+        super().__init__(init)
         self.cluster_id = ""
         self._held_ports = [] if base_port else [held_port() for _ in range(2 * nodes)]
         ports = [sock.getsockname()[1] for sock in self._held_ports] or list(range(base_port, base_port + 2 * nodes))
@@ -456,7 +499,7 @@ class Cluster:
 
     def start(self) -> None:
         """Start all nodes that do not run, and return when each can serve.  Raises `BrokerFailed`."""
-        self._format()
+        self.cluster_id = _format([node for node in self.nodes if node.pid is None], self.cluster_id)
         idle = [node for node in self.nodes if node.pid is None]
         if len(idle) > 1 and _runs_serve(idle[0]):
             warm_up(idle[0].environment)
@@ -467,6 +510,7 @@ class Cluster:
         if brokers := [node for node in idle if _runs_serve(node)]:
             _wait_until_listed(brokers)
             _wait_for_end_offsets(brokers[0])
+        self._set_up()
 
     def stop(self) -> None:
         """Stop all nodes in an orderly way, and wait.  Raises `BrokerFailed` when one ends with an error."""
@@ -477,10 +521,12 @@ class Cluster:
 
     def close(self) -> None:
         """End all nodes at once, and remove their temporary files."""
+        self.close_registry()
         for node in self.nodes:
             node.close()
         for sock in self._held_ports:
             sock.close()
+        self._is_set_up = False
 
     def __enter__(self) -> Cluster:
         try:
@@ -504,19 +550,22 @@ class Cluster:
         if failures and kind is None:
             raise BrokerFailed(f"{len(failures)} of {len(self.nodes)} nodes ended by themselves; {'; '.join(failures)}")
 
-    def _format(self) -> None:
-        """Format new directories with the id of this cluster."""
-        from odradek.core.controller.state.identity import new_identity  # noqa: PLC0415 - only a cluster needs them
-        from odradek.io.broker.storage.datadir import DataDir  # noqa: PLC0415
+    def _serving_addresses(self) -> list[str]:
+        return [address for node in self.nodes for address in node._serving_addresses()]
 
-        randomness = Random(os.urandom(32))
-        claims = [DataDir(node.data_dir, int(node.config["node.id"])) for node in self.nodes if node.pid is None]
-        known = [claim.identity.cluster_id for claim in claims if claim.identity is not None]
-        self.cluster_id = self.cluster_id or (known or [new_identity(randomness).cluster_id])[0]
-        for claim in claims:
-            if claim.identity is None:
-                claim.format(new_identity(randomness)._replace(cluster_id=self.cluster_id))
-            claim.release()
+    def _log_files(self) -> list[str]:
+        return [path for node in self.nodes for path in node._log_files()]
+
+    def _check_data_is_temporary(self) -> None:
+        for node in self.nodes:
+            node._check_data_is_temporary()
+
+    def _erase(self) -> None:
+        for node in self.nodes:
+            node._remove_data()
+
+    def _warn_once(self, sentences: list[str]) -> None:
+        self.nodes[0]._warn_once(sentences)
 
 
 def warm_up(environment: Mapping[str, str] | None = None) -> None:
@@ -526,6 +575,23 @@ def warm_up(environment: Mapping[str, str] | None = None) -> None:
     """
     with suppress(UnfitHost):  # The start of a broker reports it.
         _starter.warm_up(_for_broker(environment))
+
+
+def _format(nodes: Sequence[Broker], cluster_id: str) -> str:
+    """Format the new directories of stopped nodes, and return the id of their cluster. Without `cluster_id`, that is
+    the id which one of them has, or else a new one."""
+    from odradek.core.controller.state.identity import new_identity  # noqa: PLC0415 - start-up time
+    from odradek.io.broker.storage.datadir import DataDir  # noqa: PLC0415
+
+    randomness = Random(os.urandom(32))
+    claims = [DataDir(node.data_dir, node._node_id) for node in nodes]
+    known = [claim.identity.cluster_id for claim in claims if claim.identity is not None]
+    cluster_id = cluster_id or (known or [new_identity(randomness).cluster_id])[0]
+    for claim in claims:
+        if claim.identity is None:
+            claim.format(new_identity(randomness)._replace(cluster_id=cluster_id))
+        claim.release()
+    return cluster_id
 
 
 def _for_broker(environment: Mapping[str, str] | None) -> dict[str, str]:
