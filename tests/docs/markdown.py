@@ -32,6 +32,11 @@ class Block(NamedTuple):
     text: str
 
 
+def without_front_matter(text: str) -> str:
+    """The text without the block of YAML with which a skill file begins."""
+    return re.sub(r"(?s)\A---\n.*?\n---\n+", "", text)
+
+
 def all_pages() -> list[Path]:
     """Every Markdown file of the repository."""
     below = [page for folder in FOLDERS for page in (ROOT / folder).rglob("*.md") if "node_modules" not in page.parts]

@@ -11,7 +11,7 @@ from playwright.sync_api import expect
 
 from odradek.io.tools.manual import titles
 from tests.docs.addresses import printed_addresses
-from tests.docs.markdown import PARSER, ROOT, all_pages, blocks
+from tests.docs.markdown import PARSER, ROOT, all_pages, blocks, without_front_matter
 from tests.docs.site.building import build
 from tests.docs.site.navigation import navigation
 from tests.docs.site.pages import BuildFailed, page_url
@@ -118,7 +118,7 @@ def test_each_page_has_the_text_and_the_code_that_the_repository_shows(site):
 
     assert {*titles(), "README.md", "core/trash/README.md", ".github/CONTRIBUTING.md"} <= set(published)
     for path in published:
-        expected = structure(PARSER.render((ROOT / path).read_text("utf-8")))
+        expected = structure(PARSER.render(without_front_matter((ROOT / path).read_text("utf-8"))))
         assert structure(article(site, path.lstrip("."))) == expected, f"{path}: see tests/docs/site/pages.py"
 
 

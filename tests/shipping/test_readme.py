@@ -39,7 +39,8 @@ def variables(tmp_path):
 
 @pytest.mark.timeout(3 * TIMEOUT_S)
 def test_the_first_command_starts_a_broker_and_the_second_runs_tests(clone, variables, tmp_path):
-    serve, run_tests = [block.text for block in blocks((ROOT / "README.md").read_text("utf-8"))[:2]]
+    examples = blocks((ROOT / "README.md").read_text("utf-8"))
+    serve, run_tests = [block.text for block in examples if block.language == "sh"][:2]
     on_free_port = variables | {"ODRADEK_LISTEN": "127.0.0.1:0"}
 
     with subprocess.Popen(

@@ -12,7 +12,7 @@ from urllib.parse import unquote
 
 from pygments.lexers import find_lexer_class_for_filename
 
-from tests.docs.markdown import PARSER
+from tests.docs.markdown import PARSER, without_front_matter
 
 PICTURES = (".png", ".svg")
 SEARCHED = ("README.md", "docs/")
@@ -75,7 +75,7 @@ def _with_site_links(root: Path, path: str) -> tuple[str, list[str]]:
         link = posixpath.relpath(_source_name(target), posixpath.dirname(_source_name(path)) or ".")
         return f"]({link}{match['anchor'] or ''})"
 
-    return CODE_OR_LINK.sub(rewritten, (root / path).read_text("utf-8")), targets
+    return CODE_OR_LINK.sub(rewritten, without_front_matter((root / path).read_text("utf-8"))), targets
 
 
 def _in_python_markdown(text: str) -> str:
