@@ -314,6 +314,13 @@ def test_the_client_and_the_tools_print_nothing():
     assert [source.at(node) for source, node in calls if isinstance(node, ast.Name) and node.id == "print"] == []
 
 
+def test_io_never_takes_an_unreadable_path_for_an_absent_one():
+    """These methods return False for every error: use `io/base/paths.py`. Those of an `os.DirEntry` do raise."""
+    lenient = re.compile(r"(?<!entry)\.(exists|is_file|is_dir)\(|os\.path\.(lexists|isfile|isdir)\b")
+    users = [source.path.relative_to(ROOT).as_posix() for source in sources("io") if lenient.search(source.text)]
+    assert users == ["io/base/paths.py"]
+
+
 def test_every_folder_with_source_is_a_package_and_so_is_installed():
     folders = {folder for source in sources(*FLOORS, "specs") for folder in source.path.relative_to(ROOT).parents[:-1]}
     assert [folder for folder in sorted(folders) if not (ROOT / folder / "__init__.py").exists()] == []

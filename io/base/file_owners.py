@@ -7,6 +7,7 @@ Such a file may lie in a folder that all users share, such as /tmp. The test lib
 import os
 from pathlib import Path
 
+from odradek.io.base.paths import is_visible
 from odradek.io.base.system_support import UNIX
 
 ROOT_USER = 0
@@ -15,7 +16,7 @@ ROOT_USER = 0
 def is_foreign(path: str | Path) -> bool:
     """Whether a file exists, and belongs neither to the owner of the current directory, nor to this user, nor to root.
     No file below a `.git` of one of these is foreign, and neither is any file on Windows."""
-    if not UNIX or not os.path.exists(path):
+    if not UNIX or not is_visible(path):
         return False
     repositories = (folder / ".git" for folder in Path(os.path.abspath(path)).parents)
     return not _has_trusted_owner(path) and not any(map(_has_trusted_owner, repositories))

@@ -15,6 +15,8 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from odradek.io.base.paths import exists
+
 if TYPE_CHECKING:
     from importlib.metadata import Distribution
 
@@ -35,9 +37,9 @@ def install_command(extra: str) -> str:
     requirements = [f"odradek[{extra}]"] if is_from_index else _requirements_of(odradek, extra)
     with_pip = f"pip install {shlex.join(requirements)}"
     environment = Path(sys.prefix)
-    if (environment / "pipx_metadata.json").exists():
+    if exists(environment / "pipx_metadata.json"):
         return f"pipx install --force {_whole_requirement(odradek, extra)}"
-    if (environment / "uv-receipt.toml").exists():
+    if exists(environment / "uv-receipt.toml"):
         return f"uv tool install {_whole_requirement(odradek, extra)}"
     if installer != "uv":
         return with_pip

@@ -14,6 +14,7 @@ from typing import Final
 from zlib import crc32
 
 from odradek.core.records import INTERPRETED
+from odradek.io.base.paths import is_visible
 from odradek.io.base.system_support import UNIX
 
 _MODULES_BY_PACKAGE: Final = {
@@ -118,7 +119,7 @@ def why_unused() -> str:
     """Return why the installation's own build cannot be used, with the remedy. The result is empty if it can, or if
     there is none."""
     try:
-        if os.path.exists(PREBUILT / MANIFEST):
+        if is_visible(PREBUILT / MANIFEST):
             _finder(str(PREBUILT))
     except UnusableBuild as error:
         return f"{error}: run odradek compile"
@@ -134,7 +135,7 @@ def _finder(directory: str) -> BuildFinder:
         raise UnusableBuild(f"{directory} has no readable {MANIFEST}") from None
     if made_from != fingerprint(ROOT):
         raise UnusableBuild(f"{directory} was compiled for another version of Odradek or of Python")
-    if not files or not all(file.is_file() for file in files.values()):
+    if not files or not all(is_visible(file) for file in files.values()):
         raise UnusableBuild(f"files are missing in {directory}")
     return BuildFinder(files)
 

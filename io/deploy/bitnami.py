@@ -17,6 +17,7 @@ from pathlib import Path
 from odradek.core.config.foreign import variable_for
 from odradek.core.config.node import protocols_named
 from odradek.core.config.setting import ConfigError
+from odradek.io.base.paths import exists, is_file, names_in
 from odradek.io.base.properties import read_properties
 from odradek.io.broker.startup.environment import read_named_file, variables
 from odradek.io.broker.startup.process import escaped
@@ -77,13 +78,13 @@ def is_used(root: Path, environment: Mapping[str, str]) -> bool:
 def config_file(root: Path, environment: Mapping[str, str], name: str) -> Path | None:
     """Return the path of a file in one of the two directories where users of Bitnami's image mount files, or None."""
     directories = (environment.get("KAFKA_MOUNTED_CONF_DIR") or MOUNTED_CONFIG, CONFIG)
-    return next((root / directory / name for directory in directories if (root / directory / name).is_file()), None)
+    return next((root / directory / name for directory in directories if is_file(root / directory / name)), None)
 
 
 def run_init_scripts(root: Path) -> None:
     """Run the user's scripts in /docker-entrypoint-initdb.d, at the first start only.  Raises `ConfigError`."""
-    scripts = sorted((root / INIT_SCRIPTS).glob("*.sh"))
-    if not scripts or (root / INIT_SCRIPTS_DONE).exists():
+    scripts = [root / INIT_SCRIPTS / name for name in names_in(root / INIT_SCRIPTS) if name.endswith(".sh")]
+    if not scripts or exists(root / INIT_SCRIPTS_DONE):
         return
     for script in scripts:
         if exit_code := subprocess.call(["bash", script]):
@@ -134,7 +135,7 @@ class Translation:
                 properties["sasl.username"], properties["sasl.password"] = self._client_logins()[0]
         for name in ("producer.properties", "consumer.properties"):
             path = self._root / CONFIG / name
-            if not path.exists() and os.access(path.parent, os.W_OK):
+            if os.access(path.parent, os.W_OK) and not exists(path):
                 write_settings(path, properties)
 
     def _set_default(self, name: str, value: str) -> None:

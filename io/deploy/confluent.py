@@ -15,6 +15,7 @@ from typing import NoReturn
 
 from odradek.core.config.setting import ConfigError
 from odradek.core.config.values import parse_broker
+from odradek.io.base.paths import exists
 from odradek.io.base.properties import BadProperties, read_properties
 from odradek.io.broker.serve import CannotStart, options, properties_of
 from odradek.io.broker.storage.datadir import MARKER
@@ -44,7 +45,7 @@ def launch(root: Path) -> NoReturn:
     cluster_id = image.cluster_id_in(os.environ)
     for name in [name for name in os.environ if name.startswith("KAFKA_") or name == "CLUSTER_ID"]:
         del os.environ[name]  # The file has these settings, and a script may have changed it.
-    if not Path(config.log_dirs[0], MARKER).exists():
+    if not exists(Path(config.log_dirs[0], MARKER)):
         os.environ["CLUSTER_ID"] = cluster_id
     image.serve(["--env", "--kafka-lines", f"--config={root / SETTINGS}"])
 

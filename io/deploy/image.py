@@ -8,11 +8,13 @@ import os
 import sys
 import tempfile
 from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
 from typing import NoReturn
 
 from odradek.core.config.setting import ConfigError
 from odradek.io.base.launcher import for_this_host
+from odradek.io.base.paths import exists, is_dir
 from odradek.io.base.properties import BadProperties, parse, read_properties
 from odradek.io.broker.startup.environment import cluster_id, variables
 from odradek.io.broker.startup.process import SERVE
@@ -49,15 +51,15 @@ def cluster_id_in(environment: Mapping[str, str]) -> str:
 
 def mounted_file(root: Path, environment: Mapping[str, str]) -> Path | None:
     """Return the settings file that the user has mounted, at Apache's path or at one of Bitnami's, or None."""
-    return root / MOUNTED if (root / MOUNTED).exists() else bitnami.config_file(root, environment, "server.properties")
+    return root / MOUNTED if exists(root / MOUNTED) else bitnami.config_file(root, environment, "server.properties")
 
 
 def data_directory(root: Path, for_bitnami: bool) -> Path:
     """Choose the data directory of a node without `log.dirs`: the one that has data, or else the one on a volume."""
-    usual = root / next((name for name in KAFKAS_DATA if (root / name).is_dir()), DATA)
+    usual = root / next((name for name in KAFKAS_DATA if is_dir(root / name)), DATA)
     bitnamis = root / bitnami.DATA
     for directory in (usual, bitnamis):
-        if (directory / MARKER).exists():
+        if exists(directory / MARKER):
             return directory
     for directory in (bitnamis, usual):  # Docker always puts DATA on a volume, so Bitnami's path comes first.
         if any(path.is_mount() for path in (directory, *directory.parents) if root in path.parents):
@@ -72,16 +74,16 @@ def arguments(root: Path, environment: Mapping[str, str], original: Mapping[str,
     settings = variables(environment)
     path = mounted_file(root, original) or (None if settings else _default_file(root))
     options = ["--env", "--kafka-lines"]
-    if path and path.exists():
+    if path and exists(path):
         settings |= read_properties(str(path))
         options.append(f"--config={path}")
-    directory = data_directory(root, bitnami.is_used(root, original))
+    directory = partial(data_directory, root, bitnami.is_used(root, original))  # Unused ones may be unreadable.
     if path == root / APACHES_DEFAULT:
-        options += _kept_directory(root, settings, directory)
+        options += _kept_directory(root, settings, directory())
     elif _is_edited(root, APACHES_DEFAULT):
         print(f"odradek: warning: {root / APACHES_DEFAULT} is ignored: {path or 'KAFKA_*'} applies", file=sys.stderr)
     if settings.keys().isdisjoint(("log.dirs", "log.dir", "metadata.log.dir")):
-        options.append(f"--override=log.dirs={directory}")
+        options.append(f"--override=log.dirs={directory()}")
     if settings.keys().isdisjoint(("listeners", "advertised.listeners")):
         options += [
             "--override=listeners=PLAINTEXT://:9092",
@@ -110,7 +112,7 @@ def _kept_directory(root: Path, settings: Mapping[str, str], directory: Path) ->
     one: `log.dirs` may be just the file's original value, and earlier images ignored the file."""
     named = settings.get("log.dirs", settings.get("log.dir", "")).strip()
     if named and named != str(root / KAFKAS_DATA[0]):
-        if Path(named, MARKER).exists() or not (directory / MARKER).exists():
+        if exists(Path(named, MARKER)) or not exists(directory / MARKER):
             return []
         print(f"odradek: warning: {named} is not used, because this node has its data in {directory}", file=sys.stderr)
     return [f"--override=log.dirs={directory}"] if named else []

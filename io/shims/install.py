@@ -10,6 +10,7 @@ import sys
 from pathlib import Path
 
 from odradek.io.base.errors import Failed
+from odradek.io.base.paths import exists
 from odradek.io.cli.shared.terminal import Parser, run, warn
 from odradek.io.shims.tools import TOOLS
 
@@ -33,10 +34,10 @@ def shims(argv: list[str]) -> int:
     args = parser.parse_args(argv)
     paths = {args.home / f"{tool}{ending}": tool for tool in TOOLS for ending in (".sh", "")}
     for path in paths:
-        if not args.force and path.exists() and not path.read_bytes().startswith(HEAD):
+        if not args.force and exists(path) and not path.read_bytes().startswith(HEAD):
             raise Failed(f"{path} is another program: name another directory, or replace it with --force")
     for path, tool in paths.items():
-        if args.force or not os.path.lexists(path) or _is_unedited(path):
+        if args.force or not exists(path, follow_symlinks=False) or _is_unedited(path):
             write_script(path, "odradek.io.shims.tools", tool)
         else:
             warn([f"{path} is not as this command writes it, so it stays: --force replaces it"])
@@ -46,7 +47,7 @@ def shims(argv: list[str]) -> int:
 
 def _is_unedited(path: Path) -> bool:
     script = re.escape(HEAD) + rb"""exec (\S+|'.*') (-P )?-m odradek[\w.]+ [\w-]+ "\$@"\n"""
-    return path.exists() and re.fullmatch(script, path.read_bytes()) is not None
+    return exists(path) and re.fullmatch(script, path.read_bytes()) is not None
 
 
 def write_script(path: Path, module: str, *arguments: str) -> None:

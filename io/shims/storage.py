@@ -4,10 +4,10 @@ The formatting itself is in `cli.operate.format`.
 """
 
 import argparse
-import os
 
 from odradek.core.controller.state.identity import id_text
 from odradek.io.base.errors import Usage
+from odradek.io.base.paths import exists, is_dir
 from odradek.io.broker.storage.datadir import Unusable, read_identity
 from odradek.io.cli import commands
 from odradek.io.cli.operate import format as formatting
@@ -54,8 +54,8 @@ def _info(file: str) -> int:
     """Print the identity of the data directory, for the verb `info`. Returns 1 if it is missing or not formatted; start
     scripts then format it."""
     node_id, path, _ = NodeFile(file).storage()
-    if not os.path.isdir(path):
-        return _problem(f"{path} {'is not a directory' if os.path.exists(path) else 'does not exist'}")
+    if not is_dir(path):
+        return _problem(f"{path} {'is not a directory' if exists(path) else 'does not exist'}")
     print(f"Found log directory:\n  {path}\n")
     try:
         identity = read_identity(path, node_id)

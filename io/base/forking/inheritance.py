@@ -9,6 +9,8 @@ from collections.abc import Mapping
 from importlib.machinery import PathFinder
 from typing import NamedTuple
 
+from odradek.io.base.paths import is_visible
+
 THREAD = "/proc/thread-self"
 """Namespaces, the signal mask, the affinity and the priority belong to a thread, and not to its whole process."""
 
@@ -66,7 +68,7 @@ def current(command: list[str], environment: Mapping[str, str]) -> Inheritance |
             attributes=(
                 *(line for line in _status() if line.startswith(STATUS_FIELDS)),
                 *(_attribute(name) for name in ATTRIBUTE_FILES),
-                *(os.readlink(path) for name in NAMESPACES if os.path.lexists(path := f"{THREAD}/ns/{name}")),
+                *(os.readlink(path) for name in NAMESPACES if is_visible(path := f"{THREAD}/ns/{name}")),
             ),
             root=(root.st_dev, root.st_ino),
             scheduling=(os.sched_getscheduler(0), os.getpriority(os.PRIO_PROCESS, 0)),

@@ -14,6 +14,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import BestAvailableEncryption, Encoding, PrivateFormat
 
 from odradek.core.config.authentication import HOST_CHECK, ListenerSettings
+from odradek.io.base.paths import is_visible
 from odradek.io.base.tls.issuers import name_issuers, tell_namesakes_apart
 from odradek.io.base.tls.stores import KEY_STORE, TRUST_STORE, KeyPair, content, trusted
 
@@ -153,7 +154,7 @@ def _load_key_pair(context: ssl.SSLContext, own: KeyPair) -> None:
 def private_copy(data: bytes) -> Iterator[str]:
     """Yield the path of a file with this content, for the functions of `ssl` that take only paths. Only this user can
     read the file, and it is in memory where the system supports that."""
-    if hasattr(os, "memfd_create") and os.path.isdir("/proc/self/fd"):
+    if hasattr(os, "memfd_create") and is_visible("/proc/self/fd"):
         with open(os.memfd_create("key"), "wb", buffering=0) as memory:
             memory.write(data)
             yield f"/proc/self/fd/{memory.fileno()}"

@@ -24,6 +24,7 @@ from stat import S_ISDIR
 from typing import NamedTuple
 
 from odradek.io.base.errors import FileHeld
+from odradek.io.base.paths import is_dir
 from odradek.io.base.windows import api
 
 assert sys.platform == "win32"
@@ -263,7 +264,7 @@ def _remove(path: str, root: str) -> None:
         _require_right_to_delete(path)
         raise
     with suppress(OSError):
-        if os.path.isdir(moved):
+        if is_dir(moved):
             os.rmdir(moved)
         else:
             os.unlink(moved)

@@ -4,11 +4,11 @@ Invariant: each option is declared here once. A command gives only its defaults,
 """
 
 import argparse
-import os
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
 from odradek.core.config.operating import FORMATS, LEVELS
+from odradek.io.base.paths import is_visible
 from odradek.io.base.repeated_options import StoreLast
 
 PORT_MAX = 65_535
@@ -102,7 +102,7 @@ class _FileOrSetting(StoreLast):
         if is_setting and self.const:  # A missing file must not pass for an unknown setting, which is only a warning.
             from odradek.core.config.broker import BROKER  # noqa: PLC0415 - start-up time
 
-            is_setting = ("." in name or name in BROKER) and not os.path.exists(value)
+            is_setting = ("." in name or name in BROKER) and not is_visible(value)
         if is_setting:
             namespace.override = [*namespace.override, value]
         else:

@@ -16,6 +16,7 @@ from odradek.core.security.sasl.records import UserScramCredentialRecord
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.structs import decode_struct, encode_struct
 from odradek.io.base.file_calls import file_calls, lock, patiently
+from odradek.io.base.paths import is_file
 from odradek.io.base.private_files import DIRECTORY_MODE, FILE_MODE, private_opener
 from odradek.io.base.properties import BadProperties, parse
 from odradek.io.base.system import system
@@ -165,14 +166,14 @@ def _may_precede_marker(path: str, name: str, allows_other_files: bool) -> bool:
         return name.startswith((f".{MARKER}.", f".{INITIAL_SNAPSHOT}."))
     if name.startswith(".") or name == LOST_AND_FOUND:
         return True
-    return allows_other_files and os.path.isfile(os.path.join(path, name)) and not re.fullmatch(NODE_FILE_NAME, name)
+    return allows_other_files and is_file(os.path.join(path, name)) and not re.fullmatch(NODE_FILE_NAME, name)
 
 
 def _has_initial_snapshot(path: str) -> bool:
     """Whether the directory has a snapshot that a formatting has written. The evidence is its content: Odradek's own
     format, with a valid checksum and no records."""
     file_path = os.path.join(path, INITIAL_SNAPSHOT)
-    if not os.path.isfile(file_path):
+    if not is_file(file_path):
         return False
     from odradek.core.metadata.snapshots import decode  # noqa: PLC0415 - start-up time
 

@@ -11,6 +11,7 @@ import os
 
 from odradek.core.log.files.marker import FAILURE_MARKER, MARKER
 from odradek.io.base.file_calls import file_calls
+from odradek.io.base.paths import is_file
 from odradek.io.base.system import system
 
 
@@ -39,7 +40,7 @@ def drop_unwritten_pages(root: str) -> None:
         return
     for folder, _, files in os.walk(root):
         for path in (os.path.join(folder, name) for name in files):
-            if os.path.isfile(path) and os.access(path, os.W_OK):  # The node has written no other file.
+            if os.access(path, os.W_OK) and is_file(path):  # The node has written no other file.
                 with open(path, "rb") as file:
                     system.sync_file(file.fileno())  # Only clean pages can be dropped.
                     system.drop_cached_pages(file.fileno())

@@ -10,6 +10,7 @@ from contextlib import ExitStack, suppress
 from random import Random
 
 from odradek.core.controller.state.identity import new_identity
+from odradek.io.base.paths import exists, names_in
 from odradek.io.base.private_files import DIRECTORY_MODE
 from odradek.io.broker.startup.process import escaped
 from odradek.io.broker.storage.datadir import MARKER, DataDir, Unusable
@@ -21,9 +22,9 @@ def further_nodes(root: str) -> dict[int, str]:
     """Return the formatted data directories of the other nodes on this host, by node id. They are inside `root`, the
     data directory of the first node."""
     home = os.path.join(root, NODES)
-    names = os.listdir(home) if os.path.isdir(home) else []
+    names = names_in(home)
     paths = {int(name): os.path.join(home, name) for name in names if name.isascii() and name.isdigit()}
-    return {node: path for node, path in sorted(paths.items()) if os.path.exists(os.path.join(path, MARKER))}
+    return {node: path for node, path in sorted(paths.items()) if exists(os.path.join(path, MARKER))}
 
 
 def settings_file(root: str, node_id: int) -> str:

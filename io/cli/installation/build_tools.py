@@ -20,6 +20,7 @@ from pathlib import Path
 from odradek.io.base.errors import Failed
 from odradek.io.base.file_owners import is_foreign
 from odradek.io.base.installer import install_command, requirements_of
+from odradek.io.base.paths import exists
 
 EXTRA = "compile"
 DOWNLOAD_S_MAX = 600
@@ -32,7 +33,7 @@ def require_compiler() -> None:
     if shutil.which(compiler) is None:
         raise Failed(f"the C compiler {compiler} is missing: install it (gcc on Debian), or name another in CC")
     header = Path(sysconfig.get_path("include"), "Python.h")
-    if not header.exists():
+    if not exists(header):
         raise Failed(f"{header} is missing: install Python's headers (python3-dev on Debian)")
 
 

@@ -16,6 +16,7 @@ from importlib.machinery import EXTENSION_SUFFIXES
 from pathlib import Path
 
 from odradek.io.base.errors import Failed
+from odradek.io.base.paths import exists
 from odradek.io.broker.compiled import MANIFEST, MODULES, PREBUILT, ROOT, fingerprint, own_build, sources
 from odradek.io.cli.installation.build_tools import environment_with_tools, require_compiler
 from odradek.io.cli.shared.terminal import Parser, run
@@ -45,7 +46,7 @@ def _compile(argv: list[str]) -> int:
         print(f"compiled: start nodes with ODRADEK_COMPILED={shlex.quote(str(home))}")
     elif own_build() is not None:
         print("compiled already: the nodes of this installation use its build")
-    elif not os.access(PREBUILT if PREBUILT.exists() else PREBUILT.parent, os.W_OK):
+    elif not os.access(PREBUILT if exists(PREBUILT) else PREBUILT.parent, os.W_OK):
         raise Failed(
             f"this user cannot write to the installation in {ROOT}: run the command as the user who has installed "
             "Odradek, or name another directory, as in: odradek compile ./compiled"
@@ -62,7 +63,7 @@ def _build_into(home: Path) -> None:
         home.mkdir(parents=True, exist_ok=True)
         if home == PREBUILT:
             _protect_like(PREBUILT.parent, home)
-        elif (home / MANIFEST).exists() and b"\nodradek." not in (home / MANIFEST).read_bytes():
+        elif exists(home / MANIFEST) and b"\nodradek." not in (home / MANIFEST).read_bytes():
             raise Failed(f"{home / MANIFEST} is not the list of an earlier build: name another directory")
         with tempfile.TemporaryDirectory(prefix="build-", dir=home) as work:
             environment = environment_with_tools(Path(work, "tools"))

@@ -9,6 +9,7 @@ from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.http.urls import split_urls
 from odradek.io.base.masking import is_secret_setting, without_url_credentials
 from odradek.io.base.named_files import inherited_descriptor
+from odradek.io.base.paths import exists, is_visible
 from odradek.io.base.text import shown
 from odradek.io.cli.shared import profile_files
 from odradek.io.cli.shared.listings import output_option, show_errors, show_result, show_rows
@@ -58,7 +59,7 @@ def create(argv: list[str]) -> int:
     parser.add_argument("--force", action="store_true", help="replace a profile of this name")
     security_options(parser)
     args = parser.parse_args(argv)
-    if profile_files.path_of(args.name).exists() and not args.force:
+    if exists(profile_files.path_of(args.name)) and not args.force:
         raise Failed(f"the profile {args.name} exists already: add --force to replace it")
     # A new profile inherits no address: it would silently pair one cluster with a part of another.
     addressing = (BROKERS_VARIABLE, REGISTRY_VARIABLE)
@@ -96,7 +97,7 @@ def _registry_properties(target: Target, ca: str | None) -> dict[str, str]:
 
 def _anchored(name: str, value: str) -> str:
     """Make the path in a file property absolute, because a profile is used from any directory."""
-    return os.path.abspath(value) if name.endswith((".location", ".file")) and os.path.exists(value) else value
+    return os.path.abspath(value) if name.endswith((".location", ".file")) and is_visible(value) else value
 
 
 def use(argv: list[str]) -> int:

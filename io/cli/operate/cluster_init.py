@@ -12,6 +12,7 @@ from random import SystemRandom
 from odradek.core.config.address import Address
 from odradek.core.controller.state.identity import new_cluster_id
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.paths import exists
 from odradek.io.cli.shared import profile_files
 from odradek.io.cli.shared.listings import output_option, show_result
 from odradek.io.cli.shared.tables import table
@@ -96,7 +97,7 @@ def _create(args: argparse.Namespace) -> None:
     _check_host_names(layout)
     directory.check_unused(args.dir)
     profile = args.profile or args.dir.name
-    if profile_files.path_of(profile).exists():
+    if exists(profile_files.path_of(profile)):
         raise Failed(f"the profile {profile} exists already, and nothing is overwritten: name another with --profile")
 
     authority = Authority.create(layout.cluster_id)

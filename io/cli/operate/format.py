@@ -23,6 +23,7 @@ from odradek.core.raft.voters import Endpoint, ReplicaKey, Voter, VoterSet, vote
 from odradek.core.security.sasl.records import UserScramCredentialRecord
 from odradek.core.types import NodeId
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.paths import exists
 from odradek.io.broker.startup.addresses import controller_endpoints
 from odradek.io.broker.startup.environment import CLUSTER_ID
 from odradek.io.broker.startup.first_users import first_users
@@ -210,7 +211,7 @@ def _voters(args: argparse.Namespace, config: BrokerConfig, identity: Identity, 
         return voter_set(Voter(key, controller_endpoints(config)))
     # Also if the bootstrap servers name only this node: on a replaced disk, it would found a second cluster.
     has_dynamic_quorum = controls and config.controller_quorum_bootstrap_servers and not config.controller_quorum_voters
-    is_left_alone = args.ignore_formatted and os.path.exists(os.path.join(directory, MARKER))
+    is_left_alone = args.ignore_formatted and exists(os.path.join(directory, MARKER))
     if has_dynamic_quorum and not args.no_initial_controllers and not is_left_alone:
         raise Usage(
             "controller.quorum.voters is not set, so name the first voters: --standalone, --initial-controllers, or "

@@ -16,6 +16,7 @@ from odradek.core.config.setting import ConfigError, similar
 from odradek.core.config.values import BrokerConfig, parse_broker, parse_some
 from odradek.core.raft.voters import Endpoints
 from odradek.io.base.errors import Failed
+from odradek.io.base.paths import exists
 from odradek.io.broker.startup.addresses import endpoints_of
 from odradek.io.broker.startup.providers import resolved
 from odradek.io.cli.shared.target import properties_in
@@ -69,9 +70,9 @@ class NodeFile:
         key = self._properties.get("ssl.keystore.location", "").strip()
         folder = os.path.dirname(self.path)
         is_relative = key and "${" not in key and not os.path.isabs(key) and not os.path.isabs(directory)
-        if not is_relative or os.path.lexists(key) or os.path.abspath(folder) == os.getcwd():
+        if not is_relative or exists(key, follow_symlinks=False) or os.path.abspath(folder) == os.getcwd():
             return directory
-        if os.path.lexists(os.path.join(folder, key)):
+        if exists(os.path.join(folder, key), follow_symlinks=False):
             return os.path.join(folder, directory)
         raise Failed(
             f"the paths {directory} and {key} in {self.path} are relative, and {key} is not here: run this command in "

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.masking import is_secret_setting
+from odradek.io.base.paths import exists
 from odradek.io.base.properties import BadProperties, read_properties
 from odradek.io.base.system_support import UNIX
 from odradek.io.base.words import suggestion
@@ -32,7 +33,7 @@ def path_of(name: str) -> Path:
 
 def existing(name: str) -> Path:
     """The file of a profile.  Raises `Failed` if there is none."""
-    if not (path := path_of(name)).exists():
+    if not exists(path := path_of(name)):
         raise Failed(f"no profile {name} (see odradek profile list){suggestion(name, names())}")
     return path
 

@@ -1,8 +1,8 @@
 """The options for the partitions of keys and for the imports of schema files, which several commands share."""
 
 import argparse
-import os
 
+from odradek.io.base.paths import is_dir
 from odradek.io.cli.shared.terminal import Parser
 from odradek.io.tools.writing.partitioners import HASHES
 
@@ -22,6 +22,6 @@ def add_import_option(parser: Parser, text: str = "look here for the files that 
 
 
 def _directory(text: str) -> str:
-    if not os.path.isdir(text):
+    if not is_dir(text):
         raise argparse.ArgumentTypeError(f"{text!r} is not a directory")
     return text

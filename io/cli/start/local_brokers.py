@@ -13,6 +13,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
 
 from odradek.io.base.errors import Failed, Usage, reason
+from odradek.io.base.paths import is_dir
 from odradek.io.base.private_files import private_opener
 from odradek.io.broker.startup.client_listener import apply_address_options
 from odradek.io.broker.startup.start_options import PORT_MAX, Defaults, add_start_options, settings_of
@@ -130,7 +131,7 @@ def _first_port(args: argparse.Namespace) -> int:
 def _check_size(data_dir: str | None, nodes: int) -> None:
     """Raise `Failed` if the data directory was used with another number of nodes. The settings name all voters, so with
     another number two leaders could be elected."""
-    if data_dir is None or not os.path.isdir(data_dir):
+    if data_dir is None or not is_dir(data_dir):
         return
     stored = sum(re.fullmatch(r"node-\d+", name) is not None for name in os.listdir(data_dir))
     if stored not in (0, nodes):

@@ -14,6 +14,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.paths import exists
 from odradek.io.base.processes import processes
 from odradek.io.cli.shared.target import BROKERS_VARIABLE, SECURITY
 from odradek.io.cli.shared.terminal import Parser, run, warn
@@ -99,7 +100,7 @@ def _run_with_brokers(command: list[str], args: argparse.Namespace, declared: De
     warn(f"a broker ended before the command: {node.last_words()}" for node in nodes if node.exit_code is not None)
     if code is None:
         return NOT_EXECUTABLE
-    if not any(path.exists() for path in first_client_files):
+    if not any(exists(path) for path in first_client_files):
         warn([NO_CLIENT.format(brokers.bootstrap_servers)])
     elif code not in (0, INTERRUPTED) and (lines := brokers.report(began)):
         with suppress(OSError):

@@ -14,6 +14,7 @@ import attrs
 from odradek.core.security.acl import Acl
 from odradek.core.security.quota import Entity
 from odradek.io.base.errors import Failed
+from odradek.io.base.paths import exists
 from odradek.io.base.secret_files import read_secret
 from odradek.io.client.admin.configs import BROKER, CLIENT_METRICS, GROUP, TOPIC
 from odradek.io.tools.apply.exclusions import Exclusion
@@ -35,7 +36,7 @@ class Secret(NamedTuple):
 
     @property
     def is_available(self) -> bool:
-        return os.path.exists(self.path) if self.path else bool(os.environ.get(self.variable))
+        return exists(self.path) if self.path else bool(os.environ.get(self.variable))
 
     def read(self) -> str:
         """Return the value, without a line end after it. Raises `Failed`."""

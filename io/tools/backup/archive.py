@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 
 from odradek.core.records.batch import CODEC_NAMES
 from odradek.io.base.errors import Failed
+from odradek.io.base.paths import exists, is_file
 from odradek.io.base.system_support import UNIX
 from odradek.io.client import TopicPartition
 from odradek.io.client.admin.groups import Committed
@@ -143,7 +144,7 @@ def files_of(path: Path, log: SavedLog) -> list[tuple[Path, SavedPart]]:
 
 def require_unused(home: Path, own_file: str = "") -> None:
     """Raise `Failed` unless a new backup may be written into `home`."""
-    names = {entry.name for entry in home.iterdir()} - {"lost+found", own_file} if home.exists() else set()
+    names = {entry.name for entry in home.iterdir()} - {"lost+found", own_file} if exists(home) else set()
     if DRAFT in names:
         raise Failed(f"{home} is not empty, because another backup runs there or was interrupted: name a new directory")
     if names:
@@ -216,7 +217,7 @@ def _sync(*directories: Path) -> None:
 def read_manifest(home: Path) -> Manifest:
     """Read the manifest of the backup in the directory `home`. Raises `Failed` if it is missing or invalid."""
     path = home / MANIFEST
-    if not path.is_file():
+    if not is_file(path):
         raise Failed(f"{home} has no {MANIFEST}: it is not a backup, or the backup did not finish")
     content = json_file(str(path))
     try:

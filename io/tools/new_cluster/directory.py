@@ -29,6 +29,7 @@ from odradek.core.raft.voters import Endpoint, ReplicaKey, Voter, voter_set
 from odradek.core.security.sasl.scram import ITERATIONS_MIN, SCRAMS
 from odradek.core.types import NodeId
 from odradek.io.base.errors import Failed
+from odradek.io.base.paths import exists, is_dir
 from odradek.io.base.system import system
 from odradek.io.broker.storage.datadir import DataDir, Unusable
 from odradek.io.client.admin.users import upsertion
@@ -81,7 +82,7 @@ def write_cluster(path: Path, layout: Layout, authority: Authority, admin_passwo
 
 def read_cluster(path: Path) -> tuple[Layout, Authority]:
     """Read what stays in the directory when the servers' folders have been moved away. Raises `Failed` and OSError."""
-    if not (path / LAYOUT_FILE).exists():
+    if not exists(path / LAYOUT_FILE):
         raise Failed(f"{path} has no {LAYOUT_FILE}: with --dir, name the directory that odradek cluster init wrote")
     try:
         layout = layout_from_json((path / LAYOUT_FILE).read_text("utf-8-sig"))
@@ -105,7 +106,7 @@ def write_added_broker(path: Path, layout: Layout, authority: Authority) -> None
 def write_replacement(path: Path, layout: Layout, node: Node, authority: Authority) -> None:
     """Write the folder of a node that has lost its disk. It joins the quorum, and never founds one. Raises `Failed` and
     OSError."""
-    if os.path.lexists(path / node.folder):
+    if exists(path / node.folder, follow_symlinks=False):
         raise Failed(f"{path / node.folder} exists, and nothing is overwritten: stop that node, and move it away")
     with _new_folder(path / node.folder) as draft:
         _write(draft, _node_files(layout, node, authority))
@@ -124,7 +125,7 @@ def write_renewed_certificates(path: Path, layout: Layout, authority: Authority)
 
 
 def check_unused(path: Path) -> None:
-    if os.path.lexists(path):
+    if exists(path, follow_symlinks=False):
         raise Failed(f"{path} exists already, and nothing is overwritten: move it away, or choose another --dir")
 
 
@@ -157,7 +158,7 @@ def _format(folder: Path, node: Node, identity: Identity, snapshot: tuple[str, b
 def _new_folder(path: Path) -> Iterator[Path]:
     """Yield a private draft, which becomes `path` if the block succeeds, and is deleted otherwise."""
     check_unused(path)
-    if not path.parent.is_dir():
+    if not is_dir(path.parent):
         raise Failed(f"the directory {path.parent} does not exist: create it first")
     with tempfile.TemporaryDirectory(prefix=".odradek-", dir=path.parent) as private:
         draft = Path(private, "draft")

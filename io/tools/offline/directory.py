@@ -18,6 +18,7 @@ from odradek.core.log.store import partition_of
 from odradek.core.metadata import snapshots, tail
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.wire.primitives import WireError
+from odradek.io.base.paths import is_dir, is_file
 from odradek.io.broker.storage.datadir import MARKER
 from odradek.io.tools.offline.batches import StoredBatch, batches
 
@@ -48,7 +49,7 @@ def segments(log: Path) -> list[SegmentFile]:
 
 
 def is_data_directory(path: Path) -> bool:
-    return (path / MARKER).is_file()
+    return is_file(path / MARKER)
 
 
 class StoredLogs:
@@ -61,7 +62,7 @@ class StoredLogs:
     @property
     def names(self) -> list[str]:
         """The names of the logs, sorted by topic and partition."""
-        log_names = [path.name for path in self.root.iterdir() if partition_of(path.name) and path.is_dir()]
+        log_names = [path.name for path in self.root.iterdir() if partition_of(path.name) and is_dir(path)]
         return sorted(log_names, key=lambda name: (self.topic(name) or "", len(name), name))
 
     @property

@@ -13,6 +13,7 @@ from odradek.core.errors import Refused
 from odradek.core.log.files.trash_names import SET_ASIDE_FOLDER, origin_of
 from odradek.core.offline.ports import Row
 from odradek.core.records.batch import CODEC_NAMES
+from odradek.io.base.paths import is_dir, is_file
 from odradek.io.tools.offline import bookkeeping
 from odradek.io.tools.offline.batches import Remainder, StoredBatch, batches
 from odradek.io.tools.offline.decoding import DECODED_TOPICS, record_rows
@@ -51,7 +52,7 @@ class Dump:
     def rows(self, path: Path) -> Iterator[Row]:
         """The rows of a file, of the directory of a log, or of a data directory. Raises `NothingToDump` or OSError."""
         path.stat()
-        if path.is_file() and (read := bookkeeping.reader_of(path)) is not None:
+        if is_file(path) and (read := bookkeeping.reader_of(path)) is not None:
             yield {"kind": "file", "file": str(path)}
             yield from bookkeeping.rows(read, path)
         elif path.is_fifo() and self._wanted.committed:  # The markers must be read before the records.
@@ -60,11 +61,11 @@ class Dump:
                 with path.open("rb") as source, copy.open("wb") as target:
                     copyfileobj(source, target)
                 yield from self._segment(copy)
-        elif path.is_fifo() or (path.is_file() and ".log" in path.suffixes):
+        elif path.is_fifo() or (is_file(path) and ".log" in path.suffixes):
             yield from self._segment(path)
         elif is_data_directory(path):
             yield from self._data_directory(path)
-        elif path.is_dir() and segments(path):
+        elif is_dir(path) and segments(path):
             yield from self._log(path)
         else:
             raise NothingToDump(f"{path} is not a segment (*.log), another file of a node's data, or their directory")

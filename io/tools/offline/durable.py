@@ -20,6 +20,7 @@ from odradek.core.offline.ports import Row, StoppedNode, WritableDisk
 from odradek.core.offline.survey import Survey
 from odradek.core.types import Buffer, FileName, NodeId, Now
 from odradek.io.base.file_calls import file_calls, lock, patiently
+from odradek.io.base.paths import exists
 from odradek.io.base.properties import parse
 from odradek.io.base.system import page_cache_id, system
 from odradek.io.base.system_support import UNIX
@@ -68,7 +69,7 @@ def survey_of(root: Path) -> Survey:
 def claimed(root: Path) -> Iterator[DurableFiles]:
     """Lock the data directory while the block runs, so that no node can start on it, and yield its files. Raises
     `Unusable`."""
-    used = root / LOCK if (root / LOCK).exists() else root / MARKER
+    used = root / LOCK if exists(root / LOCK) else root / MARKER
     if UNIX and used.stat().st_uid != os.geteuid():
         raise Unusable(f"{root} belongs to another user: run this as that user, or the node cannot use the new files")
     claim = DataDir(str(root), owner(root)[0])
@@ -104,13 +105,13 @@ class DurableFiles(WritableDisk):
 
     def remove(self, file: FileName) -> None:
         path = self.root / file
-        if path.exists():
+        if exists(path):
             patiently(lambda: file_calls.unlink(str(path)))
             self._sync_folders(path)
 
     def sync(self, file: FileName) -> None:
         path = self.root / file
-        if path.exists():
+        if exists(path):
             with path.open("r+b") as opened:
                 system.sync_file(opened.fileno())
             self._sync_folders(path)
@@ -118,7 +119,7 @@ class DurableFiles(WritableDisk):
     def set_aside(self, files: Iterable[FileName], report: Sequence[Row], now: Now) -> str:
         """Preserve these files and the report, if it has rows, in a new folder of the trash. Return its path."""
         names = (EntryOrigin(at, Reason.REPAIR).folder for at in count(now.wall))
-        folder = next(name for name in names if not (self.root / name).exists())
+        folder = next(name for name in names if not exists(self.root / name))
         if report:
             self.replace(f"{folder}/report.jsonl", (row_line(row).encode(errors="replace") for row in report))
         for file in files:
@@ -136,7 +137,7 @@ class DurableFiles(WritableDisk):
         """Preserve the file in `folder`, as a hard link if possible and otherwise as a copy. A hard link takes no
         space, and works even if the disk cannot read the file."""
         source, path = self.root / file, self._placed(f"{folder}/{file}")
-        if source.exists() and not path.exists():
+        if exists(source) and not exists(path):
             try:
                 os.link(source, path)
             except OSError:
@@ -151,7 +152,7 @@ class DurableFiles(WritableDisk):
             opened.writelines(chunks)
 
     def truncate(self, file: FileName, size: int) -> None:
-        if (self.root / file).exists():
+        if exists(self.root / file):
             os.truncate(self.root / file, size)
 
     def _listing(self, prefix: str) -> Iterator[tuple[FileName, int]]:

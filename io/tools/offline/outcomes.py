@@ -9,6 +9,7 @@ from pathlib import Path
 
 from odradek.core.log.producers.producer_txns import read_marker
 from odradek.core.records.batch import Header
+from odradek.io.base.paths import exists
 from odradek.io.tools.offline.batches import StoredBatch, batches
 
 
@@ -16,7 +17,7 @@ class Outcomes:
     """The markers in `files`, which have the batches of one log in order. They are read only as far as needed."""
 
     def __init__(self, files: Iterable[Path]) -> None:
-        self._unread = (batch for path in files if path.exists() for batch in batches(path))
+        self._unread = (batch for path in files if exists(path) for batch in batches(path))
         self._markers: dict[int, list[tuple[int, bool]]] = {}
         """By producer id: the offset of each marker that was read, and whether it commits."""
         self._end = 0

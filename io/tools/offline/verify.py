@@ -25,6 +25,7 @@ from odradek.core.offline.recovering import perform_all, read_all
 from odradek.core.offline.survey import stored_election
 from odradek.core.raft.election_store import ELECTION_FILE
 from odradek.core.types import Now
+from odradek.io.base.paths import exists
 from odradek.io.broker.storage.datadir import LOCK, Unusable
 from odradek.io.tools.offline import bookkeeping
 from odradek.io.tools.offline.batches import Remainder, batches
@@ -56,7 +57,7 @@ def verify(root: Path) -> Iterator[Row]:
 
 
 def _last_start(root: Path) -> int:
-    return (root / LOCK).stat().st_mtime_ns if (root / LOCK).exists() else 0
+    return (root / LOCK).stat().st_mtime_ns if exists(root / LOCK) else 0
 
 
 def _damage_of(path: Path) -> str:

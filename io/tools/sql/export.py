@@ -22,6 +22,7 @@ from arro3.core import RecordBatch, Table
 
 from odradek.core.records.read import Record
 from odradek.io.base.errors import Failed
+from odradek.io.base.paths import exists
 from odradek.io.base.system_support import UNIX
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.columns import RecordColumns
@@ -236,7 +237,7 @@ class Export:
         was restored or moved."""
         source = {"topic": self._topic, "id": self._client.topics([self._topic])[self._topic].id.hex()}
         text = json.dumps(source).encode() + b"\n"
-        if (self._home / SOURCE).exists():
+        if exists(self._home / SOURCE):
             stored = (self._home / SOURCE).read_bytes().strip()
             if stored == text.strip():
                 return

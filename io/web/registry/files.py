@@ -20,6 +20,7 @@ from urllib.parse import unquote
 from odradek.io.base.encodings import text_of
 from odradek.io.base.errors import Failed
 from odradek.io.base.named_files import read_file
+from odradek.io.base.paths import is_file
 from odradek.io.web.registry.errors import InvalidSchema, RegistryError
 from odradek.io.web.registry.formats.avro_schema import without_comments
 from odradek.io.web.registry.formats.avro_types import Declarations
@@ -173,7 +174,7 @@ class _Loader:
             candidates = [os.path.join(home, unquote(name)) for home in (os.path.dirname(importer), *self._directories)]
         else:
             candidates = [os.path.join(home, name) for home in self._directories]
-        return next(filter(os.path.isfile, candidates), None)
+        return next(filter(is_file, candidates), None)
 
     def _declaration(self, name: str) -> str | None:
         """Avro has no imports, so this finds the file whose outermost type has the name."""
@@ -197,7 +198,7 @@ class _Loader:
             paths = (os.path.join(folder, name) for folder, _, names in folders for name in sorted(names))
             for path in islice((path for path in paths if path.lower().endswith(".avsc")), SEARCHED_MAX):
                 with suppress(Failed, OSError, InvalidSchema, RecursionError):  # It may have nothing to do with us.
-                    if os.path.isfile(path):
+                    if is_file(path):
                         index[directory][_read_avro(read_source(path, AVRO, ()).text)[0]].append(path)
         return index
 
