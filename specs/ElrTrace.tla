@@ -68,6 +68,7 @@ TraceAllows(k) ==
         \/ name = "Learn"    /\ Learn(w(1))
         \/ name = "Produce"  /\ Produce(w(1))
         \/ name = "Flush"    /\ Flush(w(1))
+        \/ name = "ConfirmSync" /\ ConfirmSync(w(1))
         \/ name = "Mend"     /\ Mend(w(1))
         \/ name = "Stop"     /\ Stop(w(1))
         \/ name = "Kill"     /\ Kill(w(1))

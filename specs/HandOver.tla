@@ -18,6 +18,7 @@
 
    Not modelled.  Time, and so the rounds in which a successor gets close; they only keep the pause short.  Crashes, after
    which acks=1 promises nothing.  In the code, a leader that the controller has forced reports that when it learns of it.
+   That a leader which is cut off stops acknowledging alone: this only takes steps of Acknowledge away.
    Elections after the leader has stopped, in which a replica may win that had stopped before it.
 
    Sources.  The transfer of leadership in D. Ongaro's thesis, section 3.10; KIP-497 for the partition epoch. *)

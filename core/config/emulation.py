@@ -59,6 +59,10 @@ class Emulation(NamedTuple):
     """ListOffsets begins at version 1."""
     idle_log_is_not_compacted: bool = False
     """Without a further append, neither `max.compaction.lag.ms` nor an expired tombstone causes a compaction."""
+    large_batch_is_not_refused: bool = False
+    """A batch that is too large to check is stored unchecked, unless a setting of its topic needs its records."""
+    cut_off_leader_acknowledges: bool = False
+    """A leader acknowledges `acks=1` alone, however long it has heard from no other node."""
 
     # Users, ACLs and quotas
 
@@ -70,6 +74,8 @@ class Emulation(NamedTuple):
     """A SCRAM credential may lack a salt, or have a salted password of any length."""
     stores_unusable_acls: bool = False
     """An ACL may have a host that is no address, or a principal without a type."""
+    acls_need_no_authorizer: bool = False
+    """A node without an authorizer starts although the cluster has ACLs, and ignores them."""
     accepts_odd_quotas: bool = False
     """A quota may exceed 2^63, and one that has no such name may be removed."""
 

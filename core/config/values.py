@@ -107,6 +107,7 @@ class BrokerConfig(NamedTuple):
     authorizer_class_name: str
     super_users: str
     allow_everyone_if_no_acl_found: bool
+    allow_acls_without_authorizer: bool
     quota_window_num: int
     quota_window_size_seconds: int
     controller_quota_window_num: int

@@ -8,8 +8,8 @@ means that it checks them one by one, in slices of work.  For the usual batch, w
 `quick_check` has the record kernel do both stages in one call.
 
 Some rules cannot be applied without a walk (`walk_required`), and a batch that exceeds the bounds of a walk is then
-rejected.  Otherwise the walk only protects consumers.  A topic can turn that off (`Rules.walk`), and a batch that
-cannot be decompressed within the node's bounds is accepted unchecked, because it may well be valid.
+rejected.  Otherwise the walk only protects consumers.  A topic can turn that off (`Rules.walk`).  If such a
+batch cannot be decompressed within the node's bounds, the caller gets the refusal as `Accepted.unchecked`.
 
 A client may retry CORRUPT_MESSAGE, because the bytes changed on the way.  INVALID_RECORD means that a retry is useless,
 because the client wrote the batch that way.
@@ -152,8 +152,9 @@ class Accepted(NamedTuple):
     buffer: memoryview
     prefixes: Sequence[Prefixes] = ()
     """With `Rules.schema_prefixes`, the first bytes of the key and of the value of each record."""
-    unchecked: str | None = None
-    """If the records were not checked because they exceed a bound of decompression, the description of that bound."""
+    unchecked: Refused | None = None
+    """If the records were not checked because they exceed a bound of decompression, the refusal that a producer gets.
+    The batch may well be valid, so a broker that emulates Kafka stores it."""
 
 
 def check(records: Buffer, rules: Rules, now_ms: WallMs) -> tuple[Header, ...]:
@@ -358,7 +359,7 @@ def walk_required(header: Header, rules: Rules, now_ms: WallMs) -> bool:
 
 def _examining(
     records: Buffer, header: Header, rules: Rules, now_ms: WallMs
-) -> Sliced[tuple[Buffer | None, WallMs, str | None]]:
+) -> Sliced[tuple[Buffer | None, WallMs, Refused | None]]:
     """Decompress and walk the records, if the rules call for it.  Returns the decompressed records (None without a
     walk), the max timestamp that the header must have, and the value for `Accepted.unchecked`.
 
@@ -387,7 +388,7 @@ def _examining(
         except compress.BeyondBounds as bound:
             if required:
                 raise
-            return None, header.max_timestamp, bound.message
+            return None, header.max_timestamp, Refused(bound.code, bound.message)
     walked = yield from walking(body, header.count, rules.walked_headers_max if required else len(body))
     if codec and rules.record_bytes_max is not None and len(body) > rules.record_bytes_max:
         yield from _refuse_large(body, header.count, rules.record_bytes_max)

@@ -47,6 +47,9 @@ class ControllerSession(Protocol):
     def in_session(self, since: Instant, now: Now) -> bool:
         """Whether the controller had not fenced this broker at the time `since`."""
 
+    def was_confirmed(self, since: Instant, now: Now) -> bool:
+        """Like `in_session`, but also while this broker shuts down."""
+
     def send_now(self, now: Now, out: Out) -> None:
         """Send a heartbeat now."""
 
@@ -208,6 +211,17 @@ class Leadership:
         self._send_requests(check, now, out)
         if self.deadline is None and self._open:
             self.deadline = now.mono + RETRY_MS * MS
+
+    def has_evidence(self, leader: Leader, since: Instant, now: Now) -> bool:
+        """Return whether another node has treated `leader` as the leader at or after `since`: a follower by a fetch, or
+        the controller by its response to a heartbeat. Unlike `confirm`, this costs no request, and proves nothing about
+        the present. An only replica needs no evidence, because it has no successor."""
+        if leader.followers is None or not leader.followers.by_node:
+            return True
+        for follower in leader.followers.by_node.values():
+            if follower.has_fetched_since(since):
+                return True
+        return self.session is not None and self.session.was_confirmed(since, now)
 
     def names_changed_at(self, since: Instant) -> Offset:
         """Return the metadata offset after the last deletion or restore of a topic, as far as the replicas know that

@@ -73,9 +73,11 @@ class Progress:
     @property
     def is_withdrawn(self) -> bool:
         """Whether the follower has not fetched since `withdrawn_at`. It may be dead, although it lacks no record."""
-        return self.withdrawn_at > self.last_fetch_at and (
-            self.session is None or self.withdrawn_at > self.session.last_used_at
-        )
+        return not self.has_fetched_since(self.withdrawn_at)
+
+    def has_fetched_since(self, since: Instant) -> bool:
+        """Whether the follower has fetched this partition at or after `since`, by name or in its session."""
+        return self.last_fetch_at >= since or (self.session is not None and self.session.last_used_at >= since)
 
     def use_connection(self, conn: ConnId) -> bool:
         """Record that a fetch has arrived on this connection, and return whether that is the follower's newest one.

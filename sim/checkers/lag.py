@@ -1,7 +1,8 @@
 """This checker verifies that records become durable in time, if their topic sets a bound.
 
 The bound comes from `durability=interval` or from `flush.ms`. After a change to `durability=sync`, it is 0 for the
-earlier records. The checker only reads.
+earlier records, and until they are synced the metadata must say that they are not (`UnsyncedIsListed`). The checker
+only reads.
 
 Invariant: a record is durable after the bound plus the time for the flush. A fault of the process or of its
 disk begins that time again, and does not lengthen it afterwards.
@@ -10,10 +11,11 @@ disk begins that time again, and does not lengthen it afterwards.
 from collections import deque
 from typing import Final
 
+from odradek.core.controller.state import level
 from odradek.core.log.config import NEVER, Durability
 from odradek.core.log.partition.log import Log
-from odradek.core.log.store import Store
-from odradek.core.types import MS, Instant
+from odradek.core.log.store import Store, partition_of
+from odradek.core.types import MS, Instant, NodeId
 from odradek.sim.checkers.changes import Changes
 from odradek.sim.world import Violation
 from odradek.sim.world.disturbances import NEVER_DISTURBED, Part
@@ -70,6 +72,8 @@ class Lags:
             is_in_use = store.logs.get(log.name) is log and not log.quarantined
             if log.durable >= min(end, log.written) or log.config.durability is not Durability.SYNC or not is_in_use:
                 del self._owed[log]
+            elif _counts_as_synced(host, log):
+                raise Violation("UnsyncedIsListed", f"{log.name} counts as synced up to {end}, not {log.durable}")
             elif host.mono - max(changed_at, _calm_from(host)) > bound:
                 raise Violation(
                     "FlushedPrefixSurvives",
@@ -105,6 +109,19 @@ class Lags:
                     f"{name} was written up to {marks[0][0]} {(now - marks[0][1]) // MS} ms ago and is durable up to"
                     f" {log.durable}; flush.ms is {log.config.flush_ms}, the disk took {slowest // MS} ms at most",
                 )
+
+
+def _counts_as_synced(host: Host, log: Log) -> bool:
+    """Whether a node's metadata says that this replica would stay eligible, beside others, after a power cut."""
+    assert host.node is not None
+    broker, partition = host.node.broker, partition_of(log.name)
+    image = broker.metadata.image
+    own = image.brokers.get(NodeId(broker.config.node_id))
+    if partition is None or own is None or (state := image.partition(partition)) is None or len(state.replicas) == 1:
+        return False
+    topic = broker.topics_by_id.get(partition.topic_id)
+    is_sync = topic is not None and topic.config.durability == "sync"
+    return is_sync and level.reached(image, level.UNSYNCED_TOPICS) and partition.topic_id not in own.unsynced_topics
 
 
 def _calm_from(host: Host) -> Instant:

@@ -75,7 +75,9 @@ def _check_copies_elsewhere(run: Simulation, bucket: SimulatedBucket) -> None:
             continue
         elsewhere = uploaded.union(*[intact(disk, partition.log) for disk in disks], *partition.unsynced.values())
         alone = run.account.entries[name].committed - elsewhere - partition.copies.struck()
-        # With `min.insync.replicas=1`, a leader also commits records that no follower has reached yet.
-        replicated_end = max(end_offset(disk, partition.log) for disk in disks)
-        if (first := min((record.offset for record in alone), default=replicated_end)) < replicated_end:
-            raise Violation("SurvivesOneMachine", f"only {bucket.misconfigured} has offset {first} of {name}")
+        offsets = [record.offset for record in alone]
+        if partition.had_min_isr_of_one:  # A leader then also commits records that no follower has reached yet.
+            replicated_end = max(end_offset(disk, partition.log) for disk in disks)
+            offsets = [offset for offset in offsets if offset < replicated_end]
+        if offsets:
+            raise Violation("SurvivesOneMachine", f"only {bucket.misconfigured} has offset {min(offsets)} of {name}")

@@ -38,6 +38,7 @@ COUNTS = {
     "Elr/comparison_of_logs": (2859, 340, 12),
     "Elr/derived_min_isr": (335, 38, 8),
     "Elr/deposed_leader": (6488, 557, 12),
+    "Elr/durability_becomes_sync": (3126, 441, 10),
     "Elr/forced_election": (3054, 386, 12),
     "Elr/full_disk": (1198, 152, 9),
     "Elr/kills": (14_668, 2091, 13),
@@ -138,6 +139,7 @@ GUARDS = [
         "Elr/three_replicas",
         "CandidateCompleteness",
     ),
+    ("Elr", "ConfirmSync", "r \\in up", "Elr/durability_becomes_sync", "CandidateCompleteness"),
     ("Elr", "Mend", "r \\notin ctl.isr", "Elr/damaged_disk", "CandidateCompleteness"),
     ("Elr", "Mend", 'r \\notin ctl.elr \\/ Bug = "stale"', "Elr/damaged_disk", "CandidateCompleteness"),
     (

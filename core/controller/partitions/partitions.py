@@ -268,6 +268,16 @@ def _switches_emulation(image: Image, records: Sequence[r.MetadataRecord]) -> bo
     return agreed_emulation(features.values()) != image.emulation
 
 
+def view_after(view: View, records: Sequence[r.MetadataRecord]) -> View:
+    """Return the view with a copy of the image, and the settings, as they will be after `records`."""
+    image = view.image.copy()
+    for record in records:
+        image.apply(record)
+    own = str(view.config.node_id)
+    config = with_dynamic(view.config, image.settings(BROKER_RESOURCE, ""), image.settings(BROKER_RESOURCE, own))
+    return view._replace(image=image, config=config)
+
+
 def changes_for_min_isr(view: View, records: Sequence[r.MetadataRecord]) -> list[r.MetadataRecord]:
     """Return the partition changes that must be written together with the changed settings in `records`.
 
@@ -280,12 +290,9 @@ def changes_for_min_isr(view: View, records: Sequence[r.MetadataRecord]) -> list
     is_set = any(isinstance(record, r.ConfigRecord) and record.name == MIN_ISR for record in records)
     if not is_set and not _switches_emulation(view.image, records):
         return []
-    image = view.image.copy()
-    for record in records:
-        image.apply(record)
-    own = str(view.config.node_id)
-    config = with_dynamic(view.config, image.settings(BROKER_RESOURCE, ""), image.settings(BROKER_RESOURCE, own))
-    before, changes = PartitionChanges(view), PartitionChanges(view._replace(image=image, config=config))
+    after = view_after(view, records)
+    image = after.image
+    before, changes = PartitionChanges(view), PartitionChanges(after)
     live = frozenset(image.live_brokers())
     for topic, number, partition in image.partitions():
         needed = min(changes.min_isr(topic, partition), len(partition.replicas))

@@ -24,7 +24,7 @@ class LogsKept(Enum):
 
     ALL = "all"
     SYNCED = "synced"
-    """The logs of topics with `durability=sync`, as after a power cut."""
+    """The logs of topics with `durability=sync`, apart from the broker's `unsynced_topics`, as after a power cut."""
     UNKNOWN = "unknown"
     """None for certain, because the broker was unregistered."""
     NONE = "none"
@@ -66,7 +66,7 @@ def withdraw(view: View, withdrawal: Withdrawal) -> Decision[None]:
     found = _first_affected(view, changes, withdrawal, portion + 1)
     if len(found) > portion:
         for topic, number in found[:portion]:
-            has_kept_log = _has_kept_log(changes, topic, withdrawal.kept)
+            has_kept_log = _has_kept_log(view, changes, topic, withdrawal)
             changes.label(topic, number, "Withdraw", withdrawal.node, has_kept_log, withdrawal.kept is LogsKept.NONE)
         remove(view, changes, withdrawal, found[:portion])
     return Decision(tuple(changes.records()), None)
@@ -80,11 +80,15 @@ def remove(view: View, changes: PartitionChanges, withdrawal: Withdrawal, partit
         if kept is LogsKept.NONE:
             changes.remove_emptied_replica(topic, number, node, live)
         else:
-            changes.remove_from_isr(topic, number, node, live, _has_kept_log(changes, topic, kept))
+            changes.remove_from_isr(topic, number, node, live, _has_kept_log(view, changes, topic, withdrawal))
 
 
-def _has_kept_log(changes: PartitionChanges, topic: TopicImage, kept: LogsKept) -> bool:
-    return kept is LogsKept.ALL or (kept is LogsKept.SYNCED and changes.election_settings(topic).synced)
+def _has_kept_log(view: View, changes: PartitionChanges, topic: TopicImage, withdrawal: Withdrawal) -> bool:
+    if withdrawal.kept is not LogsKept.SYNCED:
+        return withdrawal.kept is LogsKept.ALL
+    broker = view.image.brokers.get(withdrawal.node)
+    is_up_to_date = broker is not None and topic.topic_id not in broker.unsynced_topics
+    return is_up_to_date and changes.election_settings(topic).synced
 
 
 def _first_affected(view: View, changes: PartitionChanges, withdrawal: Withdrawal, count: int) -> Affected:
@@ -99,7 +103,7 @@ def _first_affected(view: View, changes: PartitionChanges, withdrawal: Withdrawa
             numbers = [
                 n for n, state in states if node in state.replicas and (marks_again or _may_have_log(state, node))
             ]
-        elif _has_kept_log(changes, topic, kept):
+        elif _has_kept_log(view, changes, topic, withdrawal):
             numbers = [n for n, state in states if node in state.isr]
         else:
             numbers = [n for n, state in states if node in state.isr or node in state.elr]

@@ -222,6 +222,19 @@ def serve(broker: Broker, call: Call[ProduceRequest], now: Now, out: Out, guard:
     task.too_many_parked = not broker.park(call, task, None)
 
 
+def may_acknowledge_alone(broker: Broker, leader: Leader, now: Now) -> bool:
+    """Return whether acks=1 may be acknowledged before its commit.
+
+    A leader that has heard from nobody for a whole session has probably been replaced, and its successor would never
+    get the record. It treats acks=1 as acks=all, so that its clients time out and look for the new leader.
+    """
+    since = now.mono - broker.config.broker_session_timeout_ms * MS
+    return (
+        broker.replicas.leadership.has_evidence(leader, since, now)
+        or broker.metadata.image.emulation.cut_off_leader_acknowledges
+    )
+
+
 def _yield_to_commits(broker: Broker, call: Call[ProduceRequest], now: Now, out: Out) -> None:
     """Let offset commits go ahead of a large request, if they need to (see `commit_priority`)."""
     if not call.body.topic_data:
@@ -335,7 +348,7 @@ class ProduceTask:
         scheduler = self.broker.scheduler
         acks = pending.acks
         leader = self.broker.leader_at(topic, data.index)
-        if topic.internal or leader.is_paused or leader.defers_acks or leader.under_min_isr:
+        if acks == 1 or topic.internal or leader.is_paused or leader.defers_acks or leader.under_min_isr:
             acks = self._check_leader(topic, leader, now)
         if self.partial is None:
             records = data.records
@@ -396,6 +409,9 @@ class ProduceTask:
         acks = self.pending.acks
         if leader.is_paused or leader.defers_acks:
             acks = self._during_hand_over(leader, now)
+        elif acks == 1 and not may_acknowledge_alone(self.broker, leader, now):
+            acks = -1
+            self.is_timed = True
         if leader.under_min_isr and acks == -1:
             raise Refused(
                 ErrorCode.NOT_ENOUGH_REPLICAS,
@@ -490,14 +506,14 @@ class ProduceTask:
         """Set `partial` to the validation of a batch's records.  Raises `Interrupted` if the request must first pause,
         so that other requests are served.
 
-        If the request has used up the work allowed to one request, the records stay unchecked.  If a rule of the topic
-        needs them, this raises `Refused` instead.  That happens only between batches, so each retry makes progress.
+        Raises `Refused` if the request has used up the work allowed to one request.  That happens only between batches,
+        so each retry makes progress.
         """
         limits = self.broker.limits
         if self.work > limits.request_work_floor + limits.request_work_per_byte * self.pending.call.size:
             if walk_required(header, rules, now.wall):
                 raise Refused(ErrorCode.REQUEST_TIMED_OUT, OVER_BUDGET)
-            out.note(UNCHECKED, level="debug", topic=topic.name, why="the request has used up its work")
+            self._refuse_unchecked(topic, Refused(ErrorCode.REQUEST_TIMED_OUT, OVER_BUDGET), out)
             return
         if self.broker.scheduler.left <= 0:
             raise Interrupted
@@ -516,10 +532,17 @@ class ProduceTask:
             self.work += scheduler.spent - before
         self.partial = None
         if accepted.unchecked:
-            out.note(UNCHECKED, level="debug", topic=topic.name, why=accepted.unchecked)
+            self._refuse_unchecked(topic, accepted.unchecked, out)
         if accepted.prefixes:
             self._check_schema_ids(topic, leader, accepted, now, out)
         return accepted.header, accepted.buffer
+
+    def _refuse_unchecked(self, topic: Topic, refusal: Refused, out: Out) -> None:
+        """Raise `refusal` for a batch that is too costly to check, because a malformed one would stop every consumer.
+        Kafka has no such bounds, so its emulation takes the batch."""
+        if not self.broker.metadata.image.emulation.large_batch_is_not_refused:
+            raise Refused(refusal.code, refusal.message)
+        out.note(UNCHECKED, level="debug", topic=topic.name, why=refusal.message or "")
 
     def _check_schema_ids(self, topic: Topic, leader: Leader, batch: Accepted, now: Now, out: Out) -> None:
         """Raise `Refused` unless the schema ids of a batch are registered, or `Interrupted` if the request must wait

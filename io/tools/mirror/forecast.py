@@ -153,11 +153,11 @@ def refusal_of(stored: memoryview, rules: Rules) -> str | None:
     if header.producer_id >= 0 > header.producer_epoch:
         return f"it has a producer id, and the epoch {header.producer_epoch}"
     try:
-        finished(accepting(stored, header, rules, 0))
+        unchecked = finished(accepting(stored, header, rules, 0)).unchecked
     except Refused as refused:
         has_gaps = header.count <= header.last_offset_delta  # Compaction has made them, and not the producer.
         return None if has_gaps and refused.code is ErrorCode.INVALID_RECORD else refused.message
-    return None
+    return None if unchecked is None else unchecked.message
 
 
 def unsupported(entries: Iterable[ConfigEntry]) -> Iterator[str]:

@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.config.derived import min_isr_in_force
 from odradek.core.config.tiering import ENABLE
 from odradek.core.controller.partitions.comparison import WAIT_DIVISOR
 from odradek.core.controller.state.image import TOPIC_RESOURCE, Image, PartitionImage
@@ -66,6 +67,8 @@ class Partition:
         self.log = ""
         """The folder of its files; empty until the topic is created."""
         self.state: PartitionImage | None = None
+        self.had_min_isr_of_one = False
+        """Whether a leader has ever been allowed to commit records alone."""
         self.leader = ""
         """The node that has begun to lead in the highest epoch so far."""
         self.leader_epoch = -1
@@ -434,6 +437,9 @@ class Evidence:
                 image.tiers.get(key), image.settings(TOPIC_RESOURCE, name).get(ENABLE) == "false"
             )
             old, partition.state = partition.state, topic.partitions[index]
+            chosen = image.chosen_min_isr(image.settings(TOPIC_RESOURCE, name))
+            min_isr = min(min_isr_in_force(chosen, partition.state.replication_factor), len(partition.state.replicas))
+            partition.had_min_isr_of_one |= min_isr == 1
             if old is not None and old != partition.state:
                 self._changed(partition, old, partition.state, image.live_brokers())
 

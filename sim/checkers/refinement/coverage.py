@@ -99,6 +99,7 @@ UNSEEN: Final[dict[str, dict[str, str]]] = {
         **dict.fromkeys(("ElectUnclean", "Reconcile"), BY_OPERATOR),
         "GiveWay": AFTER_A_SNAPSHOT,
         "Depose": AFTER_A_STALL,
+        "ConfirmSync": "it is judged by `sim/checkers/lag.py`",
         "Mend": "it is judged as Recopy of PartitionReplication",
         **dict.fromkeys(("Learn", "Produce", "Flush", "Copy", "Commit"), "logs are tied to PartitionReplication"),
         "pos[l][f] # has[l] \\/ has[f] # has[l]": "a part of Copy",

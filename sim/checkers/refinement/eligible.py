@@ -1,7 +1,7 @@
 """This module maps the leader elections of a partition, and the ends of broker processes, to the specification Elr
 (eligible leader replicas).
 
-    ctl       the partition; its epoch and `risky` get their values from the actions
+    ctl       the partition; its epoch and `risky` get their values from the actions, and `unsynced` from the metadata
     fenced    the brokers that are fenced or shutting down
     up        the brokers that have a registered process
     sure      the brokers whose logs have lost nothing since they registered
@@ -45,9 +45,9 @@ Step = tuple[str, tuple[Any, ...]]
 
 JOINS: Final = ("Register", "Unfence")
 
-CARRIED: Final = ("epoch", "risky")
+CARRIED: Final = ("epoch", "risky", "unsynced")
 """The fields of `ctl`, the specification's variable for the controller's state of the partition, that are not compared
-with the real controller. Only the specification's actions set them."""
+with the real controller."""
 
 
 @lru_cache(maxsize=16)
@@ -78,6 +78,7 @@ class Eligible:
     ) -> None:
         self.count = count
         self.disks_may_lack = disks_may_lack
+        self.topic_id = None if start.key is None else start.key.topic_id
         self.is_restored = start.is_restored
         """Whether the partition was in the trash, from which a broker may have dropped its copy."""
         self.was_always_synced = start.terms.synced
@@ -96,7 +97,7 @@ class Eligible:
         spec = module(self.brokers, start.terms._replace(chosen_min_isr=self.min_insync))
         seen = self._shown(start.image, start.partition)
         up = frozenset([int(broker) for broker in start.image.brokers])
-        ctl = Fn({**seen["ctl"], "epoch": start.partition.leader_epoch, "risky": FALSE})
+        ctl = Fn({**seen["ctl"], "epoch": start.partition.leader_epoch, "risky": FALSE, "unsynced": frozenset()})
         state = spec.state(spec.initial()[0], ctl=ctl, fenced=seen["fenced"], up=up, sure=up)
         # A partition that is created while brokers are fenced has as few candidates as one whose replicas failed.
         lacking = min(self.min_insync, len(self.replicas)) - len({*start.partition.isr, *start.partition.elr})
@@ -123,6 +124,9 @@ class Eligible:
         seen = self._shown(image, partition)
         replicas, self.replicas = self.replicas, frozenset(partition.replicas)
         self._set_factor(partition.replication_factor)
+        unsynced = {node for node, broker in image.brokers.items() if self.topic_id in broker.unsynced_topics}
+        if unsynced != self.walk["ctl"]["unsynced"]:
+            self.walk.set_variables({"ctl": Fn({**self.walk["ctl"], "unsynced": frozenset(unsynced)})})
         if label.action in ("Replace", "GiveUp"):
             last = seen["ctl"]["last"] or frozenset([partition.leader])
             self.walk.set_variables({"ctl": Fn({**self.walk["ctl"], "last": last})})

@@ -56,8 +56,6 @@ class Payload(NamedTuple):
     case: str
     data: bytes
     error: ErrorCode = ErrorCode.NONE
-    beyond_bounds: bool = False
-    """Whether the error is due to a bound, so that any other topic stores the batch unchecked."""
 
 
 @contextmanager
@@ -93,7 +91,6 @@ def _snappy_payloads(body: bytes) -> Iterator[Payload]:
         "too many blocks",
         xerial(first, second, *[empty] * (SNAPPY_TINY_BLOCKS_MAX + 35)),
         ErrorCode.INVALID_RECORD,
-        beyond_bounds=True,
     )
     for case, data in {
         "a cut header": XERIAL_HEADER[:-1],
@@ -137,7 +134,6 @@ def _zstd_payloads(body: bytes) -> Iterator[Payload]:
         "too many bytes without records",
         with_skipped(ZSTD_IDLE_BYTES_MAX + 144 * KIB),
         ErrorCode.INVALID_RECORD,
-        beyond_bounds=True,
     )
 
 
@@ -145,8 +141,7 @@ FORMATS: Final = {GZIP: _gzip_payloads, SNAPPY: _snappy_payloads, LZ4: _lz4_payl
 
 
 def _check_formats(model: ModelledCluster, codec: int, unpacked_max: int) -> None:
-    """Each payload gets its error from a strict topic. Another topic gives the same error, but stores a payload
-    unchecked that is marked as `beyond_bounds`."""
+    """Each payload gets its error, whether or not a setting of the topic needs its records."""
     records = model.admin.new_records(1, value_bytes=200)
     frame = compressed(body_of(records), codec)
 
@@ -166,7 +161,7 @@ def _check_formats(model: ModelledCluster, codec: int, unpacked_max: int) -> Non
     ]
     sizes = [
         Payload("the most bytes", unpacking_to(unpacked_max)),
-        Payload("too many bytes", unpacking_to(unpacked_max + 1), ErrorCode.MESSAGE_TOO_LARGE, beyond_bounds=True),
+        Payload("too many bytes", unpacking_to(unpacked_max + 1), ErrorCode.MESSAGE_TOO_LARGE),
     ]
     for size, payloads in (("large", formats), ("small", sizes)):
         lenient = model.connect()
@@ -174,21 +169,12 @@ def _check_formats(model: ModelledCluster, codec: int, unpacked_max: int) -> Non
             batch = batch_of(records, codec, payload.data)
             case = f"{CODEC_NAMES[codec]} with {payload.case}"
             model.client.check(*model.append((f"{size}-strict", 0), batch, payload.error), case=case)
-            before = _unchecked_batches(model)
-            error = ErrorCode.NONE if payload.beyond_bounds else payload.error
-            lenient.check(*model.append((size, 0), batch, error), case=case)
-            model.sandbox.expect(
-                f"unchecked batches of {case}", _unchecked_batches(model) - before, payload.beyond_bounds
-            )
-
-
-def _unchecked_batches(model: ModelledCluster) -> int:
-    return len(model.cluster.logged("the records of a batch were not checked"))
+            lenient.check(*model.append((size, 0), batch, payload.error), case=case)
 
 
 def compressed_batches_are_checked(sandbox: Sandbox) -> None:
-    """Each format that every consumer reads is stored as it was sent, and damaged data is rejected. A batch beyond the
-    bounds on decompression is stored unchecked, or rejected if a setting needs its records."""
+    """Each format that every consumer reads is stored as it was sent, and damaged data is rejected. So is a batch
+    beyond the bounds on decompression."""
     # The limit lies above the largest valid payload. A bound on timestamps makes a topic need the records.
     unpacked_max = sandbox.rng.randint(280 * KIB, 300 * KIB)
     model = ModelledCluster(sandbox, {"limits.decompressed.batch.bytes": unpacked_max})

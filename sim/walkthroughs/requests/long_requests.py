@@ -88,12 +88,12 @@ def _check_budgets(model: ModelledCluster, records: list[Record], long_batch: by
     first, second = model.create_topic("strict", partitions=2, settings={"message.timestamp.before.max.ms": 60_000})
     timestamps = [record.timestamp for record in records]
     malformed = batch_of(records, SNAPPY, b"malformed")
-    # The third long batch is beyond the budget, so a strict topic refuses it. Another topic stores a batch unchecked.
+    # The third long batch is beyond the budget, so it is refused unread, and so is a later one of any topic.
     results = [
         ("strict", (long_batch, model.logs[first].append(long_batch, timestamps))),
         ("strict", (long_batch, model.logs[second].append(long_batch, timestamps))),
         ("strict", (long_batch, rejection(0, ErrorCode.REQUEST_TIMED_OUT))),
-        ("orders", (malformed, model.logs["orders", 0].append(malformed))),
+        ("orders", (malformed, rejection(0, ErrorCode.REQUEST_TIMED_OUT))),
     ]
     model.client.check(*model.produce_exchange(results))
     # Two searches that end at the first record fit into the budget. Of two long ones, the second times out.

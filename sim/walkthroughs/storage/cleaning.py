@@ -33,7 +33,8 @@ def cleaner_runs_when_due(sandbox: Sandbox) -> None:
     _take_turns(new_logs(cluster, "turns", 3))
     _merge_segments(cluster)
     _merge_emptied_segments(new_log(cluster, "emptied", 1))
-    _keep_an_unreadable_batch(new_log(cluster, "unreadable", 1, {"delete.retention.ms": 0}))
+    unchecked = {"delete.retention.ms": 0, "record.validation.enable": "false"}
+    _keep_an_unreadable_batch(new_log(cluster, "unreadable", 1, unchecked))
     _fill_the_map(new_log(cluster, "map", 12))
 
 

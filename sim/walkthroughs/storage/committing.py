@@ -123,6 +123,8 @@ def _sync_without_flushes(log: LogModel) -> None:
     log.append()
     log.configure({"durability": "sync"})
     expect_durable([log], "a change to durability=sync")
+    # The next heartbeat reports that, which the metadata log records. No later count of journals may include it.
+    log.sandbox.sleep(next(iter(cluster.hosts.values())).config().broker_heartbeat_interval_ms)
 
 
 def _replaces_journal(log: LogModel, batch_bytes: int = BATCH_BYTES) -> bool:

@@ -1,4 +1,4 @@
-"""Every topic checks the records of produced batches, without refusing a valid batch that is costly to check."""
+"""Every topic checks the records of produced batches, and refuses a batch that is too costly to check."""
 
 import pytest
 
@@ -47,19 +47,38 @@ def test_a_max_timestamp_that_the_records_contradict_is_corrected():
 
 
 @pytest.mark.parametrize(
-    ("limits", "data"),
+    ("limits", "data", "code"),
     [
-        (Limits(decompressed_bytes_max=1 << 20), batch(bytes(2 << 20), compression=ZSTD)),
-        (Limits(zstd_window_log_max=10), batch(bytes(1 << 20), compression=ZSTD)),
-        (Limits(request_work_floor=-1, request_work_per_byte=0), batch(b"v", compression=ZSTD)),
+        (Limits(decompressed_bytes_max=1 << 20), batch(bytes(2 << 20), compression=ZSTD), ErrorCode.MESSAGE_TOO_LARGE),
+        (
+            Limits(zstd_window_log_max=10),
+            batch(bytes(1 << 20), compression=ZSTD),
+            ErrorCode.UNSUPPORTED_COMPRESSION_TYPE,
+        ),
+        (
+            Limits(request_work_floor=-1, request_work_per_byte=0),
+            batch(b"v", compression=ZSTD),
+            ErrorCode.REQUEST_TIMED_OUT,
+        ),
     ],
     ids=["size", "window", "work"],
 )
-def test_a_valid_batch_beyond_the_bounds_is_stored_unchecked(limits, data):
-    lab, client = with_topic(limits)
+def test_a_batch_beyond_the_bounds_is_refused_unless_checks_are_off_or_kafka_is_emulated(limits, data, code):
+    _, strict = with_topic(limits)
+    _, lenient = with_topic(limits, record_validation_enable="false")
+    kafka, emulated = booted(limits=limits, config={"emulate.kafka": "true"})
+    create(emulated, "t")
 
-    assert [produce(client, "t", bytes(data)).error_code for _ in range(2)] == [0, 0]
-    assert lab.noted(UNCHECKED)
+    assert [produce(client, "t", bytes(data)).error_code for client in (strict, lenient, emulated)] == [code, 0, 0]
+    assert kafka.noted(UNCHECKED)
+
+
+def test_the_fast_path_refuses_a_batch_that_is_too_large_to_check():
+    _, client = with_topic(Limits(decompressed_bytes_max=1000))
+
+    codes = [produce(client, "t", data).error_code for data in (VALID, batch(bytes(1000), compression=ZSTD), VALID)]
+
+    assert codes == [0, ErrorCode.MESSAGE_TOO_LARGE, 0]
 
 
 def test_the_number_of_records_is_not_bounded_where_no_setting_needs_them():

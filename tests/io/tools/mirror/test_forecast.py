@@ -19,9 +19,9 @@ from tests.support.waiting import wait_until
 
 def test_each_command_names_the_topic_whose_batches_the_target_will_refuse(odradek, tmp_path):
     with Broker() as old, Broker(config={"limits.decompressed.batch.bytes": "10000"}) as new:
-        for topic, policy in (("state", "compact"), ("events", "delete")):
-            odradek.ok("topic", "create", topic, "-c", f"cleanup.policy={policy}", "-b", old.bootstrap_servers)
-            odradek.ok("produce", topic, "-k", "a", "-z", "gzip", "-b", old.bootstrap_servers, stdin=b"x" * 20_000)
+        for topic, size in (("state", 20_000), ("events", 5000)):
+            odradek.ok("topic", "create", topic, "-b", old.bootstrap_servers)
+            odradek.ok("produce", topic, "-k", "a", "-z", "gzip", "-b", old.bootstrap_servers, stdin=b"x" * size)
         both = ("--from", old.bootstrap_servers, "-b", new.bootstrap_servers)
         with MirrorProcess(tmp_path, *both, "--interval", "0.2") as mirror:
             odradek.ok("mirror", "status", "--wait", "100", "-b", new.bootstrap_servers)
