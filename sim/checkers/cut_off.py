@@ -21,9 +21,6 @@ from odradek.sim.world.host import Host
 
 PRODUCE: Final = ApiKey.PRODUCE.to_bytes(2, "big")
 """The first bytes of a Produce request."""
-NODE_CLIENT: Final = b"node-"
-"""The beginning of a node's client id."""
-CLIENT_ID_AT: Final = 10
 SLACK_MS: Final = 100
 """A node may handle a fetch some turns after it has arrived."""
 JUDGED: Final = "requests with acks=1 to a broker that is cut off"
@@ -44,7 +41,7 @@ class CutOffLeaders:
     def dies(self, host: Host, power: bool) -> None: ...
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
-        if type(event) is ev.Received and (event.conn < 0 or _is_from_node(event.frame)):
+        if type(event) is ev.Received and (event.conn < 0 or host.sent is not None):
             self._heard_at[host.name] = host.mono
         if host.node is None or not (broker := host.node.broker).ready:
             return
@@ -57,7 +54,7 @@ class CutOffLeaders:
             return
         ends = {leader: leader.early_acked_end for leader in broker.replicas.leaders if len(leader.replicas) > 1}
         self._acked_ends[host.name] = ends
-        if before and _may_have_acks_1(host, event):
+        if before and _may_have_acks_1(event):
             host.world.count(JUDGED, type(event) is ev.Received)
             for leader, end in ends.items():
                 if end > before.get(leader, end):
@@ -65,13 +62,9 @@ class CutOffLeaders:
                     raise Violation("CutOffLeaderWaits", f"{what}, {silent_ns // MS} ms after it heard from a node")
 
 
-def _is_from_node(frame: memoryview) -> bool:
-    return bytes(frame[CLIENT_ID_AT : CLIENT_ID_AT + len(NODE_CLIENT)]) == NODE_CLIENT
-
-
-def _may_have_acks_1(host: Host, event: ev.Event) -> bool:
+def _may_have_acks_1(event: ev.Event) -> bool:
     """Whether a step has no Produce with acks=0, which raises `early_acked_end` too, and may have one with acks=1."""
-    if type(event) is ev.Received and event.frame[:2] == PRODUCE and host.sent is not None:
+    if type(event) is ev.Received and event.frame[:2] == PRODUCE:
         try:
             return bool(decode_request(event.frame).body.acks == 1)
         except WireError, UnsupportedApi:  # Some clients send invalid frames on purpose.
