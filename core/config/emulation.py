@@ -73,11 +73,11 @@ class Emulation(NamedTuple):
     stores_unusable_credentials: bool = False
     """A SCRAM credential may lack a salt, or have a salted password of any length."""
     stores_unusable_acls: bool = False
-    """An ACL may have a host that is no address, or a principal without a type."""
+    """An ACL may have a host that is no address."""
     acls_need_no_authorizer: bool = False
     """A node without an authorizer starts although the cluster has ACLs, and ignores them."""
     accepts_odd_quotas: bool = False
-    """A quota may exceed 2^63, and one that has no such name may be removed."""
+    """A fractional quota may exceed 2^63, and a quota that has no such name may be removed."""
 
     # Consumer groups and Streams groups
 

@@ -136,8 +136,8 @@ class Acl(NamedTuple):
     def check(self, may_be_unusable: bool = False) -> None:
         """Raise INVALID_REQUEST if this ACL is invalid.
 
-        Kafka accepts a host or a principal that no client can have, although a DENY entry then never applies. This
-        method does so only with `may_be_unusable`.
+        Kafka accepts a host that is no address, although a DENY entry then never applies. This method does so only with
+        `may_be_unusable`.
         """
         _check_codes(self, ResourceType.TOPIC, PatternType.LITERAL, Operation.ALL, Permission.DENY)
         kind, _, user = self.principal.partition(":")
@@ -147,11 +147,9 @@ class Acl(NamedTuple):
             why = "The resource name is empty: use * for all resources."
         elif self.resource_type == ResourceType.CLUSTER and self.name != CLUSTER_NAME:
             why = f"The name of the cluster resource is {CLUSTER_NAME}, not {self.name[:80]!r}."
-        elif may_be_unusable:
-            return
         elif not kind or not user:
             why = f"The principal {self.principal[:80]!r} has no type or no name: write User:NAME."
-        elif self.host != WILDCARD and network(self.host) is None:
+        elif self.host != WILDCARD and network(self.host) is None and not (may_be_unusable and self.host):
             why = f"The host {self.host[:80]!r} is not an IP address: use one, a network as 10.0.0.0/8, or * for all."
         else:
             return

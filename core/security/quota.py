@@ -64,7 +64,7 @@ def check_types(kinds: list[str]) -> None:
 
 def check(entity: Entity, key: str, value: float | None, is_lenient: bool = False) -> None:
     """Raise INVALID_REQUEST if a quota is invalid. A `value` of None means that the quota is being removed. With
-    `is_lenient`, any key may be removed, and a value may be far larger, as in Kafka."""
+    `is_lenient`, any key may be removed, and a fraction may be far larger, as in Kafka."""
     for kind, name in entity:
         if name is not None and not 0 < len(name.encode()) <= TEXT_BYTES_MAX:
             raise _invalid(f"The name of a {kind} has 1 to {TEXT_BYTES_MAX} bytes.")
@@ -73,9 +73,11 @@ def check(entity: Entity, key: str, value: float | None, is_lenient: bool = Fals
     keys = (CONNECTION_RATE,) if entity[0][0] == IP else OF_CLIENTS
     if key not in keys and not (is_lenient and value is None):
         raise _invalid(f"{key[:80]!r} is not a quota of this entity: use {', '.join(keys)}.")
-    if value is not None and not VALUE_MIN <= value <= (LENIENT_VALUE_MAX if is_lenient else VALUE_MAX):
+    is_whole = key in (PRODUCE_RATE, FETCH_RATE, CONNECTION_RATE)
+    most = LENIENT_VALUE_MAX if is_lenient and not is_whole else VALUE_MAX
+    if value is not None and not VALUE_MIN <= value <= most:
         raise _invalid(f"{key} must be greater than 0 and less than 2^63, not {value:g}.")
-    if value is not None and key in (PRODUCE_RATE, FETCH_RATE, CONNECTION_RATE) and value != int(value):
+    if value is not None and is_whole and value != int(value):
         raise _invalid(f"{key} must be a whole number, not {value}.")
 
 
