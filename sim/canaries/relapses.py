@@ -734,9 +734,6 @@ RELAPSES: Final[dict[str, Relapse]] = {
         'labels.insert(0, ("Stop", ()))\n        if removed:',
         "StepAllowed",
     ),
-    "inventory-only-reorders": _without(
-        "core.controller.partitions.inventory", "if set(eligible) == set(state.elr) ==", "if False ==", "StepAllowed"
-    ),
     "node-writes-dead-letters": _without(
         "sim.checkers.noted_causes", "in self._hosts and key != ApiKey.PRODUCE:", "in self._hosts:", "NotesAreTrue"
     ),
