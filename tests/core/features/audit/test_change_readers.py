@@ -40,7 +40,7 @@ def test_an_api_that_needs_a_right_to_change_something_is_audited():
     changing = (Operation.ALTER, Operation.ALTER_CONFIGS, Operation.CREATE, Operation.DELETE)
     keys = {api.key for api in ALL_APIS if any(need.operation in changing for need in api.needs)}
     create_topics_automatically = {ApiKey.METADATA, ApiKey.STREAMS_GROUP_HEARTBEAT}
-    change_nothing = {ApiKey.ALTER_REPLICA_LOG_DIRS, ApiKey.DESCRIBE_CLUSTER}
+    change_nothing = {ApiKey.ALTER_REPLICA_LOG_DIRS, ApiKey.DESCRIBE_CLUSTER, ApiKey.DESCRIBE_TRASH}
     assert keys - {*AUDITED_KEYS} == create_topics_automatically | change_nothing | {ApiKey.APPEND_MIRRORS}
 
 
