@@ -7,6 +7,8 @@ import pytest
 from odradek.core.cluster.introduction import AdmissionResult, Introduction, read_introduction
 from odradek.core.cluster.links import versions_request
 from odradek.core.controller.state.era import LINEAGE_MAX, Era, Origin, era_record, have_one_history
+from odradek.core.limits import Limits
+from odradek.core.metadata.admission import RESTART_PROBE_MS
 from odradek.core.metadata.first_election import FOUNDING_WAITS
 from odradek.core.wire.structs import encode_struct
 from tests.support.copies import CopyingCluster
@@ -81,6 +83,42 @@ def test_a_clone_of_any_node_stops_and_is_reported(dynamic, keeps_advertised_add
         cluster.kill(5)
     cluster.write()
     assert cluster.image(1).brokers == brokers
+
+
+IMPATIENT = Limits(dial_ms_max=RESTART_PROBE_MS // 2)
+"""With these limits, a node waits less long for its admission than a probe usually may take."""
+
+
+class FirewalledCluster(CopyingCluster):
+    """The attempts of the node `firewalled` to connect get no response. Other nodes can still connect to it."""
+
+    firewalled = None
+
+    def _connect(self, node, lab, dial):
+        if node != self.firewalled:
+            super()._connect(node, lab, dial)
+
+
+@pytest.mark.parametrize("limits", [Limits(), IMPATIENT], ids=["default", "impatient"])
+def test_a_controller_that_cannot_connect_admits_a_voter_with_another_address(limits):
+    cluster = FirewalledCluster(dynamic=True, limits=limits)
+    cluster.firewalled = cluster.controller
+    cluster.kill(2)
+    cluster.copy(2, 5, (1, 5, 3))
+
+    moved = cluster.up(5)
+
+    assert cluster.run(30_000, lambda: moved.noted("ready"))
+
+
+def test_an_impatient_clone_is_refused():
+    cluster = CopyingCluster(limits=IMPATIENT)
+    cluster.copy(2, 5)
+
+    clone = cluster.up(5)
+
+    assert cluster.run(8_000, lambda: clone.halted)
+    assert "node 2 already runs in another process" in clone.halted
 
 
 def test_one_voter_moves_to_a_new_address():
