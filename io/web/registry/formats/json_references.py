@@ -23,11 +23,13 @@ HOMES_MAX = 20
 
 
 class Home(NamedTuple):
-    """The location of a JSON object: its base URI, the nearest enclosing object with an `$id`, and its document."""
+    """The location of a JSON object: its base URI, the nearest enclosing object with an `$id`, its document,
+    and the draft in which it is written."""
 
     base: str
     resource: Any
     document: Any
+    draft: int
 
 
 class Documents:
@@ -49,6 +51,13 @@ class Documents:
         for home in [*homes][:HOMES_MAX]:
             for name, document in named.items():
                 self._found.setdefault((_joined(home, name).partition("#")[0], ""), document)
+
+    def draft_at(self, schema: Any) -> int:
+        """The draft of a subschema. An import that names none has that of the root."""
+        return self._homes[id(schema)].draft if id(schema) in self._homes else self.draft
+
+    def has_one_draft(self) -> bool:
+        return all(home.draft == self.draft for home in self._homes.values())
 
     def dynamic_target(self, holder: Document, keyword: str, scope: Sequence[Any]) -> Any:
         """The schema that `$dynamicRef` or `$recursiveRef` names: that with the same anchor in the outermost resource
@@ -97,7 +106,7 @@ class Documents:
 
     def _add(self, name: str, document: Any) -> None:
         self._found.setdefault((name, ""), document)
-        waiting = [(Home(name, document, document), document)]
+        waiting = [(Home(name, document, document, self.draft), document)]
         for home, json in waiting:
             inner = self._named(home, json) if isinstance(json, dict) else home
             values = json.values() if isinstance(json, dict) else json if isinstance(json, list) else ()
@@ -110,12 +119,14 @@ class Documents:
         if isinstance(own_id, str) and (json is home.document or self.draft > 7 or "$ref" not in json):
             address, _, anchor = own_id.partition("#")
             if address:
-                home = Home(bounded_name(_joined(home.base, address)), json, home.document)
+                home = Home(bounded_name(_joined(home.base, address)), json, home.document, home.draft)
             self._found.setdefault((home.base, anchor), json)
             self._found.setdefault((home.base, ""), json)
         for word in ("$anchor", "$dynamicAnchor"):
             if isinstance(json.get(word), str):
                 self._found.setdefault((home.base, json[word]), json)
+        if json is home.resource and "$schema" in json:
+            home = home._replace(draft=draft_of(json))
         self._homes[id(json)] = home
         return home
 

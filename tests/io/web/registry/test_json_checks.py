@@ -122,6 +122,23 @@ def test_dynamic_references_and_look_aheads_are_checked(draft, schema, good, bad
     assert (accepts(schema, good, draft), accepts(schema, bad, draft)) == (True, False)
 
 
+@pytest.mark.parametrize(
+    ("draft", "imported", "good", "bad"),
+    [
+        ("draft/2020-12", {"prefixItems": [{"type": "string"}], "items": False}, ["a"], [1]),
+        ("draft/2019-09", {"dependentRequired": {"card": ["cvc"]}}, {"card": 1, "cvc": 2}, {"card": 1}),
+        ("draft-04", {"minimum": 5, "exclusiveMinimum": True}, 6, 5),
+    ],
+)
+def test_an_import_is_checked_under_its_own_draft(draft, imported, good, bad):
+    text = json.dumps({"$schema": f"http://json-schema.org/{draft}/schema", **imported})
+    writer = JsonWriter('{"properties": {"part": {"$ref": "part.json"}}}', (("part.json", text),))
+
+    writer.data({"part": good})
+    with pytest.raises(Misfit):
+        writer.data({"part": bad})
+
+
 @pytest.mark.parametrize("pattern", ["^(?=a)(a|aa)+$", "(?=a)((a{999}){999}){999}"])
 def test_a_pattern_that_would_take_too_much_refuses_the_value(pattern):
     with pytest.raises(InvalidSchema, match="the pattern"):
