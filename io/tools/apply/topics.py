@@ -24,6 +24,7 @@ from odradek.io.tools.apply.settings import UNCHANGED, check_units, plan_setting
 from odradek.io.tools.balance.factor import with_factor
 from odradek.io.tools.balance.model import Impossible, Load, Site
 from odradek.io.tools.balance.survey import survey
+from odradek.io.tools.destructive.steps import adding_partitions
 
 TRASH_MS = "log.trash.ms"
 KIND = "topic"
@@ -204,11 +205,7 @@ class TopicPlanner:
             self._check_partition_limit(name, topic.partitions - count)
 
         differences = [Difference(f"topic {name}", "partitions", str(count), str(topic.partitions))]
-        consequence = (
-            f"The new partitions of topic {name} cannot be removed again. New records of a key may go to another "
-            "partition than its old ones. A Kafka Streams application with state that reads this topic fails until it "
-            "is reset."
-        )
+        consequence = adding_partitions(self._client, [name]).text
         if self._plan.add(Change(topic.origin, differences, grow, validate, consequence=consequence, kind=KIND)):
             self._partition_count += topic.partitions - count
 
