@@ -157,6 +157,9 @@ def resolve(choice: Choice, environment: Mapping[str, str]) -> Target:
     # A file that the command line names is meant as a whole, even if it leaves the brokers to another source.
     meant = file if choice.file and not file.brokers else source
     registry = _registry(choice, environment, brokers, [meant, file, applied, variables], why_read_only)
+    if registry.url and _url(registry.url) == _url(profile.properties.get(REGISTRY_URL)) and not why_read_only:
+        # A read-only profile also protects its registry from a command that has other brokers.
+        registry = registry._replace(why_read_only=_why_read_only([profile]))
 
     warning = ""
     is_named = choice.brokers is not None or is_profile_named or bool(choice.file and file.brokers)

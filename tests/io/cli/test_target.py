@@ -135,6 +135,14 @@ def test_the_current_login_goes_only_to_its_own_brokers(brokers, has_login, is_r
     assert (bool(target.security), bool(target.why_read_only)) == (has_login, is_read_only)
 
 
+def test_a_read_only_profile_protects_its_registry_beside_other_brokers():
+    profile_files.save("ro", properties("profile", "ro"))
+    environment = {"ODRADEK_PROFILE": "ro", "ODRADEK_BROKERS": "a1"}
+
+    assert resolve(Choice(registry="http://profile-ro/"), environment).registry.why_read_only
+    assert not resolve(Choice(registry="http://other"), environment).registry.why_read_only
+
+
 def test_a_broken_current_profile_stops_only_the_commands_that_need_it():
     profile_files.choose("gone")
 
