@@ -68,9 +68,9 @@ def restore(argv: list[str]) -> int:
         schemas = None
         scans = {partition.topic.removeprefix(args.prefix): log.scan for partition, log in checked.items()}
         if not args.no_schemas and (REGISTRY_TOPIC in scans or any(any(scan.schemas()) for scan in scans.values())):
-            from odradek.io.cli.recover.saved_schemas import SchemaRestore  # noqa: PLC0415 - start-up time
+            from odradek.io.cli.recover.saved_schemas import SchemaRestore, saved_entries  # noqa: PLC0415 - start-up time
 
-            schemas = SchemaRestore(args, connected, saved, scans, status)
+            schemas = SchemaRestore(args, connected, saved, saved_entries(args.home, saved, status), scans, status)
             if schemas.merges_topic:
                 manifest = without_topic(manifest, REGISTRY_TOPIC)
                 checked = {partition: log for partition, log in checked.items() if partition.topic != REGISTRY_TOPIC}
@@ -169,7 +169,7 @@ def _options(argv: list[str]) -> argparse.Namespace:
     if args.acls and args.no_acls:
         parser.error("use either --acls or --no-acls")
     for_bucket = ("store-config", "incarnation", "list", "all-uploads", "no-acls")
-    for flag in for_bucket if args.home else ("quotas", "new-offsets", "no-schemas"):
+    for flag in for_bucket if args.home else ("quotas", "new-offsets"):
         if getattr(args, flag.replace("-", "_")):
             parser.error(f"--{flag} needs {'--from-bucket' if args.home else 'DIR'}")
     return args

@@ -10,6 +10,7 @@ from time import time
 from typing import NamedTuple
 
 from odradek.core.config.remote import KEYS, REMOTE, TIMEOUT, URL, bucket_address
+from odradek.core.config.schemas import REGISTRY_TOPIC
 from odradek.core.config.setting import ConfigError, read
 from odradek.core.offline.restore.damage import OffsetRange
 from odradek.core.offline.restore.lost_logs import NOTHING, LostLog
@@ -21,19 +22,23 @@ from odradek.io.broker.objects.opening import open_store
 from odradek.io.broker.objects.store import ObjectStore
 from odradek.io.broker.startup.providers import PROVIDERS, resolved
 from odradek.io.cli.recover.restore_report import WITH_DAMAGE, damage_lines, damage_summary, resumable
+from odradek.io.cli.recover.saved_schemas import SchemaRestore
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import show_errors, show_result
 from odradek.io.cli.shared.progress import Progress, StatusLine
 from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import client, warn
-from odradek.io.client import Client
+from odradek.io.client import Client, TopicPartition
+from odradek.io.client.unpack import unpacked
 from odradek.io.tools.backup import from_bucket
 from odradek.io.tools.backup.bucket import Bucket
 from odradek.io.tools.backup.expiry import check_expiry
 from odradek.io.tools.backup.from_bucket import Restoration
 from odradek.io.tools.backup.lost_cluster import LostCluster
 from odradek.io.tools.backup.restore import Choice
+from odradek.io.tools.backup.schema_scan import batches_in, scan_bucket
 from odradek.io.tools.backup.target import Target
+from odradek.io.web.registry.rules.records import Entry
 
 
 class Part(NamedTuple):
@@ -70,7 +75,10 @@ def restore(args: argparse.Namespace, choice: Choice) -> int:
                 target = Target(connected, status, args.resume)
                 plan = from_bucket.accepted(target, plan, args.acls)
                 check_expiry(target, plan.saved, plan.manifest, plan.timestamps, allows_expired=args.allow_expired)
+                schemas = None if args.no_schemas else _schemas(args, connected, plan, status)
                 announce(connected, target.replaced_quotas(plan.rules))
+                if schemas is not None:
+                    schemas.write()
                 with resumable(progress):
                     from_bucket.apply(target, plan, progress)
                 errors = target.errors
@@ -83,6 +91,29 @@ def restore(args: argparse.Namespace, choice: Choice) -> int:
     result = "intact" if args.verify else "listed" if args.list else "restored"
     _report(args.output, plan, result, progress.records)
     return show_errors(errors) or int(bool(plan.damage) and not args.list)
+
+
+def _schemas(
+    args: argparse.Namespace, connected: Client, plan: Restoration, status: StatusLine
+) -> SchemaRestore | None:
+    """Check the schemas of a restore that leaves out the bucket's `_schemas`. Only a topic whose sample has a schema is
+    read twice."""
+    if REGISTRY_TOPIC in plan.logs or REGISTRY_TOPIC not in plan.saved.topics:
+        return None
+    scans = {
+        name.removeprefix(args.prefix): scan_bucket(name, logs, is_sample=False)
+        for name, logs in plan.logs.items()
+        if any(scan_bucket(name, logs, is_sample=True).schemas())
+    }
+    if not scans:
+        return None
+    entries = [
+        Entry(record.key or b"", record.value)
+        for log in plan.lost.logs(REGISTRY_TOPIC)
+        for batch in batches_in(log.batches(log.start))
+        for record in unpacked(TopicPartition(REGISTRY_TOPIC, 0), batch)
+    ]
+    return SchemaRestore(args, connected, plan.saved, entries, scans, status)
 
 
 def _store(args: argparse.Namespace) -> tuple[ObjectStore, float]:

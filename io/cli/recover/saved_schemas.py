@@ -75,11 +75,17 @@ def with_schemas(
 
 
 class SchemaRestore:
-    """The schemas of one restore. The constructor only checks. `scans` has the restored topics by their saved names.
-    Raises `Failed` and `ClientError`."""
+    """The schemas of one restore. The constructor only checks. `scans` has the restored topics by their saved names,
+    and `entries` the records of the saved `_schemas`. Raises `Failed` and `ClientError`."""
 
     def __init__(
-        self, args: argparse.Namespace, client: Client, saved: Manifest, scans: Mapping[str, TopicScan], line: Reporter
+        self,
+        args: argparse.Namespace,
+        client: Client,
+        saved: Manifest,
+        entries: list[Entry],
+        scans: Mapping[str, TopicScan],
+        line: Reporter,
     ) -> None:
         self.merges_topic = False
         """Whether the saved `_schemas` is added to the cluster's registry, and so is not restored as a topic."""
@@ -88,7 +94,6 @@ class SchemaRestore:
         self._versions: list[Stored] = []
         self._entries: list[Entry] = []
         """The records that fill a registry which has no schema, so that it gets its old settings too."""
-        entries = _saved_entries(args.home, saved, line)
         whole = catalog_of_entries(entries)
         try:
             source = Catalog([*whole.versions.values(), *catalog_of_documents(saved.schemas).versions.values()])
@@ -120,8 +125,6 @@ class SchemaRestore:
                 advice = f"Name this cluster's registry with --registry; {WITHOUT_SCHEMAS}"
                 raise Failed(f"the schemas cannot be restored: {error}. {advice}. Nothing was changed") from None
             self._warn_of_unknown(needs.unknown)
-            return
-        if is_same_cluster and isinstance(store, TopicStore) and not store.exists:  # Its registry is elsewhere.
             return
         lacking, unlisted, conflicts = compared(needs.versions, store.catalog)
         if not is_same_cluster:
@@ -172,7 +175,7 @@ def _responds(args: argparse.Namespace, client: Client) -> bool:
     return False
 
 
-def _saved_entries(home: Path, saved: Manifest, line: Reporter) -> list[Entry]:
+def saved_entries(home: Path, saved: Manifest, line: Reporter) -> list[Entry]:
     """The records of the backup's `_schemas`. A backup of release 0.11 has its schemas only there."""
     topics = {name: topic for name, topic in saved.topics.items() if name == REGISTRY_TOPIC}
     logs = check_files(home, saved._replace(topics=topics), DamageReport(), line).values()

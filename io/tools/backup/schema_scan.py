@@ -1,9 +1,13 @@
-"""This module finds the schema ids in the files of a topic that a backup has just written."""
+"""This module finds the schema ids in a saved topic: in the files of a backup, or in a bucket."""
 
 import os
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, islice
 from pathlib import Path
 
+from odradek.core.offline.restore.lost_logs import LostLog
 from odradek.core.records.batch import HEADER_BYTES, parse
+from odradek.core.types import Buffer
 from odradek.io.client import TopicPartition
 from odradek.io.tools.backup.archive import SavedTopic, files_of, log_path
 from odradek.io.tools.values.schema_ids import TopicScan
@@ -22,3 +26,25 @@ def scan_files(home: Path, name: str, topic: SavedTopic, *, is_sample: bool) -> 
                     else:
                         opened.seek(header.size - HEADER_BYTES, os.SEEK_CUR)
     return scan
+
+
+def scan_bucket(name: str, logs: Sequence[LostLog], *, is_sample: bool) -> TopicScan:
+    """Scan all objects, or only the first and the last of each partition. Raises `Failed`."""
+    scan = TopicScan()
+    for number, log in enumerate(logs):
+        chunks = log.batches(log.start)
+        if is_sample:
+            chunks = chain(islice(chunks, 1), log.batches(max(log.start, log.saved - 1)))
+        for batch in batches_in(chunks):
+            scan.add_batch(TopicPartition(name, number), batch)
+    return scan
+
+
+def batches_in(chunks: Iterable[Buffer]) -> Iterator[Buffer]:
+    """Split buffers of whole batches."""
+    for chunk in chunks:
+        rest = memoryview(chunk)
+        while rest:
+            size = parse(rest).size
+            yield rest[:size]
+            rest = rest[size:]

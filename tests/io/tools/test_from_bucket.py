@@ -33,6 +33,7 @@ from odradek.io.tools.backup.bucket import Bucket, UnusableObject
 from odradek.io.tools.backup.from_bucket import planned
 from odradek.io.tools.backup.restore import Choice
 from odradek.io.web.registry.rules.state import State
+from odradek.io.web.registry.stores import TopicStore
 from odradek.io.web.registry.topic import Tail, prepare
 from odradek.sim.walkthroughs.mirror.batches import marker_at
 from tests.support import seaweed, secured, sharing
@@ -103,6 +104,26 @@ def written(objects, tmp_path):
 
 def restoring(bucket, *words):
     return "restore", "--from-bucket", f"file://{bucket}", *words
+
+
+def test_one_topic_brings_the_schemas_of_its_records(odradek, tmp_path):
+    lab = tiered_lab(WITH_BACKUP | ONE_LOG)
+    client = lab.connect()
+    create(client, "_schemas", cleanup_policy="compact")
+    create(client, "table", cleanup_policy="compact")
+    for subject, schema_id in {"table-value": 7, "other-value": 8}.items():
+        key = json.dumps({"keytype": "SCHEMA", "subject": subject, "version": 1, "magic": 1})
+        schema = json.dumps({"subject": subject, "version": 1, "id": schema_id, "schema": '"int"', "deleted": False})
+        produce(client, "_schemas", bytes(keyed(f"{key}={schema}".replace(" ", ""), lab.wall)))
+    produce(client, "table", bytes(keyed("a=\0\0\0\0\7\2", lab.wall)))
+    lab.sleep(3 * ROUND_MS)
+    restore = restoring(written(lab.objects, tmp_path), "--topic", "table")
+
+    with Broker() as new, Client(new.bootstrap_servers) as connected:
+        odradek.ok(*restore, "--no-schemas", "--prefix", "bare.", "-b", new.bootstrap_servers)
+        assert not TopicStore(connected).exists
+        odradek.ok(*restore, "-b", new.bootstrap_servers)
+        assert [stored[:3] for stored in TopicStore(connected).catalog.versions.values()] == [("table-value", 1, 7)]
 
 
 def test_a_cluster_comes_back_and_then_comes_back_again(odradek, objects, bucket):
