@@ -80,8 +80,7 @@ class Cleaning:
         if (compaction := log.config.compaction) is not None:
             yield from self._compact(replica, closed_end, purge_after_ms=None)
             # A tombstone gets its horizon in one pass, and is removed in a later one.
-            if log.cleaned.horizon >= 0:
-                yield from self._compact(replica, closed_end, max(0, self._after_ms - compaction.lag_ms_min))
+            yield from self._compact(replica, closed_end, max(0, self._after_ms - compaction.lag_ms_min))
         while log.cleaning:
             yield from self._wait(replica, "the compaction")
         later = Now(self._now.mono, self._now.wall + self._after_ms)
