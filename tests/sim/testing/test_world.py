@@ -21,7 +21,16 @@ from tests.sim.testing.shared_search import SharedSearch
 def search():
     scenarios = {service: partial(by_hand, service) for service in (ticking, ticking_in_a_thread)}
     scenarios[skipping] = partial(consumed_by, skipping)
-    others = (backlog, spinners, checking_nothing, twice, idle, behind_an_open_transaction, unawaited_producer)
+    others = (
+        backlog,
+        documents,
+        spinners,
+        checking_nothing,
+        twice,
+        idle,
+        behind_an_open_transaction,
+        unawaited_producer,
+    )
     return SharedSearch(scenarios | {scenario: scenario for scenario in others}, seconds=1)
 
 
@@ -78,6 +87,17 @@ async def backlog(world):
 
 def test_a_backlog_is_written_once_and_in_order(search):
     assert search.passed(backlog)
+
+
+async def documents(world):
+    await world.create_topic("t")
+    await world.produce("t", [{"item": "thé"}, (7, [1]), ("gone", None)], seconds=0)
+    records = [(record.key, record.json()) for record in await world.read("t")]
+    assert records == [(None, {"item": "thé"}), (b"7", [1]), (b"gone", None)]
+
+
+def test_what_is_neither_bytes_nor_text_is_written_and_read_as_json(search):
+    assert search.passed(documents)
 
 
 def spinning(how, ended):
