@@ -28,7 +28,7 @@ from odradek.io.base.processes import processes
 from odradek.io.broker.startup.process import ERROR_LOG_VARIABLE, SERVE, START_CLIENT_ID, STOP_TIMEOUT_S, escaped
 from odradek.io.broker.startup.starter_warnings import FILE_VARIABLE, HAZARD, SETTING, WarningReader
 from odradek.io.broker.startup.temporary_data import DATA_FOLDER, DURABILITY, EMULATE_VARIABLE
-from odradek.io.testing.kafka import Init, Kafka
+from odradek.io.testing.kafka import Init, Kafka, entered
 
 if TYPE_CHECKING:
     from odradek.io.faults.control import Faults
@@ -274,6 +274,7 @@ class Broker(Kafka):
         except BaseException as error:
             self.__exit__(type(error), error, None)
             raise
+        entered[self] = None
         return self
 
     def __exit__(
@@ -291,6 +292,7 @@ class Broker(Kafka):
 
     def close(self) -> None:
         """Kill the broker, and remove its temporary directory."""
+        entered.pop(self, None)
         self.close_registry()
         self.kill()
         if not self._is_inherited:
@@ -299,6 +301,9 @@ class Broker(Kafka):
             self._finalizer()
         self._home = None
         self._is_set_up = False
+
+    def _configs(self) -> list[dict[str, str]]:
+        return [self.config]
 
     def _serving_addresses(self) -> list[str]:
         is_serving = self.pid is not None and self.exit_code is None and not self._is_paused
@@ -521,6 +526,7 @@ class Cluster(Kafka):
 
     def close(self) -> None:
         """End all nodes at once, and remove their temporary files."""
+        entered.pop(self, None)
         self.close_registry()
         for node in self.nodes:
             node.close()
@@ -534,6 +540,7 @@ class Cluster(Kafka):
         except BaseException:
             self.close()
             raise
+        entered[self] = None
         return self
 
     def __exit__(
@@ -549,6 +556,9 @@ class Cluster(Kafka):
                 self.stop()
         if failures and kind is None:
             raise BrokerFailed(f"{len(failures)} of {len(self.nodes)} nodes ended by themselves; {'; '.join(failures)}")
+
+    def _configs(self) -> list[dict[str, str]]:
+        return [node.config for node in self.nodes]
 
     def _serving_addresses(self) -> list[str]:
         return [address for node in self.nodes for address in node._serving_addresses()]

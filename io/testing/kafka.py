@@ -5,9 +5,10 @@ because they are meant for the application under test.
 """
 
 import os
+import weakref
 from abc import ABC, abstractmethod
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -25,6 +26,11 @@ type Init = str | os.PathLike[str] | Sequence[str | os.PathLike[str]]
 TIMEOUT_S = 30.0
 GRACE_S = 5.0
 """How long after the timeout of a wait its requests may go on. Its last check and its explanation need them."""
+AUTO_CREATE = "auto.create.topics.enable"
+
+entered: weakref.WeakKeyDictionary[Kafka, None] = weakref.WeakKeyDictionary()
+"""The brokers and clusters whose `with` block is open, the oldest first. pytest reports on them, because a fixture may
+give its test only an address."""
 
 
 class Kafka(ABC):
@@ -52,6 +58,13 @@ class Kafka(ABC):
 
     @abstractmethod
     def start(self) -> None: ...
+
+    @abstractmethod
+    def stop(self) -> None: ...
+
+    @abstractmethod
+    def _configs(self) -> list[dict[str, str]]:
+        """The settings for the next start of each node."""
 
     @abstractmethod
     def _serving_addresses(self) -> list[str]:
@@ -168,16 +181,59 @@ class Kafka(ABC):
             self._registry_pid = os.getpid()
         return self._registry
 
-    def reset(self) -> None:
-        """Return the brokers and their registry to the state after their first start, at the same addresses.
+    def reset(self, set_up: Callable[[], None] | None = None) -> None:
+        """Return the brokers and their registry to the state after their first start, at the same addresses. `set_up`
+        creates further topics after those of `init`, and may be called twice, each time on fresh brokers.
 
         Raises ValueError, before any change, unless the data is temporary.
         """
+        from odradek.io.base.errors import Failed  # noqa: PLC0415 - start-up time
+        from odradek.io.client.errors import ClientError  # noqa: PLC0415
+
         self._check_data_is_temporary()
+        if self._declared is None and set_up is None:
+            self._start_afresh(None)
+            return
+        # A client that is still running may name a declared topic first, which then gets the default settings and no
+        # records. That can also make the set-up fail. Any other failure recurs below.
+        with suppress(Failed, ClientError):
+            self._start_afresh(set_up)
+            if not self._has_auto_created_topics():
+                return
+        with self._without_auto_creation():
+            self._start_afresh(set_up)
+        self._stop_registry()
+        self.stop()
+        self.start()
+        if self._registry_socket is not None:
+            self.start_registry()
+
+    def _start_afresh(self, set_up: Callable[[], None] | None) -> None:
         self._stop_registry()
         self._erase()
         self._is_set_up = False
         self.start()
+        if set_up is not None:
+            set_up()
+
+    def _has_auto_created_topics(self) -> bool:
+        from odradek.io.client.admin.notes import NoteKind, describe_notes  # noqa: PLC0415 - start-up time
+
+        with self._waiting("check the reset", TIMEOUT_S) as client:
+            return any(note.kind is NoteKind.TOPIC_CREATED for note in describe_notes(client).notes)
+
+    @contextmanager
+    def _without_auto_creation(self) -> Iterator[None]:
+        """Nodes that start within this block create no topic that a client merely names."""
+        originals = [dict(config) for config in self._configs()]
+        for config in self._configs():
+            config[AUTO_CREATE] = "false"
+        try:
+            yield
+        finally:
+            for config, original in zip(self._configs(), originals, strict=True):
+                config.clear()
+                config.update(original)
 
     def _set_up(self) -> None:
         """Start the registry if it is needed, and create what `init` declares. A restart does not repeat that."""

@@ -11,6 +11,7 @@ from typing import Any
 
 from attrs import field, frozen
 
+from odradek.core.errors import ErrorCode
 from odradek.core.records.read import Record, RecordHeader
 from odradek.io.base.quantities import setting_value
 from odradek.io.base.text import plural
@@ -73,6 +74,8 @@ def create(client: Client, name: str, partitions: int, config: Mapping[str, obje
     """Create a topic. Its settings may have units, as in `retention.ms=3d`."""
     settings = {setting: setting_value(setting, str(value)) for setting, value in config.items()}
     if error := create_topics(client, [name], partitions=partitions, configs=settings)[name]:
+        if error.code == ErrorCode.TOPIC_ALREADY_EXISTS:
+            error.add_note("If tests share the broker, use the fixture kafka_topic, or call reset() between them.")
         raise error
 
 

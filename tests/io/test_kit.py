@@ -164,6 +164,23 @@ def test_compaction_respects_its_lag_and_the_retention_of_tombstones(kafka):
     assert pairs(kafka, "prices") == [(b"cake", b"5")]
 
 
+def test_a_tombstone_at_the_end_expires_too_and_leaves_nothing_to_wait_for(kafka):
+    kafka.create_topic("stock", config=COMPACTED)
+    kafka.produce("stock", [("cake", "5")])
+    kafka.produce("stock", [("tea", "3"), ("tea", None)])
+
+    kafka.clean("stock", after="2d")
+
+    assert pairs(kafka, "stock") == [(b"cake", b"5")]
+    options = {"group.id": "stock", "auto.offset.reset": "earliest", "enable.auto.commit": False}
+    consumer = Consumer(settings(kafka, **options, **{"enable.partition.eof": True}))
+    consumer.subscribe(["stock"])
+    consumer.commit(consumer.poll(PATIENCE_S), asynchronous=False)
+    assert consumer.poll(PATIENCE_S).error().name() == "_PARTITION_EOF"
+    kafka.settled("stock")
+    consumer.close()
+
+
 def test_the_command_cleans_a_topic(kafka):
     kafka.produce("by-command", ["old"])
     words = ("topic", "clean", "by-command", "--after", "8d", "-b", kafka.bootstrap_servers)
@@ -188,6 +205,19 @@ def test_a_reset_keeps_the_addresses_and_returns_to_the_declared_state(kafka):
     assert identity() == before
     assert [record.json() for record in kafka.read("shop")] == [{"item": "tea"}]
     assert (kafka.hazards(), kafka.report()) == ([], [])
+
+
+def test_a_client_that_names_a_topic_during_a_reset_does_not_decide_its_settings(kafka):
+    def set_up():
+        Producer(settings(kafka)).list_topics("wide", PATIENCE_S)
+        kafka.create_topic("wide", partitions=2)
+
+    kafka.reset(set_up)
+
+    kafka.produce("wide", ["first", "second"])
+    assert [record.partition for record in kafka.read("wide")] == [0, 1]
+    assert [record.json() for record in kafka.read("shop")] == [{"item": "tea"}]
+    kafka.produce("undeclared", ["is created by naming it"])
 
 
 def test_a_group_begins_anew_after_a_reset_without_a_warning_of_skips():
@@ -244,7 +274,8 @@ def send(kafka_broker, topic):
 def test_earlier(kafka_broker):
     send(kafka_broker, "thumbnails")
 
-def test_later(kafka_broker):
+def test_later(request):
+    kafka_broker = request.getfixturevalue("kafka_broker")
     send(kafka_broker, "invoices")
     kafka_broker.read("invoices", count=1, timeout=0)
 """

@@ -98,8 +98,7 @@ def _serve(args: argparse.Namespace, stack: ExitStack) -> None:
         return running_console.enter_context(pages).url
 
     def reset() -> None:
-        brokers.reset()
-        provide(declared, brokers.bootstrap_servers, registry.url)
+        brokers.reset(partial(provide, declared, brokers.bootstrap_servers, registry.url))
         start_console()
 
     console_url = start_console()

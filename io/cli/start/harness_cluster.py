@@ -98,9 +98,8 @@ class HarnessCluster:
 
     def reset(self) -> None:
         """Return to the state after the start: all nodes run, with empty topics and no faults."""
-        self.brokers.reset()
+        self.brokers.reset((lambda: self._create(self._topics)) if self._topics else None)
         self._unready = []
-        self._create(self._topics)
 
     def node(self, node_id: int) -> HarnessNode:
         by_id = {_id_of(node): node for node in self._nodes}
