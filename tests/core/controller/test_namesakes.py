@@ -54,6 +54,19 @@ def test_added_partitions_begin_above_the_namesake_too():
     assert partition(1).leader_epoch == LAST_EPOCH + 1
 
 
+def test_added_partitions_begin_in_the_first_epoch_of_a_topic_that_was_restored_under_another_name():
+    """In a lower epoch, all commits there would count as positions in the namesake."""
+    cluster = with_deleted_topic(WITHOUT_TRASH)
+    cluster.topic((0,))
+    delete(cluster, "t")
+    (deleted,) = cluster.image.trash.values()
+    cluster.commit(Decision(tuple(deleted._replace(name="u").records()), None))
+
+    (added,) = cluster.controller.create_partitions([CreatePartitionsTopic(name="u", count=2, assignments=None)]).records
+
+    assert added.leader_epoch == cluster.image.topics["u"].recreation.first_epoch == LAST_EPOCH + 1
+
+
 @pytest.mark.parametrize("at", [1, WITHOUT_TRASH])
 def test_the_epoch_outlasts_the_trash_and_is_in_snapshots(at):
     cluster = with_deleted_topic(at)
