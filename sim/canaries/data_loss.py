@@ -82,5 +82,9 @@ DATA_LOSS_CANARIES: Final = (
     scripted("DL18", "a moved replica outlasts the erasure of its topic", "ErasedTopicLeavesNoBytes",
              Edit(CORE + "trash.erasure", "list(trash.paths_by_topic.get(topic_id, ()))",
                   "[path for path in trash.paths_by_topic.get(topic_id, ()) if '/' not in path]")),
+    _drawn("DL19", "a shortened retention removes records for good", "RetentionIsUndoable", 1, "trash",
+           Edit(CORE + "log.partition.retention", "if kept or is_changed or", "if kept or")),
+    _drawn("DL20", "a steady retention fills the trash", "RetentionIsUndoable", 1, "trash",
+           Edit(CORE + "log.partition.retention", "former is not None and not former", "former is None or not former")),
 )
 # fmt: on
