@@ -204,6 +204,7 @@ def load(
         log = checked[partition].saved
         return translated[partition][old] if partition in translated else min(max(old, log.start), log.end)
 
+    target.unfinished_topics = {name for name, topic in loading.items() if topic.is_unfinished}
     target.write_groups(manifest, new_offset)
     progress.end()
     together(loading, lambda name: loading[name].finish()).checked()
@@ -233,6 +234,10 @@ class _LoadingTopic:
         """The settings that `finish` applies. There are none while the topic is not loading."""
         if all(self._present.get(key) == FOREVER for key in LOADING_MARKS):
             self._final = {key: self._saved.get(key) for key in loading if self._present.get(key) == loading[key]}
+
+    @property
+    def is_unfinished(self) -> bool:
+        return bool(self._final)
 
     def before_writing(self) -> None:
         """Prepare a topic that the user has created in advance. It gets its own settings back afterwards."""

@@ -35,6 +35,8 @@ class Target:
         self.reporter = reporter
         self.existing_topics: set[str] = set()
         """The topics of the restore that the cluster had before this run. If there is one, the restore is resumed."""
+        self.unfinished_topics: set[str] = set()
+        """The topics into which a restore has begun to produce, and which it has not finished."""
         self.errors: list[str] = []
         """A sentence for each entry that is not restored."""
         self._resume = resume
@@ -151,7 +153,10 @@ class Target:
             self.write_settings(GROUP, name, manifest.shares[name])
 
     def _present_offsets(self, group: str) -> dict[TopicPartition, int]:
-        """Return the offsets of a group in `existing_topics`. Any others are left over from a deleted topic."""
+        """Return the offsets of a group in `existing_topics`. Any others are left over from a deleted topic.
+
+        So is an offset 0 in an unfinished topic: Odradek gives it to each group that was reading a deleted namesake.
+        """
         if not self.existing_topics:
             return {}
         try:
@@ -160,7 +165,11 @@ class Target:
             if error.code != ErrorCode.GROUP_ID_NOT_FOUND:
                 raise
             return {}
-        return {at: position.offset for at, position in positions.items() if at.topic in self.existing_topics}
+        return {
+            at: position.offset
+            for at, position in positions.items()
+            if at.topic in self.existing_topics and (position.offset or at.topic not in self.unfinished_topics)
+        }
 
     def own_settings(self, kind: int, name: str) -> dict[str, str | None]:
         """Return the settings that a resource has itself, and does not inherit."""

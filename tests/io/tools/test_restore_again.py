@@ -84,6 +84,21 @@ def test_a_topic_that_the_user_has_created_keeps_its_settings(odradek, client, r
     assert facts["topic r.orders setting cleanup.policy"] == "compact"
 
 
+def test_a_group_that_read_a_deleted_namesake_gets_its_saved_offset_once(odradek, client, restore):
+    """The broker shows the offset 0 for such a group as soon as the topic exists, as after an interrupted run."""
+    create_topic(client, "r.orders", [(1,)])
+    commit(client, "r.billing", "r.orders", 7)
+    odradek.ok("topic", "delete", "r.orders")
+    create_topic(client, "r.orders", [(1,)])
+
+    odradek.ok(*restore)
+    assert client.committed_offsets("r.billing")[RESTORED] == 1
+
+    commit(client, "r.billing", "r.orders", 0)
+    odradek.ok(*restore)
+    assert client.committed_offsets("r.billing")[RESTORED] == 0
+
+
 def test_a_first_restore_names_the_quota_that_it_replaces(odradek, client, restore):
     client.alter_quotas(SHOP, {"producer_byte_rate": 5000.0})
 
