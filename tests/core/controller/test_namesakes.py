@@ -62,7 +62,9 @@ def test_added_partitions_begin_in_the_first_epoch_of_a_topic_that_was_restored_
     (deleted,) = cluster.image.trash.values()
     cluster.commit(Decision(tuple(deleted._replace(name="u").records()), None))
 
-    (added,) = cluster.controller.create_partitions([CreatePartitionsTopic(name="u", count=2, assignments=None)]).records
+    (added,) = cluster.controller.create_partitions(
+        [CreatePartitionsTopic(name="u", count=2, assignments=None)]
+    ).records
 
     assert added.leader_epoch == cluster.image.topics["u"].recreation.first_epoch == LAST_EPOCH + 1
 
