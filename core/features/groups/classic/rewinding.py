@@ -19,8 +19,6 @@ from odradek.core.features.groups.context.shard_context import ShardContext
 from odradek.core.features.groups.history import events
 from odradek.core.features.groups.stored.subscription import owned_partitions
 
-RECREATED = "a topic was recreated"
-
 
 def rewind(ctx: ShardContext, group: Group, recreated: Collection[str]) -> list[str]:
     """Begin a rebalance if the members subscribe to one of these topics. Returns those that still wait for it."""
@@ -28,7 +26,7 @@ def rewind(ctx: ShardContext, group: Group, recreated: Collection[str]) -> list[
     new = [ids[name] for name in group.topics() or () if name in ids and ids[name] not in group.stale_generations]
     group.stale_generations |= dict.fromkeys(new, group.generation)
     if new and group.state in CAN_BEGIN_REBALANCE:
-        rebalance.prepare(ctx, group, RECREATED)
+        rebalance.prepare(ctx, group, events.RECREATED)
     for topic_id in list(group.stale_generations):
         is_finished = topic_id in ids.values() and not group.is_stale_in(topic_id)
         if is_finished or ctx.cluster.name_of(topic_id) is None:
@@ -43,6 +41,6 @@ def check_join(ctx: ShardContext, group: Group, attempt: Join) -> None:
     owned = [partition for metadata in attempt.protocols.values() for partition in owned_partitions(metadata)]
     if any(group.is_stale_in(ctx.cluster.id_to_store(topic)) for topic, _ in owned):
         member = check_member(group, attempt.request.member_id, attempt.request.group_instance_id)
-        ctx.report(group, events.LEFT, member=member.id, instance=member.instance_id, reason=RECREATED)
-        rebalance.remove_and_rebalance(ctx, group, member, RECREATED)
+        ctx.report(group, events.LEFT, member=member.id, instance=member.instance_id, reason=events.RECREATED)
+        rebalance.remove_and_rebalance(ctx, group, member, events.RECREATED)
         raise Refused(ErrorCode.UNKNOWN_MEMBER_ID)

@@ -74,6 +74,9 @@ frequent for the node's log."""
 
 REMOVALS: Final = (LEFT, TIMED_OUT, LATE, NEVER_SYNCED, NEVER_REVOKED)
 
+RECREATED: Final = "a topic was recreated"
+"""The reason of a rebalance or a removal that makes members fetch their offsets again."""
+
 CHANGES_REPORTED: Final = 8
 """The report of a group's progress has the times of so many of its last rebalances and replacements."""
 

@@ -18,6 +18,7 @@ from odradek.sim.clients.scripted.members import ScriptedClassicMember
 from tests.core.controller.test_topic_policy import mirroring
 from tests.support import exchanges as x
 from tests.support.consumers import ClassicConsumer, Scene
+from tests.support.streams import StreamsScene
 from tests.support.transacting import with_producer
 from tests.support.trash import erase_topic, restore
 
@@ -227,6 +228,35 @@ def test_the_commits_of_a_consumer_group_count_as_0_until_its_member_has_the_new
     scene.settle(member)
     commit(scene, 7, member=member)
     assert offsets(scene) == [7, 0]
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_thread_of_a_streams_group_loses_its_tasks_once(restarts):
+    scene = StreamsScene(2)
+    (member,) = scene.settled("a")
+    delete(scene)
+    if restarts:
+        scene.restart()
+    scene.create("t", 2)
+    scene.lab.sleep(100)
+
+    assert member.beat() == ErrorCode.UNKNOWN_MEMBER_ID
+    (member,) = scene.settled("a")
+    scene.restart()
+    assert (member.beat(), member.active, offsets(scene)) == (0, [0, 1], AT_START)
+
+
+def test_a_thread_that_has_given_up_its_tasks_while_the_topic_was_missing_stays():
+    scene = StreamsScene(2)
+    (member,) = scene.settled("a")
+    delete(scene)
+    scene.settle(member)
+    assert not member.active
+
+    scene.create("t", 2)
+    scene.lab.sleep(100)
+
+    assert (member.beat(), offsets(scene)) == (0, AT_START)
 
 
 def test_a_deleted_offset_does_not_come_back():

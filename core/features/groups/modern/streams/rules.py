@@ -4,12 +4,14 @@ It handles timers and validates offset commits. Heartbeats are handled in `heart
 Invariant: a commit with an old epoch is accepted only for active tasks that the member has held since that epoch.
 """
 
+from collections.abc import Collection
 from contextlib import suppress
 from typing import Final
 
 from odradek.core.coordinator.out import Budget
 from odradek.core.errors import Refused
 from odradek.core.features.groups.context.shard_context import ShardContext, Timer
+from odradek.core.features.groups.history import events
 from odradek.core.features.groups.modern import epochs
 from odradek.core.features.groups.modern.drafts import Draft
 from odradek.core.features.groups.modern.epoch_rules import EpochRules
@@ -54,6 +56,22 @@ class StreamsRules(EpochRules[StreamsGroup]):
         targets.keep_computing(ctx, group)
         with suppress(Refused):
             MEMBERSHIP.write(draft, group)
+
+    def rewind(self, ctx: ShardContext, group: StreamsGroup, recreated: Collection[str]) -> Collection[str]:
+        """Remove the members whose active tasks read these topics, so that they join again. A task names no topic id,
+        so nothing else would make its thread fetch its offsets."""
+        subtopologies = {group.readers[name] for name in recreated if name in group.readers}
+        if not subtopologies:
+            return ()
+        for member in list(group.members.values()):
+            if any(role == ACTIVE and task[0] in subtopologies for role, task in (*member.assigned, *member.revoking)):
+                draft = Draft(ctx, group)
+                MEMBERSHIP.remove(draft, group, member, events.LEFT, reason=events.RECREATED)
+                try:
+                    MEMBERSHIP.write(draft, group)
+                except Refused:
+                    return recreated
+        return ()
 
     def check_commit(
         self, ctx: ShardContext, group: StreamsGroup, request: OffsetCommitRequest, version: int, transactional: bool
