@@ -3,6 +3,7 @@
 import attrs
 import pytest
 
+from odradek.core.controller.state import level
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.context.table import UNUSED_GROUPS_DIVISOR
 from odradek.core.features.groups.stored.memory_budget import empty_weight
@@ -296,7 +297,8 @@ def test_an_empty_streams_group_keeps_its_topology(emulates):
 
 
 def test_a_task_that_has_disappeared_is_invalid(emulates):
-    scene = StreamsScene(emulate_kafka=emulates)
+    """At a higher level, Odradek removes the member before this heartbeat (see `test_rewinding.py`)."""
+    scene = StreamsScene(limits=Limits(level_max=level.RECREATED_TOPICS - 1), emulate_kafka=emulates)
     scene.settle(member := scene.joined("a", topology=topology(part("0", "t"))))
     scene.client.request(x.deletion("t"))
     scene.create("t", 2)
