@@ -26,7 +26,7 @@ class CreatableTopic:
     replication_factor: int = int16()
     assignments: tuple[CreatableReplicaAssignment, ...] = array(CreatableReplicaAssignment)
     configs: tuple[CreatableTopicConfig, ...] = array(CreatableTopicConfig)
-    is_restored: bool = boolean(tag=1000, ignorable=True)
+    is_restored: bool = boolean(since=5, tag=1000, ignorable=True)
     """Odradek's own field: the settings are those of a topic that has existed, so `emulate.kafka` refuses none."""
 
 

@@ -211,7 +211,7 @@ def test_the_periodic_checks_of_many_logs_take_several_steps(monkeypatch: pytest
     seen: Counter[str] = Counter()
     monkeypatch.setattr(Leader, "review_isr", lambda *args: seen.update(["isr"]))
     monkeypatch.setattr(Log, "retain", lambda *args: seen.update(["retention"]))
-    monkeypatch.setattr(choice, "dirtiness_of", lambda *args: seen.update(["compaction"]) or choice.NOT_DIRTY)
+    monkeypatch.setattr(choice, "dirtiness_of", lambda *_, **__: seen.update(["compaction"]) or choice.NOT_DIRTY)
     lab.mono += 300_000 * MS
     lab.act(lab.node.broker.replicas.review_isr)
     assert 0 < max(seen.values()) <= 2_000
