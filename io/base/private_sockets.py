@@ -1,7 +1,8 @@
 """A private socket lets the processes of one user reach a server by a name, and keeps other users out.
 
-Invariant: the name is a file in a directory that only this user can enter. On Unix, that file is the socket. Python on
-Windows has no Unix sockets, so there the file has a port of 127.0.0.1, and a secret that each client sends first.
+Invariant: the name is a file in a directory that only this user can enter. Usually that file is the socket. Python on
+Windows has no Unix sockets, and elsewhere their paths must be short. In those cases the file has a port of 127.0.0.1,
+and a secret that each client sends first.
 """
 
 import hmac
@@ -13,6 +14,8 @@ import tempfile
 from contextlib import suppress
 
 SECRET_BYTES = 32
+SOCKET_PATH_BYTES_MAX = 103
+"""The limit of macOS. Linux allows four more."""
 
 
 class PrivateListener:
@@ -24,7 +27,7 @@ class PrivateListener:
         with suppress(FileNotFoundError):
             os.unlink(self._path)
         self._secret = b""
-        if sys.platform == "win32":
+        if sys.platform == "win32" or _is_too_long(self._path):
             self.socket = socket.create_server(("127.0.0.1", 0))
             self._secret = os.urandom(SECRET_BYTES)
             with open(self._path, "xb") as file:
@@ -55,7 +58,7 @@ class PrivateListener:
 def connect(name: str, timeout_s: float, home: str = "") -> socket.socket | None:
     """Connect to a private socket, and return None if no server has it. Raises OSError."""
     path = _path(name, home)
-    if sys.platform == "win32":
+    if sys.platform == "win32" or _is_too_long(path):
         try:
             with open(path, "rb") as file:
                 secret = file.read(SECRET_BYTES)
@@ -72,6 +75,10 @@ def connect(name: str, timeout_s: float, home: str = "") -> socket.socket | None
     return sock
 
 
+def _is_too_long(path: str) -> bool:
+    return len(os.fsencode(path)) > SOCKET_PATH_BYTES_MAX
+
+
 def _path(name: str, home: str) -> str:
     if not home:  # On Windows, each user has a temporary folder of their own.
         home = os.path.join(tempfile.gettempdir(), "odradek" if sys.platform == "win32" else f"odradek.{os.getuid()}")
@@ -80,4 +87,4 @@ def _path(name: str, home: str) -> str:
         status = os.lstat(home)
         if status.st_uid != os.getuid() or not stat.S_ISDIR(status.st_mode) or status.st_mode & 0o077:
             raise PermissionError(f"{home} is not a private directory of this user: remove it")
-    return os.path.join(home, name)
+    return os.path.join(os.path.realpath(home), name)  # Both ends must find the same length.

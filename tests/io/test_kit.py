@@ -10,6 +10,7 @@ from urllib.request import urlopen
 import pytest
 from confluent_kafka import Consumer, Producer
 
+from odradek.io.base.private_sockets import SOCKET_PATH_BYTES_MAX
 from odradek.io.client import Client
 from odradek.io.client.errors import ClientError
 from odradek.io.testing import SERVE, Broker, Cluster
@@ -313,7 +314,10 @@ exit(3 + producer.flush(60))"""
     assert "small-0 rejected with MESSAGE_TOO_LARGE" in done.stderr
 
 
-def test_dev_is_reset_from_another_terminal(init):
+@pytest.mark.parametrize("is_tmpdir_long", [False, True])
+def test_dev_is_reset_from_another_terminal(init, is_tmpdir_long, tmp_path_factory, monkeypatch):
+    if is_tmpdir_long:
+        monkeypatch.setenv("TMPDIR", str(tmp_path_factory.mktemp("t" * SOCKET_PATH_BYTES_MAX)))
     dev = [*SERVE[:-1], "dev"]
     options = ["--port=0", "--registry-port=0", "--console-port=0", "--ready-json", "--exit-with-parent"]
     with subprocess.Popen([*dev, *options, "--init", init], stdout=subprocess.PIPE) as process:
