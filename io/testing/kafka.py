@@ -88,12 +88,12 @@ class Kafka(ABC):
         self, name: str, partitions: int = 1, config: Mapping[str, object] | None = None, *, timeout: float = TIMEOUT_S
     ) -> None:
         """Create a topic, and return when it can be written and read through every running node."""
-        from odradek.io.testing import topics  # noqa: PLC0415 - start-up time
+        from odradek.io.testing.topics import create, wait_until_served  # noqa: PLC0415 - start-up time
 
         __tracebackhide__ = True
         with self._waiting(f"create the topic {name}", timeout) as client:
-            topics.create(client, name, partitions, config or {})
-            topics.wait_until_served(client, self._serving_addresses(), [name])
+            create(client, name, partitions, config or {})
+            wait_until_served(client, self._serving_addresses(), [name])
 
     def produce(
         self,
@@ -108,11 +108,11 @@ class Kafka(ABC):
         Bytes and None stay as they are. Text is written as UTF-8, and anything else as JSON, unless the registry has a
         schema for it. `schema_registry` is a registry or its URL, if it is not that of these brokers.
         """
-        from odradek.io.testing import topics  # noqa: PLC0415 - start-up time
+        from odradek.io.testing.topics import produce  # noqa: PLC0415 - start-up time
 
         __tracebackhide__ = True
         with self._waiting(f"write to {topic}", timeout) as client:
-            topics.produce(client, topic, records, self._registry_url(schema_registry))
+            produce(client, topic, records, self._registry_url(schema_registry))
 
     def read(
         self,
@@ -127,20 +127,20 @@ class Kafka(ABC):
         With `count`, wait until there are at least so many; the topic need not exist yet. Without it, wait only for
         the transactions that are open now.
         """
-        from odradek.io.testing import topics  # noqa: PLC0415 - start-up time
+        from odradek.io.testing.topics import read  # noqa: PLC0415 - start-up time
 
         __tracebackhide__ = True
         with self._waiting(f"read {topic}", timeout) as client:
-            return topics.read(client, topic, count, timeout, self._registry_url(schema_registry))
+            return read(client, topic, count, timeout, self._registry_url(schema_registry))
 
     def settled(self, group: str, topics: Iterable[str] = (), *, timeout: float = TIMEOUT_S) -> None:
         """Wait until a group has committed every committed record of `topics`, by default of those to which it
         subscribes or has committed. A group without any topic is not settled."""
-        from odradek.io.testing import groups  # noqa: PLC0415 - start-up time
+        from odradek.io.testing.groups import wait_until_settled  # noqa: PLC0415 - start-up time
 
         __tracebackhide__ = True
         with self._waiting(f"watch the group {group}", timeout) as client:
-            groups.wait_until_settled(client, group, [topics] if isinstance(topics, str) else list(topics), timeout)
+            wait_until_settled(client, group, [topics] if isinstance(topics, str) else list(topics), timeout)
 
     def clean(self, topic: str, after: str | timedelta = "0s", *, timeout: float = TIMEOUT_S) -> None:
         """Apply retention and compaction to the records that a topic has now, as if the time `after` had passed, such
@@ -157,12 +157,12 @@ class Kafka(ABC):
         """Return sentences about the trouble that clients have had since this `time.time()`: refused requests, failed
         logins, topics that were created by accident, and groups that are not settled. It takes a few seconds at most,
         and raises nothing. `hazards` has the skipped records."""
-        from odradek.io.testing import report  # noqa: PLC0415 - start-up time
+        from odradek.io.testing.report import sentences  # noqa: PLC0415 - start-up time
 
         if not self._log_files():  # The brokers are closed, and another server may have their ports.
             return []
         connect = partial(self._client, ",".join(self._serving_addresses()) or self.bootstrap_servers)
-        return report.sentences(connect, self._log_files(), int(since * 1000))
+        return sentences(connect, self._log_files(), int(since * 1000))
 
     def start_registry(self, listening: socket.socket | None = None) -> SchemaRegistry:
         """Start a schema registry that ends with these brokers, unless it runs, and return it. It takes over the socket
