@@ -86,7 +86,8 @@ def changing_settings(
     former = ", ".join(shown(f"{key}={old[key]}") for key in keys if key in old) or "the former value"
     if loss is not None:
         way_back = f"Setting {former} again saves only the records that the brokers have not deleted by then."
-        way_back += f" {way_back_from_retention(client)}"
+        if entries:  # Brokers that did not respond about the settings would only use up more of the timeout.
+            way_back += f" {way_back_from_retention(client)}"
         return DestructiveStep(" ".join((loss.text, *_unit_hints(changes))), way_back, protections)
     if protections:
         what = f"This changes {named('setting', keys)} of {resource}."
