@@ -31,6 +31,8 @@ class Target:
     """The cluster of one run of a restore. Call `accept` first. The methods raise `Failed` and `ClientError`."""
 
     def __init__(self, client: Client, reporter: Reporter, resume: bool) -> None:
+        if client.why_read_only:  # Otherwise the first refused write would look like an interrupted restore.
+            raise Failed(client.why_read_only)
         self.client = client
         self.reporter = reporter
         self.existing_topics: set[str] = set()

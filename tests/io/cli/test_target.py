@@ -222,8 +222,10 @@ def test_a_read_only_profile_reads_and_changes_nothing(odradek, cli_broker, regi
     odradek.ok("profile", "create", "ro", "--command-config", "file", "--read-only")
     odradek.ok("profile", "use", "ro")
     (tmp_path / "new.json").write_text(json.dumps({"topics": [{"name": f"{name}-new"}]}))
+    odradek.ok("backup", "saved", "--topic", name)
 
     for line in (
+        "restore saved --prefix copy-",
         f"produce {name}",
         f"produce {name}-new",
         f"consume {name} -g {name} -e",
@@ -241,6 +243,7 @@ def test_a_read_only_profile_reads_and_changes_nothing(odradek, cli_broker, regi
     ):
         refused = odradek(*line.split(), stdin=b'"int"\n')
         assert (refused.code != 0, "the profile ro is read-only" in refused.err) == (True, True), (line, refused.err)
+        assert "--resume" not in refused.err
     with pytest.raises(ClientError, match="read-only"):
         kafka_topics.main(["--bootstrap-server", cli_broker.bootstrap_servers, "--delete", "--topic", name])
 
