@@ -45,7 +45,7 @@ def all_pages() -> list[Path]:
 
 def anchors(text: str) -> set[str]:
     """The anchors that GitHub gives the headings."""
-    tokens, seen, found = PARSER.parse(text), Counter[str](), set()
+    tokens, seen, found = PARSER.parse(without_front_matter(text)), Counter[str](), set()
     for at, token in enumerate(tokens):
         if token.type == "heading_open":
             title = "".join(child.content for child in tokens[at + 1].children or ())

@@ -22,8 +22,10 @@ def test_every_add_scram_counts_and_replaces_the_variable(monkeypatch):
 
 
 def test_an_option_with_two_values_gets_a_warning(capsys):
-    assert serve.options(["--init=a", "--init=b", "--config=c", "--config=c"]).init == "b"
-    assert capsys.readouterr().err == "odradek: warning: --init is given more than once: only its last value is used\n"
+    chosen = serve.options(["--port=1", "--port=2", "--config=c", "--config=c", "--init=a", "--init=b"])
+
+    assert (chosen.port, chosen.init) == (2, ["a", "b"])
+    assert capsys.readouterr().err == "odradek: warning: --port is given more than once: only its last value is used\n"
 
 
 def test_the_shims_read_the_jaas_file_of_kafka_opts(monkeypatch, tmp_path):

@@ -87,7 +87,13 @@ def scene(tmp_path_factory):
                 data for file in Path(broker.home).rglob("*.log") if b"stored" in (data := file.read_bytes())
             )
             yield SimpleNamespace(
-                ca=ca, broker=broker, secured=secured, mutual=mutual, registry=registry.url, segment=segment
+                ca=ca,
+                broker=broker,
+                secured=secured,
+                mutual=mutual,
+                registry=registry.url,
+                segment=segment,
+                script=registry.script,
             )
 
 
@@ -135,7 +141,9 @@ def words_of(scene, tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("line", ROWS)
-def test_a_command_reads_its_files_from_pipes(odradek, words_of, line):
+def test_a_command_reads_its_files_from_pipes(odradek, scene, words_of, line):
+    if line.startswith("schema register"):
+        scene.script.append((404, b'{"error_code": 40401, "message": "Subject not found."}', {}))
     done = odradek(*words_of(line))
 
     assert done.code == line.startswith(FAILING), done.err

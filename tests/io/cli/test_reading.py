@@ -115,7 +115,7 @@ def test_json_is_read_as_an_array_and_over_several_lines(size):
         ('{\n "value": "a",\n oops\n}', "line 3: invalid JSON at column 2 (Expecting property name"),
         ('\n{"value": "a"', "line 2: invalid JSON at column 14 (Expecting ',' delimiter): ''"),
         ('[{"value": "a"},\n {"value": x}]', "line 2: invalid JSON at column 12 (Expecting value): 'x}]'"),
-        ('[{"value": "a"}, {"topic": 1}]', "element 2: \"topic\" is '1'"),
+        ('[{"value": "a"}, {"topic": 1}]', 'element 2: "topic" is 1, and must be a string'),
         ('{"a": 1}\n', "line 1: unknown field 'a'"),
     ],
 )

@@ -128,7 +128,8 @@ def problem_of(row: Row, healthy: Outcome, outcome: Outcome, hidden: str = "\0")
         return ""
     if row.line.startswith("/"):
         shows_a_dash = any("–" in part for part in result)
-        names_a_lack = outcome.err or shows_a_dash or re.search("Not available|not checked|may describe", outcome.out)
+        says_so = re.search("Not available|Not allowed|not checked|may describe", outcome.out)
+        names_a_lack = outcome.err or shows_a_dash or says_so
     else:
         names_a_lack = NAMES_A_LACK.search(f"{outcome.err}\n{outcome.out}")
     return "" if names_a_lack else f"it gives {result} in place of {expected}"

@@ -324,7 +324,7 @@ def test_a_topic_is_created_changed_and_deleted(page, world):
     submit(page, "Apply the change")
     look(page, "settings", "this topic 7200000")
     follow(page, "Change retention.ms")
-    assert ask(page.url, {"old": "86400000", "value": "1"}).status == 409
+    assert ask(page.url, {"old": "86400000", "value": "1000"}).status == 409
     submit(page, "Use the default")
     submit(page, "Apply the change")
     assert "this topic" not in page.inner_text("table")

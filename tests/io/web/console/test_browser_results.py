@@ -133,7 +133,8 @@ def test_a_reset_is_refused_if_its_topic_was_created_again(page, world):
     create_again(world.client, "replaced", numbered(60))
     submit(page, "Reset offsets")
     expect(page.locator("#error")).to_contain_text("topic replaced was created again")
-    assert TopicPartition("replaced", 0) not in world.client.committed_offsets("replaced")
+    # The group reads the new topic from its start, and not from the previewed offset.
+    assert world.client.committed_offsets("replaced")[TopicPartition("replaced", 0)] == 0
 
 
 def test_a_reset_goes_ahead_if_the_log_has_only_grown(page, world):
@@ -179,8 +180,9 @@ def test_a_copy_keeps_its_partition_only_with_its_key(page, world):
     # The originals are not where this console's partitioner would put the key "a".
     assert produce(key="a", value="misplaced", partition=1 - home) == 1 - home
     assert produce(key="b", value="other", partition=1 - home) == 1 - home
-    assert produce(f"&partition={1 - home}&offset=0", value="edited") == 1 - home
+    assert produce(key="a", value="last", partition=home) == home  # A key goes beside its last record.
     assert produce(f"&partition={1 - home}&offset=1", key="a") == home
+    assert produce(f"&partition={1 - home}&offset=0", value="edited") == 1 - home
 
 
 # Searches -------------------------------------------------------------------------------------------------------------
