@@ -44,6 +44,7 @@ def full_disk_recovers(sandbox: Sandbox) -> None:
     cluster.cycle()
     for log in logs:
         log.check()
+    _undo_during_a_checkpoint(sandbox)
 
 
 def _expect_state(cluster: StorageCluster, is_full: bool, reports: tuple[int, int]) -> None:
@@ -179,6 +180,27 @@ def _refuse_a_new_journal(logs: list[LogModel], frames: int) -> None:
     cluster.sandbox.sleep(RETRY_MS)
     cluster.settle()
     expect_durable(logs, "a refused frame of a new journal")
+
+
+def _undo_during_a_checkpoint(sandbox: Sandbox) -> None:
+    """Refuse the first batch of a new segment while a checkpoint syncs the previous segment. The log then ignores that
+    sync, but the new journal must still get the length of the segment."""
+    batches = 100
+    limits = LIMITS | {"direct_sync_files": 0, "checkpoint_bytes_max": batches * BATCH_BYTES}
+    cluster = StorageCluster(sandbox, name="w", limits=limits)
+    device = cluster.device
+    log, other = new_logs(cluster, "events", 2, batches)
+    files = f"{log.folder}/*.log"
+    log.append()  # Only the old journal makes this batch durable.
+    other.append(other.new_batch(other.segment_bytes))
+    device.history.clear()
+    with device.delaying(Calls(Sync, files), RETRY_MS):
+        other.append()  # This commit begins the checkpoint.
+    sandbox.expect("the syncs of a segment in a checkpoint", len(device.calls(Sync, files)), 1)
+    with device.failing(Calls(Append, files), "ENOSPC"):
+        log.refuses(ErrorCode.KAFKA_STORAGE_ERROR, log.new_batch(log.segment_bytes))
+    sandbox.sleep(2 * RETRY_MS)
+    expect_durable([log], "a full disk during a checkpoint")
 
 
 def _hold_undone_offsets(cluster: StorageCluster) -> None:
