@@ -28,10 +28,12 @@ KIND: Final = "many-producers"
 PARTITION: Final = ("of-many-producers", 0)
 LIMITS: Final = (80, 120)
 ROUNDS: Final = 30
-"""The client sends this many times. The first round reaches the limit, so that the faults meet the later evictions."""
+"""The client sends this many times. The first round exceeds the limit, so that the faults meet the later evictions."""
 BATCHES_MAX: Final = 6
 """The most batches in a later round."""
 RETURNING_SHARE: Final = 0.3
+"""The share of batches whose producer has written before. None returns until the limit is reached, because a fault may
+stall any later round for the rest of the run."""
 FIRST_PRODUCER_ID: Final = 1 << 40
 """The client makes up its ids, far above those that a controller hands out, and so saves a request for each."""
 
@@ -63,10 +65,12 @@ def write(client: Client) -> Program:
     """Send each batch once. A producer whose batch is lost is out of sequence from then on, until it is forgotten."""
     yield from setup(client, (TopicPlan(name=PARTITION[0], partitions=1, config={"durability": "sync"}),))
     rng, producer = client.rng, Producer(client)
+    limit = client.plan.options["producers"]
     sequences: Counter[int] = Counter()
+    acknowledged: set[int] = set()
 
     def next_batch() -> Batch:
-        returns = sequences and rng.random() < RETURNING_SHARE
+        returns = len(acknowledged) >= limit and rng.random() < RETURNING_SHARE
         producer_id = FIRST_PRODUCER_ID + (rng.randrange(len(sequences)) if returns else len(sequences))
         producer.begin_epoch(producer_id, 0, sequences[producer_id])
         sequences[producer_id] += 1
@@ -74,10 +78,9 @@ def write(client: Client) -> Program:
         wall_ms = EPOCH_WALL_MS + client.world.now // MS
         return producer.batch(PARTITION, messages.records([payload], [wall_ms], b""))
 
-    acknowledged: set[int] = set()
     while client.more() and not client.final:
         yield client.gap()
-        count = max(client.plan.options["producers"] - len(acknowledged), between(rng, 1, BATCHES_MAX))
+        count = max(limit + 1 - len(acknowledged), between(rng, 1, BATCHES_MAX))
         node = yield from client.leader(PARTITION)
         batches = [next_batch() for _ in range(count)]
         yield from producer.send_all([(node, batch) for batch in batches])
