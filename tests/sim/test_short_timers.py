@@ -85,8 +85,10 @@ def test_faults_end_shortly_before_and_shortly_after_each_timer():
 
 
 def test_a_plan_repeats_from_its_file_and_leaves_the_next_run_alone():
-    plain = draw_plan("3", 4000, workloads=("dense",))
-    plan = draw_plan("3", 4000, workloads=("dense", NAME))
+    drawn = (draw_plan(str(seed), 4000, nodes=3, workloads=("dense", NAME)) for seed in range(60))
+    # A short run meets few timers, but a cluster always schedules a write of its high watermarks.
+    plan = next(plan for plan in drawn if WRITE_DELAY in plan.durations)
+    plain = draw_plan(plan.seed, 4000, nodes=3, workloads=("dense",))
 
     before, first, after, again = (perform(each) for each in (plain, plan, plain, from_json(to_json(plan))))
 
