@@ -14,7 +14,7 @@ def test_only_the_tests_that_should_fail_do_and_they_show_their_warnings(tmp_pat
     assert "Tests run: 8, Failures: 2, Errors: 0, Skipped: 0\n" in output, output
     assert "name=of.failed.test.with.context" in output
     assert "name=of.failed.test.without.context" in output
-    assert "of.passed.test" not in output
+    assert "name=of.passed.test" not in output  # Its log is not shown, only the warning about that setting.
     assert not (project.folder / "kafka-data").exists()
     project.wait_until_no_broker_has_files()
 
