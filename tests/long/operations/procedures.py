@@ -12,7 +12,7 @@ from contextlib import closing
 from random import Random
 from typing import NamedTuple
 
-from tests.long.operations import causes
+from tests.long.operations import causes, manual
 from tests.long.operations.clients import LibrdkafkaClients
 from tests.long.operations.cluster import ADMIN, FIRST_HOST, NEW_ISSUER, OTHER_HOST, Cluster, Node
 from tests.long.operations.deployment import Deployment
@@ -183,7 +183,8 @@ def restore_from_trash(deployment: Deployment, _: Random) -> None:
     with closing(LibrdkafkaClients(cluster, "events", ADMIN)) as clients:
         offsets = clients.send(values)
     deployment.delete_topic("events")
-    assert "events" in cluster.follow("trash.md", "odradek trash list")
+    # Another procedure may have stopped a broker, and the list then says that it lacks that broker's entries.
+    assert "events" in cluster.run(manual.command("trash.md", "odradek trash list"), exit_codes=(0, 1))
     cluster.follow("trash.md", "odradek trash restore")
     acknowledged = [Entry(0, offset, value) for offset, (_, value) in zip(offsets, values, strict=True)]
     deployment.orders.audit_topic("events", acknowledged, partitions=1)
