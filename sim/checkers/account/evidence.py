@@ -24,7 +24,7 @@ from odradek.core.log.store import log_name, partition_of
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.node import Node
 from odradek.core.replica.leader import Leader
-from odradek.core.types import MS, FileName, Instant, NodeId, TopicPartition
+from odradek.core.types import MS, NO_EPOCH, FileName, Instant, NodeId, TopicPartition
 from odradek.sim.checkers.account import stored
 from odradek.sim.checkers.account.copies import Cause, Copies
 from odradek.sim.checkers.account.deletions import Deletions
@@ -127,6 +127,8 @@ class Evidence:
         """The offset up to which `image` has the metadata log."""
         self._high_watermarks: dict[str, int] = {}
         """The highest high watermark of each log's leaders, also for internal topics."""
+        self._committed_epochs: dict[str, int] = {}
+        """By log, the leader epoch of the last record below that high watermark, if its leader still had it."""
         self._log_ends: dict[str, int] = {}
         """The highest log end offset of each log's leaders."""
         self._next_review: Instant = 0
@@ -210,7 +212,8 @@ class Evidence:
     def _note_last_copies_lost(self) -> None:
         """Name the logs whose committed records no disk has any more."""
         for log, high_watermark in self._high_watermarks.items():
-            if all(stored.end_offset(host.disk, log) < high_watermark for host in self.hosts.values()):
+            epoch = self._committed_epochs[log]
+            if not any(stored.reaches(host.disk, log, high_watermark, epoch) for host in self.hosts.values()):
                 self.risks.last_copy_lost(log)
 
     def _end_risks(self) -> None:
@@ -356,7 +359,10 @@ class Evidence:
             if type(replica) is not Leader:
                 continue
             log = replica.log.name
-            self._high_watermarks[log] = max(replica.high_watermark, self._high_watermarks.get(log, 0))
+            if replica.high_watermark >= self._high_watermarks.get(log, 0):
+                self._high_watermarks[log] = replica.high_watermark
+                last = replica.high_watermark - 1
+                self._committed_epochs[log] = replica.log.epochs.at(last) if last >= replica.log.start else NO_EPOCH
             self._log_ends[log] = max(replica.log.end, self._log_ends.get(log, 0))
             if partition := self.by_log.get(log):
                 self._leads(host, partition, replica, effects)

@@ -13,7 +13,7 @@ from odradek.core.log.journal import journal
 from odradek.core.log.recovery.replay import ReplayedJournals
 from odradek.core.log.store import partition_of
 from odradek.core.records.batch import parse, scan
-from odradek.core.types import FileName
+from odradek.core.types import NO_EPOCH, FileName
 from odradek.sim.checkers.unpacked import unpacked
 from odradek.sim.world.disk import Disk, File
 
@@ -104,6 +104,17 @@ def end_offset(disk: Disk, log: str) -> int:
     ends = [base_of(name) for name in disk.files if log_of(name) == log and name.endswith(".log")]
     ends += [header.next_offset for _, file in segments(disk, log) for _, header in scan(file.cache or b"")]
     return max(ends, default=0)
+
+
+def reaches(disk: Disk, log: str, end: int, epoch: int) -> bool:
+    """Return whether a log has the history that ends at the offset `end` with a record of the leader epoch `epoch`,
+    which may be unknown. Its length does not show that: a replica that was away during an election may have records of
+    another epoch at those offsets (KIP-101)."""
+    headers = (header for _, file in segments(disk, log) for _, header in scan(file.cache or b""))
+    has_diverged = epoch != NO_EPOCH and any(
+        header.base_offset < end <= header.next_offset and header.leader_epoch != epoch for header in headers
+    )
+    return end_offset(disk, log) >= end and not has_diverged
 
 
 def damaged(disk: Disk, log: str) -> Records:

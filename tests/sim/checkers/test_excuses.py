@@ -9,6 +9,7 @@ from odradek.core.base.offset_ranges import OffsetInterval
 from odradek.core.log.files.gap_files import gap_file
 from odradek.core.log.partition.log import Log
 from odradek.core.metadata.controller_tasks import ControllerTasks
+from odradek.core.records.batch import EPOCH_AT, scan
 from odradek.core.replica.follower import Follower
 from odradek.core.types import MS
 from odradek.sim.canaries.scene_builder import TOPIC, Scene
@@ -394,6 +395,25 @@ def test_the_loss_of_a_last_copy_excuses_no_later_offset_and_no_later_election(c
     assert cluster.model.may_lose((TOPIC, 0), 0)
     assert not cluster.model.may_lose((TOPIC, 0), newest)
     assert log not in cluster.risks.incomplete
+
+
+@pytest.mark.parametrize("has_diverged", [False, True])
+def test_a_log_that_is_long_enough_is_no_last_copy_if_it_has_diverged(cluster, has_diverged):
+    log = cluster.partition.log
+    cluster.run_for(1000)
+    for host in cluster.hosts.values():
+        host.kill()
+    if has_diverged:
+        _, file = stored.segments(cluster.broker.disk, log)[-1]
+        for at, header in list(scan(file.cache)):
+            file.cache[at + EPOCH_AT : at + EPOCH_AT + 4] = (header.leader_epoch + 1).to_bytes(4)
+    cluster.faults.risk_records()
+
+    cluster.controller.disk.wipe()
+    assert log not in cluster.risks.incomplete
+
+    cluster.neighbour.disk.wipe()
+    assert (log in cluster.risks.incomplete) == has_diverged
 
 
 def test_a_log_stays_at_risk_while_a_replica_is_away(cluster):
