@@ -1,4 +1,4 @@
-"""This module tells the controller when a broker has synced the topics whose durability has become `sync`.
+"""This module reports to the controller when a broker has synced the topics whose durability has become `sync`.
 
 Until then the controller assumes that a power cut shortens their logs (see `controller.brokers.unsynced`).
 

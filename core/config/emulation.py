@@ -98,7 +98,7 @@ class Emulation(NamedTuple):
     static_member_cannot_join_twice: bool = False
     """A heartbeat with epoch 0 gets UNRELEASED_INSTANCE_ID even from the member that holds the instance id."""
     range_assignor_is_not_sticky: bool = False
-    """The assignor `range` always gives consecutive ranges, whoever had the partitions before."""
+    """The assignor `range` always gives consecutive ranges, and ignores the previous assignment."""
     assignors_ignore_racks: bool = False
     """A member's rack affects neither its assignment nor the group epoch."""
     group_of_other_type_is_not_found: bool = False

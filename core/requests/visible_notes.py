@@ -80,7 +80,7 @@ class NoteViewer:
 
     def notes(self, topics: frozenset[str] | None) -> list[Fields]:
         """Return the visible notes about these topics (None: all), about the named groups, and about neither.
-        The name "*" stands for all groups, including those that nobody has managed to join."""
+        The name "*" stands for all groups, including those that no member has joined."""
         groups = frozenset(self._groups)
 
         def is_wanted(event: ClientEvent) -> bool:

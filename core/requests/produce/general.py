@@ -225,7 +225,7 @@ def serve(broker: Broker, call: Call[ProduceRequest], now: Now, out: Out, guard:
 def may_acknowledge_alone(broker: Broker, leader: Leader, now: Now) -> bool:
     """Return whether acks=1 may be acknowledged before its commit.
 
-    A leader that has heard from nobody for a whole session has probably been replaced, and its successor would never
+    A leader without a sign from any node for a whole session has probably been replaced, and its successor would never
     get the record. It treats acks=1 as acks=all, so that its clients time out and look for the new leader.
     """
     since = now.mono - broker.config.broker_session_timeout_ms * MS

@@ -71,7 +71,7 @@ class TopicScan:
 
     def add_batch(self, partition: TopicPartition, batch: Buffer) -> None:
         if not parse(batch).is_control:
-            with suppress(ClientError):  # Whoever needs the records reports this.
+            with suppress(ClientError):  # The code that needs the records reports this.
                 for piece in in_pieces(partition, batch, omit=True):
                     self.add(piece.records)
 

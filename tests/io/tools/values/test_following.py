@@ -1,4 +1,4 @@
-"""Whoever writes to a topic follows its producers: their partitions, their keys' schema ids, and their subjects."""
+"""A write to a topic follows its producers: their partitions, their keys' schema ids, and their subjects."""
 
 import json
 from zlib import crc32
