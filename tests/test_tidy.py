@@ -314,6 +314,17 @@ def test_the_client_and_the_tools_print_nothing():
     assert [source.at(node) for source, node in calls if isinstance(node, ast.Name) and node.id == "print"] == []
 
 
+def test_the_client_and_the_tools_take_their_clock_from_the_runtime():
+    """With another clock, a wait would not end on simulated time. These files wait for threads, pipes or processes."""
+    own_clock = re.compile(
+        r"^from time import .*\b(monotonic|time|sleep)(_ns)?\b|\btime\.(monotonic|time|sleep)\(", re.M
+    )
+    found = sources("io/client", "io/tools", "io/cli", "io/shims", "io/web/console")
+    users = [source.path.relative_to(ROOT / "io").as_posix() for source in found if own_clock.search(source.text)]
+    allowed = ["tools/mirror/driver.py", "tools/offline/durable.py", "cli/records/pipe_reader.py", "shims/node.py"]
+    assert [path for path in users if not path.startswith("cli/start/")] == allowed
+
+
 def test_io_never_takes_an_unreadable_path_for_an_absent_one():
     """These methods return False for every error: use `io/base/paths.py`. Those of an `os.DirEntry` do raise."""
     lenient = re.compile(r"(?<!entry)\.(exists|is_file|is_dir)\(|os\.path\.(lexists|isfile|isdir)\b")

@@ -8,7 +8,8 @@ Invariant: a wait that recurs, such as that for a quota, is reported at most onc
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from time import monotonic
+
+from odradek.io.base.runtime import monotonic
 
 NOTICEABLE_S = 1.0
 """A shorter wait is not worth a notice."""

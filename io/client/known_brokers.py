@@ -8,9 +8,9 @@ at worst, two threads refresh it at the same time.
 """
 
 from collections.abc import Callable, Iterable
-from time import monotonic
 from typing import TYPE_CHECKING
 
+from odradek.io.base.runtime import monotonic
 from odradek.io.client.link import Address
 
 if TYPE_CHECKING:

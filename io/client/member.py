@@ -5,7 +5,6 @@ Invariant: offsets are committed only in the generation in which their partition
 """
 
 from collections.abc import Callable, Mapping
-from time import monotonic
 from typing import NamedTuple
 
 from odradek.core.errors import ErrorCode
@@ -25,6 +24,7 @@ from odradek.core.wire.membership import (
     SyncGroupRequestAssignment,
 )
 from odradek.core.wire.structs import decode_embedded, encode_versioned
+from odradek.io.base.runtime import monotonic
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import by_topic, commit
 from odradek.io.client.errors import ClientError, ServerError, Unsupported, check

@@ -7,10 +7,10 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
 from math import inf
-from time import monotonic
 from types import MappingProxyType
 
 from odradek.core.base.backoff import ExponentialBackoff
+from odradek.io.base.runtime import monotonic
 from odradek.io.client.errors import ClientError, TimedOut
 from odradek.io.client.results import Results as Results  # noqa: PLC0414 - it is exported
 from odradek.io.client.tasks import is_in_task, sleep

@@ -8,7 +8,6 @@ import re
 import socket
 import ssl
 from collections.abc import Callable, Mapping
-from time import time
 from typing import TYPE_CHECKING, Any
 
 from odradek.core.config.authentication import (
@@ -31,6 +30,7 @@ from odradek.io.base.http.urls import basic_login
 from odradek.io.base.installer import install_command
 from odradek.io.base.oauth import ProviderUnavailable, TokenSource
 from odradek.io.base.reloading import Reloading
+from odradek.io.base.runtime import time
 from odradek.io.base.tls.contexts import client_context, reason
 from odradek.io.base.tls.stores import FILES, key_pair
 from odradek.io.client.errors import ClientError, MechanismNotOffered, NotAuthenticated, TlsFailed, Unreachable

@@ -6,7 +6,6 @@ more than the caller wants, because each delivery counts against the record's de
 
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from time import sleep
 from types import TracebackType
 
 from odradek.core.records.batch import check_crc, scan
@@ -17,6 +16,7 @@ from odradek.io.client.errors import ClientError, error_of
 from odradek.io.client.retries import Backoff
 from odradek.io.client.share_member import EARLY_S, ShareMember
 from odradek.io.client.share_session import ShareSession
+from odradek.io.client.tasks import sleep
 from odradek.io.client.unpack import unpacked
 
 GAP, ACCEPT, RELEASE, REJECT = range(4)

@@ -7,10 +7,10 @@ from base64 import urlsafe_b64encode
 from collections.abc import Iterable
 from contextlib import suppress
 from os import urandom
-from time import monotonic
 
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.share import ShareGroupHeartbeatRequest
+from odradek.io.base.runtime import monotonic
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.errors import ClientError, check, is_denied
 

@@ -4,10 +4,10 @@ Health checks of containers use them.
 """
 
 import argparse
-from time import time
 
 from odradek.core.wire.registry import APIS
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.runtime import time
 from odradek.io.cli.operate import members
 from odradek.io.cli.operate.cluster import REPLICATION, replication_rows, status_text
 from odradek.io.cli.shared.configured import NodeFile

@@ -5,9 +5,9 @@ import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
-from time import monotonic, sleep
 
 from odradek.io.base.errors import Usage
+from odradek.io.base.runtime import monotonic
 from odradek.io.cli.records.consume import EVERYTHING, ISOLATION
 from odradek.io.cli.records.consume_in_group import read_as_member
 from odradek.io.cli.records.consuming import Order, Output, one_by_one
@@ -19,6 +19,7 @@ from odradek.io.cli.shared.terminal import int_range, pair
 from odradek.io.client import Client
 from odradek.io.client.errors import ClientError
 from odradek.io.client.fetcher import Chunk
+from odradek.io.client.tasks import sleep
 from odradek.io.shims.formatter import Formatter
 from odradek.io.shims.options import (
     INT,

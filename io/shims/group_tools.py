@@ -6,11 +6,11 @@ import sys
 from collections.abc import Callable, Container, Iterable, Sequence
 from contextlib import nullcontext
 from datetime import UTC
-from time import time
 
 from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.quantities import BadValue, duration_ms, time_ms
+from odradek.io.base.runtime import time
 from odradek.io.base.text import shown
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import show_vanished

@@ -9,7 +9,6 @@ import re
 import sys
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
-from time import monotonic, sleep
 from typing import Any, NoReturn
 
 from odradek.core.config.setting import ConfigError
@@ -17,6 +16,7 @@ from odradek.core.types import VERSION
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.quantities import FALSE_WORDS, BadValue, boolean
 from odradek.io.base.repeated_options import warn_of_repeats
+from odradek.io.base.runtime import monotonic
 from odradek.io.base.text import shown
 from odradek.io.base.words import unrecognized
 from odradek.io.broker.startup.environment import client_login
@@ -27,6 +27,7 @@ from odradek.io.cli.shared.terminal import int_range
 from odradek.io.client import Client, Topic
 from odradek.io.client.coverage import Coverage
 from odradek.io.client.errors import NoBroker, ServerError, Unreachable
+from odradek.io.client.tasks import sleep
 
 INT = int_range(0, 2**31 - 1)
 LONG = int_range(-(2**63), 2**63 - 1)

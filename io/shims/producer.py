@@ -4,11 +4,11 @@ import os
 import re
 import sys
 from collections.abc import Mapping
-from time import time
 
 from odradek.core.records.read import Record, RecordHeader
 from odradek.io.base.encodings import Utf8
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.runtime import time
 from odradek.io.cli.records.produce import ACKS, CODECS, source_of
 from odradek.io.cli.records.reading import BadInput, Source
 from odradek.io.cli.shared.target import properties_in

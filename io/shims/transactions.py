@@ -3,10 +3,10 @@
 import argparse
 import sys
 from collections.abc import Iterable, Sequence
-from time import time
 
 from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed
+from odradek.io.base.runtime import time
 from odradek.io.base.text import shown
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.partition_filters import filtered_partitions

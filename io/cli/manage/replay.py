@@ -10,9 +10,9 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 from functools import partial
 from itertools import groupby, islice
-from time import time
 
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.runtime import time
 from odradek.io.base.text import plural, shown
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.letter_options import add_letter_option

@@ -8,10 +8,10 @@ Invariant: without --execute nothing is changed.
 import argparse
 import sys
 from contextlib import ExitStack
-from time import time
 
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.quantities import TIME_FORMS, duration_ms
+from odradek.io.base.runtime import time
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_rows, show_vanished
 from odradek.io.cli.shared.places import FORM, partitions_named

@@ -7,12 +7,12 @@ Invariant: nothing but `abort` changes a transaction.
 
 import argparse
 import sys
-import time
 from collections.abc import Sequence
 from contextlib import AbstractContextManager
 
 from odradek.core.wire.schema import INT32_MAX, INT64_MAX
 from odradek.io.base.errors import Usage
+from odradek.io.base.runtime import time
 from odradek.io.base.text import shown
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors, show_result, show_rows
@@ -212,4 +212,4 @@ def _show(args: argparse.Namespace, fields: Sequence[str], rows: Sequence[Sequen
 
 
 def _wall_ms() -> int:
-    return time.time_ns() // 1_000_000
+    return int(time() * 1000)

@@ -4,15 +4,16 @@ Invariant: the exit code is 0 only for a healthy cluster.
 """
 
 import sys
-from time import monotonic, sleep
 
 from odradek.io.base.advice import recommended_commands
+from odradek.io.base.runtime import monotonic
 from odradek.io.base.text import shown
 from odradek.io.cli.shared.listings import output_option, show_result
 from odradek.io.cli.shared.observations import observation_fields, show_observations
 from odradek.io.cli.shared.progress import StatusLine
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, connection_options, positive, warn
 from odradek.io.client import Client
+from odradek.io.client.tasks import sleep
 from odradek.io.tools.causes.topics import observe_cluster
 from odradek.io.tools.health.findings import DEFAULTS_DIFFER, INVALID_DEFAULTS, KINDS, Health, Status
 from odradek.io.tools.health.watch import HealthWatch

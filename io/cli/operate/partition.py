@@ -10,11 +10,11 @@ import json
 import sys
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import nullcontext
-from time import monotonic, sleep
 from typing import Any
 
 from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.runtime import monotonic
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors, show_result, show_rows
 from odradek.io.cli.shared.places import FORM, partitions_named, topic_names
@@ -35,6 +35,7 @@ from odradek.io.client.admin.partitions import (
 from odradek.io.client.admin.throttles import throttled
 from odradek.io.client.errors import ClientError, Unsupported, is_denied
 from odradek.io.client.retries import Results
+from odradek.io.client.tasks import sleep
 from odradek.io.tools.balance.cancelling import cancel_reassignments
 from odradek.io.tools.balance.throttling import Throttle
 from odradek.io.tools.balance.watching import CopyWatch, verify

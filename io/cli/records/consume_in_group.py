@@ -6,8 +6,8 @@ read.  The member leaves the group however the command ends.
 """
 
 from collections.abc import Iterator
-from time import monotonic
 
+from odradek.io.base.runtime import monotonic
 from odradek.io.cli.records.consuming import Order, Output
 from odradek.io.cli.records.partition_reader import PartitionReader
 from odradek.io.cli.records.pipe_reader import PipeReader

@@ -6,9 +6,9 @@ Invariant: a record is accepted only after it has left the output's pipe; the ot
 import shlex
 from collections.abc import Iterator
 from contextlib import suppress
-from time import monotonic
 
 from odradek.io.base.errors import Failed
+from odradek.io.base.runtime import monotonic
 from odradek.io.base.text import shown
 from odradek.io.cli.records.consuming import Order, Output
 from odradek.io.cli.records.pipe_reader import PipeReader

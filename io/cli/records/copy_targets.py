@@ -12,11 +12,11 @@ import pickle
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from itertools import chain
-from time import time
 from typing import NamedTuple
 
 from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed
+from odradek.io.base.runtime import time
 from odradek.io.base.text import plural
 from odradek.io.client import Client
 from odradek.io.client.admin.configs import BROKER, TOPIC, describe_configs

@@ -7,18 +7,18 @@ transaction, or belongs to a topic that was created again.
 import sys
 from collections.abc import Collection
 from contextlib import suppress
-from time import monotonic, sleep
 from typing import NamedTuple
 
 from odradek.core.records.read import Record
 from odradek.io.base.errors import Failed
+from odradek.io.base.runtime import monotonic
 from odradek.io.cli.records.consuming import Order, Output
 from odradek.io.cli.records.subscription import Subscription
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.offsets import LATEST
 from odradek.io.client.errors import ServerError
 from odradek.io.client.fetcher import Chunk, Fetcher, TopicReplaced, first_record
-from odradek.io.client.tasks import together
+from odradek.io.client.tasks import sleep, together
 
 IDLE_S = 0.1
 TRANSACTION_WAIT_S = 5.0

@@ -6,9 +6,9 @@ its start.
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from time import monotonic
 
 from odradek.io.base.errors import Usage
+from odradek.io.base.runtime import monotonic
 from odradek.io.cli.shared.terminal import warn
 from odradek.io.client import Client, Topic, TopicPartition
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at

@@ -4,13 +4,13 @@ import argparse
 import sys
 from collections.abc import Iterator
 from contextlib import nullcontext
-from time import monotonic, sleep, time
 from typing import TYPE_CHECKING
 
 from odradek.core.features.mirroring.client.comparison import Difference, DifferenceKind, Verification
 from odradek.core.features.mirroring.client.promotion import Promotion, PromotionPlan, abbreviated_list
 from odradek.core.wire.mirrors import MIRRORING
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.runtime import monotonic, time
 from odradek.io.base.text import plural, shown
 from odradek.io.cli.recover import mirror_options as options
 from odradek.io.cli.shared.choices import choice_options, groups_of
@@ -23,6 +23,7 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.mirrors import MirroredTopic, describe_mirrors, refused_topics
 from odradek.io.client.coverage import Coverage, Vanished
 from odradek.io.client.errors import ClientError
+from odradek.io.client.tasks import sleep
 from odradek.io.tools.destructive.steps import DestructiveStep, named
 from odradek.io.tools.groups.visibility import require_visible_groups
 from odradek.io.tools.mirror import status as states

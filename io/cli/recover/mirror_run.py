@@ -8,13 +8,13 @@ import os
 import sys
 from collections.abc import Iterable
 from threading import Thread
-from time import monotonic, sleep
 
 from odradek.core.config.operating import FORMATS
 from odradek.core.features.mirroring.client.machine import Mirror
 from odradek.core.features.mirroring.client.promotion import abbreviated_list
 from odradek.core.features.mirroring.client.state import MirrorPlan
 from odradek.io.base.errors import Failed
+from odradek.io.base.runtime import monotonic
 from odradek.io.base.text import shown, sized
 from odradek.io.broker.logs.notes import Notes
 from odradek.io.cli.recover import mirror_options as options
@@ -22,6 +22,7 @@ from odradek.io.cli.shared.choices import choice_options, groups_of
 from odradek.io.cli.shared.listening import add_allow_host_option, listening
 from odradek.io.cli.shared.progress import StatusLine
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, int_range, positive
+from odradek.io.client.tasks import sleep
 from odradek.io.tools.mirror.driver import drive
 from odradek.io.tools.mirror.metrics import Figures, exposition, figures
 from odradek.io.tools.mirror.rounds import RoundReport, run_round

@@ -6,7 +6,6 @@ import sys
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from datetime import UTC, datetime
-from time import time
 from typing import NamedTuple
 
 from odradek.core.config.remote import KEYS, REMOTE, TIMEOUT, URL, bucket_address
@@ -17,6 +16,7 @@ from odradek.core.offline.restore.lost_logs import NOTHING, LostLog
 from odradek.core.offline.restore.without_backup import RECOVERED
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.properties import BadProperties, read_properties
+from odradek.io.base.runtime import time
 from odradek.io.base.text import lasting, plural, shown, sized
 from odradek.io.broker.objects.opening import open_store
 from odradek.io.broker.objects.store import ObjectStore

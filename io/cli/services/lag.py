@@ -10,12 +10,12 @@ import sys
 from collections.abc import Awaitable, Callable
 from functools import partial
 from threading import Thread
-from time import monotonic, sleep
 
 import trio
 
 from odradek.core.config.operating import FORMATS
 from odradek.io.base.host_header import HostCheck
+from odradek.io.base.runtime import monotonic
 from odradek.io.broker.logs.notes import Notes
 from odradek.io.broker.metrics.exposition import CONTENT_TYPE
 from odradek.io.broker.metrics.server import Page, Server, line
@@ -24,6 +24,7 @@ from odradek.io.cli.shared.listening import add_allow_host_option, listening
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, positive, run
 from odradek.io.client import missing
 from odradek.io.client.errors import ClientError
+from odradek.io.client.tasks import sleep
 from odradek.io.tools.causes.watch import CauseWatch
 from odradek.io.tools.health import metrics as health_metrics
 from odradek.io.tools.health.watch import HealthWatch

@@ -4,9 +4,9 @@ Invariant: progress is written only to stderr.
 """
 
 import sys
-from time import monotonic
 from typing import TextIO
 
+from odradek.io.base.runtime import monotonic
 from odradek.io.base.text import sized
 
 QUIET_S = 2.0

@@ -11,13 +11,13 @@ machine's clock, unless a field says otherwise.
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import batched
-from time import time
 from typing import Any, NamedTuple
 
 from odradek.core.base.client_notes import ClientIdentity
 from odradek.core.base.commit_progress import NEVER, CommitProgress, Mover, Visit
 from odradek.core.wire import node_state
 from odradek.core.wire.node_state import DescribeNodeStateRequest
+from odradek.io.base.runtime import time
 from odradek.io.client import Client, TopicPartition, missing
 from odradek.io.client.errors import ClientError, Unsupported, check
 from odradek.io.client.link import Link

@@ -5,12 +5,12 @@ Invariant: the secret of a token is not part of its `repr`.
 
 from base64 import b64encode
 from collections.abc import Iterable
-from time import time
 
 import attrs
 
 from odradek.core.errors import ErrorCode
 from odradek.core.wire import tokens as w
+from odradek.io.base.runtime import time
 from odradek.io.client import Client
 from odradek.io.client.errors import ClientError, check
 

@@ -9,13 +9,13 @@ All values are in the newest record of one compacted topic, as JSON: {"topic ord
 
 import json
 from collections.abc import Collection
-from time import time
 
 from odradek.core.controller.state.names import LAST_APPLIED_TOPIC
 from odradek.core.errors import ErrorCode
 from odradek.core.records.batch import GZIP
 from odradek.core.records.read import Record
 from odradek.io.base.errors import Failed
+from odradek.io.base.runtime import time
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.configs import TOPIC
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at

@@ -22,7 +22,7 @@ from odradek.core.security.acl import Operation
 from odradek.io.base.errors import Failed
 from odradek.io.client.admin.acls import rights_on_cluster
 from odradek.io.client.errors import ClientError, Unreachable
-from odradek.io.client.tasks import THREADS_MAX, shared_property, together
+from odradek.io.client.tasks import TASKS_MAX, shared_property, together
 from odradek.io.tools.apply.declarations import Declared
 from odradek.io.tools.apply.last_applied import LastApplied
 from odradek.io.tools.apply.reading import ClusterState
@@ -196,9 +196,7 @@ class Plan:
     def _part(self) -> _Part:
         return _PART.get(_Part(self.steps, self.leftovers))
 
-    def plan_each[K](
-        self, origins: Mapping[K, str], plan_one: Callable[[K], object], at_once: int = THREADS_MAX
-    ) -> None:
+    def plan_each[K](self, origins: Mapping[K, str], plan_one: Callable[[K], object], at_once: int = TASKS_MAX) -> None:
         """Plan resources together, each within `planning` for its origin. Their steps get the order of `origins`."""
 
         def plan_part(key: K) -> _Part:
@@ -322,7 +320,7 @@ def _independent_runs(steps: Sequence[Step]) -> Iterator[list[Step]]:
             run.append(step)
             continue
         kind = (step.change.kind, step.is_removal) if step.change and step.change.kind else None
-        if run and (kind is None or kind != run_kind or len(run) >= THREADS_MAX):
+        if run and (kind is None or kind != run_kind or len(run) >= TASKS_MAX):
             yield run
             run = []
         run.append(step)

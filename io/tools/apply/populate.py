@@ -4,7 +4,6 @@ and applies the other declarations. It does not register schemas, and changes no
 Invariant: only a topic that this call creates gets records, so a restart writes nothing twice.
 """
 
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from itertools import groupby
@@ -14,10 +13,12 @@ import attrs
 from odradek.core.errors import ErrorCode
 from odradek.core.records.read import Record
 from odradek.io.base.errors import Failed
+from odradek.io.base.runtime import monotonic, time
 from odradek.io.client import Client
 from odradek.io.client.admin.topics import create_topics
 from odradek.io.client.errors import ClientError
 from odradek.io.client.producer import Producer
+from odradek.io.client.tasks import sleep
 from odradek.io.tools.apply.adapting import adapt
 from odradek.io.tools.apply.declarations import Declared, DeclaredTopic, Scope
 from odradek.io.tools.apply.declared import VARIABLE
@@ -42,10 +43,10 @@ def populate(brokers: str, declared: Declared, growing: bool = False) -> list[st
             state = read_cluster(client, attrs.evolve(declared, topics={}, scope=Scope({})))
         if not growing:
             warnings += adapt(declared, state, fixed_origin=VARIABLE)
-        until = time.monotonic() + PATIENCE_S * growing
+        until = monotonic() + PATIENCE_S * growing
         new = {name for name, topic in declared.topics.items() if _create(client, name, topic, until)}
         producer = Producer(client, told=lambda delivery: None)
-        now = int(time.time() * 1000)
+        now = int(time() * 1000)
         for name, group in groupby(declared.records, lambda pair: pair[1].topic):
             if name is None or name not in new:
                 continue
@@ -82,9 +83,9 @@ def _create(client: Client, name: str, topic: DeclaredTopic, until: float) -> bo
             )[name]
             if error is None or error.code == ErrorCode.TOPIC_ALREADY_EXISTS:
                 return error is None
-            if error.code != ErrorCode.INVALID_REPLICATION_FACTOR or time.monotonic() >= until:
+            if error.code != ErrorCode.INVALID_REPLICATION_FACTOR or monotonic() >= until:
                 raise error
-            time.sleep(RETRY_S)
+            sleep(RETRY_S)
 
 
 @contextmanager

@@ -12,7 +12,6 @@ affect every partition.
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from time import monotonic
 from typing import NamedTuple
 
 from odradek.core.errors import ErrorCode
@@ -21,6 +20,7 @@ from odradek.core.types import NO_EPOCH, Buffer
 from odradek.core.wire import mirrors as w
 from odradek.io.base.errors import Failed
 from odradek.io.base.reporting import Tally
+from odradek.io.base.runtime import monotonic
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.mirrors import append_mirrors
 from odradek.io.client.errors import ClientError, ServerError

@@ -13,12 +13,12 @@ import os
 from collections.abc import Iterator, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
-from time import monotonic
 from typing import Protocol
 
 from odradek.core.records.batch import parse
 from odradek.io.base.errors import Failed
 from odradek.io.base.reporting import Reporter, Tally
+from odradek.io.base.runtime import monotonic
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.errors import ClientError, TimedOut
 from odradek.io.client.fetcher import Fetcher

@@ -21,13 +21,13 @@ Invariant: a cut without an `obstacle` splits no transaction that has written to
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager, nullcontext, suppress
 from functools import cached_property, partial
-from time import monotonic, time
 from typing import BinaryIO, NamedTuple
 
 from odradek.core.controller.state.names import TRANSACTIONS_TOPIC
 from odradek.core.security.acl import Operation
 from odradek.core.wire.transactions import ListTransactionsRequest
 from odradek.io.base.reporting import Reporter
+from odradek.io.base.runtime import monotonic, time
 from odradek.io.base.text import shown
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.acls import rights_on_cluster

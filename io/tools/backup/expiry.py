@@ -3,10 +3,10 @@ so the topics of an old backup would be emptied within minutes."""
 
 from collections.abc import Mapping
 from contextlib import suppress
-from time import time
 from typing import NamedTuple
 
 from odradek.io.base.errors import Failed
+from odradek.io.base.runtime import time
 from odradek.io.client import Client
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.backup.archive import Manifest

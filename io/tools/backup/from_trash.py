@@ -9,7 +9,6 @@ reported in a gap.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
-from time import monotonic
 
 from odradek.core.controller.topics.restore import FORGOTTEN_SETTINGS
 from odradek.core.errors import ErrorCode
@@ -19,6 +18,7 @@ from odradek.core.wire.mirrors import MIRRORING
 from odradek.core.wire.trash import DescribeTrashRequest, RestoredPartition, TrashEntry
 from odradek.io.base.errors import Failed
 from odradek.io.base.reporting import Tally
+from odradek.io.base.runtime import monotonic
 from odradek.io.client import Client, Topic, TopicPartition
 from odradek.io.client.admin import trash
 from odradek.io.client.admin.configs import TOPIC, describe_configs

@@ -6,16 +6,17 @@ Invariant: all state is in the cluster, so this process may end at any moment, a
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from time import monotonic, sleep
 
 from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed
 from odradek.io.base.reporting import Reporter
+from odradek.io.base.runtime import monotonic
 from odradek.io.base.text import sized
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.partitions import elect, reassign, reassignments
 from odradek.io.client.admin.throttles import throttled, unthrottle
 from odradek.io.client.coverage import Coverage, Vanished, vanished_among
+from odradek.io.client.tasks import sleep
 from odradek.io.tools.balance.cancelling import Cancellation, cancel_reassignments
 from odradek.io.tools.balance.model import Change
 from odradek.io.tools.balance.throttling import Throttle

@@ -5,13 +5,13 @@ Invariant: a partition that is being reassigned counts as it will be afterwards.
 """
 
 from collections import Counter
-from time import sleep
 
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.cluster import Node, brokers
 from odradek.io.client.admin.configs import BROKER, describe_configs
 from odradek.io.client.admin.logs import LogDir, log_dirs, replica_sizes
 from odradek.io.client.admin.partitions import reassignments
+from odradek.io.client.tasks import sleep
 from odradek.io.tools.balance.model import Load, Site
 from odradek.io.tools.lag.reading import read
 

@@ -2,9 +2,9 @@
 
 from collections.abc import Mapping, Sequence
 from operator import attrgetter
-from time import monotonic
 
 from odradek.core.errors import ErrorCode
+from odradek.io.base.runtime import monotonic
 from odradek.io.base.text import lasting, sized
 from odradek.io.client import Client, Cluster, TopicPartition
 from odradek.io.client.admin.logs import replica_sizes

@@ -4,10 +4,10 @@ Invariant: a transaction is named only if its producer id proves that it is the 
 """
 
 from collections.abc import Collection, Mapping
-from time import time
 
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.commits import OffsetFetchRequest, OffsetFetchRequestGroup
+from odradek.io.base.runtime import time
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.group_history import Explanation, explain_group
 from odradek.io.client.admin.groups import BY_NAME

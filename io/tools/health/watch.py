@@ -6,10 +6,10 @@ Invariant: a result that is too old is never returned.
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from threading import Event, Lock, Thread
-from time import monotonic
 
 from odradek.core.config.address import Address
 from odradek.io.base.advice import Option, with_connection_options
+from odradek.io.base.runtime import monotonic
 from odradek.io.client import Client
 from odradek.io.tools.health.examination import examine
 from odradek.io.tools.health.findings import Health

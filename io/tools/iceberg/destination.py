@@ -12,7 +12,6 @@ import json
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from time import time
 from typing import Any, NamedTuple
 
 from pyiceberg.catalog import Catalog, load_catalog
@@ -30,6 +29,7 @@ from pyiceberg.table.snapshots import Snapshot
 from pyiceberg.types import LongType, NestedField
 
 from odradek.io.base.errors import Failed
+from odradek.io.base.runtime import time
 from odradek.io.tools.iceberg import snapshots
 from odradek.io.tools.iceberg.columns import Columns
 from odradek.io.tools.iceberg.data_files import upload

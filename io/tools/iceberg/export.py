@@ -13,7 +13,6 @@ from functools import partial
 from pathlib import Path
 from random import uniform
 from tempfile import TemporaryDirectory
-from time import sleep
 from typing import NamedTuple
 
 import duckdb
@@ -22,6 +21,7 @@ from pyiceberg.catalog import Catalog
 
 from odradek.io.base.errors import Failed
 from odradek.io.client import Client
+from odradek.io.client.tasks import sleep
 from odradek.io.tools.iceberg.columns import Columns
 from odradek.io.tools.iceberg.data_files import write_parquet
 from odradek.io.tools.iceberg.destination import Destination, Progress, Source

@@ -5,9 +5,9 @@ Invariant: one reading looks up at most `LOOKUPS_MAX` records; the partitions ta
 meanwhile.
 """
 
-from time import monotonic
 from typing import NamedTuple
 
+from odradek.io.base.runtime import monotonic
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.errors import ClientError
 from odradek.io.client.fetcher import fetch_first_record

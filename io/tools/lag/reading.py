@@ -7,11 +7,11 @@ broker does not hide the others.
 """
 
 from collections.abc import Collection, Iterable, Mapping
-from time import time
 from types import MappingProxyType
 from typing import NamedTuple
 
 from odradek.core.errors import ErrorCode
+from odradek.io.base.runtime import time
 from odradek.io.base.text import plural
 from odradek.io.client import Client, Cluster, TopicPartition
 from odradek.io.client.admin.activity import Fetches, GroupActivity, activity_at, fetches_at

@@ -10,7 +10,6 @@ Invariant: neither cluster is changed.
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
-from time import monotonic
 
 from odradek.core.base.work import finished
 from odradek.core.config import foreign
@@ -24,6 +23,7 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.records.batch import LOG_APPEND_TIME, parse
 from odradek.core.records.read import DECOMPRESSED_BYTES_DEFAULT
 from odradek.core.records.validate import Rules, accepting
+from odradek.io.base.runtime import monotonic
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.configs import BROKER, TOPIC, ConfigEntry, describe_configs, read_configs
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at

@@ -11,7 +11,6 @@ from collections import deque
 from collections.abc import Iterator, Mapping
 from hashlib import blake2b
 from itertools import chain
-from time import time
 from typing import NamedTuple
 
 from odradek.core.errors import ErrorCode
@@ -20,6 +19,7 @@ from odradek.core.records.read import Record
 from odradek.core.types import NO_TOPIC_ID
 from odradek.core.wire.mirrors import MIRRORING
 from odradek.io.base.reporting import Tally
+from odradek.io.base.runtime import time
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.configs import TOPIC, describe_configs
 from odradek.io.client.admin.mirrors import MirroredTopic

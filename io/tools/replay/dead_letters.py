@@ -14,11 +14,11 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
 from hashlib import sha256
 from math import inf
-from time import time
 from typing import NamedTuple
 
 from odradek.core.errors import ErrorCode
 from odradek.core.records.read import Record
+from odradek.io.base.runtime import time
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.offsets import LATEST, offsets_at
 from odradek.io.client.errors import ClientError, ServerError, is_denied

@@ -12,17 +12,18 @@ from collections.abc import Mapping
 from contextlib import suppress
 from math import inf
 from threading import Event, Thread
-from time import monotonic, sleep
 
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.embedded import ConsumerProtocolAssignment, ConsumerProtocolSubscription
 from odradek.core.wire.structs import encode_versioned
 from odradek.io.base.errors import Failed
 from odradek.io.base.reporting import Reporter
+from odradek.io.base.runtime import monotonic
 from odradek.io.base.text import shown
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.errors import ClientError, ServerError, is_denied
 from odradek.io.client.member import AGAIN, PROTOCOL_TYPE, PROTOCOL_VERSION, GroupMember, Role
+from odradek.io.client.tasks import sleep
 
 CLIENT_ID = "odradek-replay"
 SESSION_TIMEOUT_MS = 10_000

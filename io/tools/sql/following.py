@@ -4,12 +4,13 @@ A round begins at the progress that the export has stored, so a round that has f
 """
 
 from collections.abc import Callable, Generator, Iterator
-from time import monotonic, sleep
 
 from odradek.core.base.backoff import ExponentialBackoff
 from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed
+from odradek.io.base.runtime import monotonic
 from odradek.io.client.errors import ClientError, Unreachable
+from odradek.io.client.tasks import sleep
 from odradek.io.tools.sql.database import Outage
 from odradek.io.tools.sql.scan import Spans, open_transaction_warning
 

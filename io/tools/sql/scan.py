@@ -5,8 +5,8 @@ Invariant: the memory in use does not depend on the number of records.
 
 from collections import deque
 from collections.abc import Callable, Iterator
-from time import monotonic
 
+from odradek.io.base.runtime import monotonic
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.errors import TimedOut

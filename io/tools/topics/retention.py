@@ -10,9 +10,9 @@ Invariant: nothing is changed, and a change whose effect cannot be read is never
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from math import inf
-from time import time
 from typing import NamedTuple
 
+from odradek.io.base.runtime import time
 from odradek.io.base.text import lasting, plural, shown, sized
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.configs import BROKER, TOPIC, describe_configs

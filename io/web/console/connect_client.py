@@ -12,7 +12,6 @@ import threading
 from contextlib import suppress
 from functools import lru_cache
 from math import inf
-from time import monotonic
 from typing import NamedTuple
 from urllib.parse import quote
 
@@ -23,6 +22,7 @@ from odradek.io.base.http.replies import Reply
 from odradek.io.base.http.security import HttpSecurity
 from odradek.io.base.http.urls import split_urls
 from odradek.io.base.masking import Secrets
+from odradek.io.base.runtime import monotonic
 from odradek.io.web.console.errors import Rejected
 
 TIMEOUT_S = 5.0

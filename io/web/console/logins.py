@@ -9,10 +9,10 @@ Invariant: no request of a visitor is sent to a broker with the console's own lo
 from collections import OrderedDict
 from collections.abc import Collection
 from functools import partial
-from time import monotonic
 from urllib.parse import quote
 
 from odradek.core.security.acl import Operation
+from odradek.io.base.runtime import monotonic
 from odradek.io.client import Client
 from odradek.io.client.errors import ClientError
 from odradek.io.web.console.views import Views, describable_topics

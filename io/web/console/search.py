@@ -18,9 +18,9 @@ from collections import Counter
 from collections.abc import Callable, Mapping
 from itertools import takewhile
 from math import inf
-from time import monotonic
 from typing import NamedTuple
 
+from odradek.io.base.runtime import monotonic
 from odradek.io.client.errors import TimedOut
 from odradek.io.client.fetcher import PARTITION_BYTES_MAX
 from odradek.io.web.console.contents import Lens, Message

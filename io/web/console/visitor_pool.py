@@ -7,9 +7,9 @@ most, because an open connection outlives a changed password.
 from collections.abc import Iterator
 from contextlib import contextmanager
 from threading import Condition
-from time import monotonic
 from typing import NamedTuple
 
+from odradek.io.base.runtime import monotonic
 from odradek.io.client import Client
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.pool import BUSY, CLIENTS_MAX, WAIT_S

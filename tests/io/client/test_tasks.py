@@ -13,7 +13,7 @@ from odradek.io.client import Client, tasks
 from odradek.io.client.errors import ClientError, TimedOut, Unreachable
 from odradek.io.client.link import Address, Link
 from odradek.io.client.retries import Deadline
-from odradek.io.client.tasks import await_earlier_tasks, both, shared_property, sleep, together
+from odradek.io.client.tasks import await_earlier_tasks, both, first_success, shared_property, sleep, together
 from tests.io.client.test_link import ranges
 
 REQUEST = MetadataRequest(topics=None)
@@ -127,26 +127,28 @@ def test_a_bug_or_an_interrupt_ends_all_tasks_before_it_is_raised(interrupts):
     assert sorted(ended) == [0, 1, 2]
 
 
-def test_nested_calls_end_although_no_thread_is_left(monkeypatch):
-    monkeypatch.setattr(tasks, "THREADS_MAX", 3)
-    threads = set()
+@pytest.mark.parametrize("workers_max", [3, 8])
+def test_nested_calls_end_although_no_worker_is_left(monkeypatch, workers_max):
+    monkeypatch.setattr(tasks, "WORKERS_MAX", workers_max)
 
     def inner(number):
-        threads.add(threading.current_thread())
         sleep(0)
         return number
 
     assert together(range(5), lambda _: sum(together(range(5), inner).values())) == dict.fromkeys(range(5), 10)
-    assert len(threads) > 1
 
 
-def test_all_items_are_served_if_the_system_allows_no_thread(monkeypatch):
-    def refuse(thread):
-        raise RuntimeError("can't start new thread")
+def test_the_first_success_ends_only_the_tasks_of_its_own_call():
+    def act(seconds):
+        sleep(seconds)
+        if not seconds:
+            raise ClientError("bad")
+        return "done"
 
-    monkeypatch.setattr(threading.Thread, "start", refuse)
+    raced, beside = both(lambda: first_success((0, 0.01, 3600), act), lambda: act(0.02))
 
-    assert together("ab", str.upper) == {"a": "A", "b": "B"}
+    assert (raced, beside) == ({0.01: "done"}, "done")
+    assert list(first_success((0, 0.0), act).errors) == [0]
 
 
 def test_a_shorter_deadline_of_one_task_does_not_hold_for_the_others():

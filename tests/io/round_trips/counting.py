@@ -12,11 +12,20 @@ from contextvars import ContextVar, copy_context
 from odradek.io.client import tasks
 from odradek.io.client.link import Link
 from odradek.io.client.retries import Backoff
-from tests.support.lab_sockets import Immediate
 from tests.support.patches import patch_for_own_threads
 
 UNCOUNTED_THREADS = ("console watch", "health watch")
 """They read the cluster at their own pace, and no page waits for them."""
+
+
+class Immediate:
+    """Replaces `tasks.Background`, so that a login counts with the thread that needs it."""
+
+    def __init__(self, act) -> None:
+        self.result = act
+
+    def ends_by(self, until: float) -> bool:
+        return True
 
 
 class _Thread:

@@ -6,7 +6,6 @@ Invariant: a form names exactly one entry, never a filter that could match other
 from collections.abc import Callable
 from contextlib import suppress
 from enum import IntEnum
-from time import sleep
 
 from starlette.responses import Response
 
@@ -26,6 +25,7 @@ from odradek.core.security.acl import (
 from odradek.io.client import Client
 from odradek.io.client.admin.acls import create_acls, delete_acls, list_acls, why_doubtful
 from odradek.io.client.errors import ClientError
+from odradek.io.client.tasks import sleep
 from odradek.io.tools.destructive.acls import removing_acls
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.pages.access import ACL_COLUMNS, acl_cells, word

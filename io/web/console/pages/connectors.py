@@ -10,12 +10,13 @@ from collections import Counter
 from contextlib import suppress
 from fnmatch import fnmatchcase
 from itertools import islice
-from time import monotonic, sleep
 from typing import NamedTuple
 
 from starlette.responses import RedirectResponse, Response
 
 from odradek.io.base.masking import Secrets
+from odradek.io.base.runtime import monotonic
+from odradek.io.client.tasks import sleep
 from odradek.io.web.console.connect_client import FAILED, ConnectClient, Connector
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.listing import listing

@@ -11,13 +11,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from hashlib import sha256
-from time import time
 from typing import NamedTuple
 
 from starlette.responses import Response
 
 from odradek.core.records.read import Record, RecordHeader
 from odradek.io.base.errors import Failed
+from odradek.io.base.runtime import time
 from odradek.io.client import Topic
 from odradek.io.client.producer import Delivery, Producer
 from odradek.io.tools.formats.jsonlines import spelt_out

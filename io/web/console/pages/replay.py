@@ -5,10 +5,10 @@ with no consequence that the preview did not show.
 """
 
 from collections import Counter
-from time import time
 
 from starlette.responses import RedirectResponse, Response
 
+from odradek.io.base.runtime import time
 from odradek.io.client import Client, Topic
 from odradek.io.client.errors import ClientError
 from odradek.io.client.unpack import weight

@@ -4,7 +4,6 @@ Invariant: an existing topic changes only after a confirmation.
 """
 
 import re
-from time import sleep
 
 from starlette.responses import Response
 
@@ -14,6 +13,7 @@ from odradek.io.client.admin.configs import TOPIC, ConfigEntry, describe_configs
 from odradek.io.client.admin.logs import delete_records
 from odradek.io.client.admin.offsets import LATEST
 from odradek.io.client.admin.topics import alter_configs, create_topics, delete_topics, grow_topic
+from odradek.io.client.tasks import sleep
 from odradek.io.tools.destructive import steps
 from odradek.io.tools.destructive.settings import changing_settings
 from odradek.io.tools.destructive.steps import DestructiveStep

@@ -4,13 +4,13 @@ Invariant: no page or log line shows a password, and no form replaces the passwo
 """
 
 from contextlib import suppress
-from time import sleep
 
 from starlette.responses import Response
 
 from odradek.io.client import Client
 from odradek.io.client.admin.users import delete_user, set_password, users
 from odradek.io.client.errors import ClientError
+from odradek.io.client.tasks import sleep
 from odradek.io.tools.destructive import steps
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.pages.topic_forms import SPREAD_PAUSES_S
