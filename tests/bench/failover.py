@@ -72,7 +72,7 @@ class TimedCluster(BadMachines):
         while not until() and self.mono < end:
             self._deliver_all()
             due, node = min((self._due(node, end), node) for node in self.labs)
-            self._clock(min(max(self.mono, due), end))
+            self.advance_to(min(max(self.mono, due), end))
             if due < end:
                 self._serve(node)
         return bool(until())

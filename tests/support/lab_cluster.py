@@ -1,7 +1,7 @@
 """This module simulates a cluster in one process, for tests: its nodes share one clock, have perfect disks, and their
 connections deliver everything at once.
 
-The only faults are nodes that are down and pairs of nodes that are cut off. The simulator has the rest.
+The only faults are nodes that are down or hang, and pairs of nodes that are cut off. The simulator has the rest.
 """
 
 from collections import deque
@@ -111,6 +111,14 @@ class LabCluster:
         del self.labs[node]
         self.disconnect(node)
 
+    def pause(self, node: int) -> None:
+        """Let the process of a node hang. Its machine still accepts connections and bytes."""
+        self.labs[node].is_paused = True
+
+    def resume(self, node: int) -> None:
+        self.labs[node].is_paused = False
+        self.labs[node].feed()
+
     def disconnect(self, node: int) -> None:
         """Break all connections of a node."""
         for end, other in list(self.pairs.items()):
@@ -137,20 +145,25 @@ class LabCluster:
             self._deliver_all()
             if until():
                 return True
-            dues = [lab.node.deadline for lab in self.labs.values()]
-            due = min([deadline for deadline in dues if deadline is not None], default=end)
+            due = self.next_deadline(default=end)
             if due > end:
                 break
-            self._clock(max(self.mono, due))
+            self.advance_to(max(self.mono, due))
             for lab in list(self.labs.values()):
-                if lab.node.deadline is not None and lab.node.deadline <= self.mono:
+                if not lab.is_paused and lab.node.deadline is not None and lab.node.deadline <= self.mono:
                     lab.feed(ev.Woke())
         else:
             raise AssertionError("the nodes want to be woken for ever")
-        self._clock(end)
+        self.advance_to(end)
         return bool(until())
 
-    def _clock(self, mono: int) -> None:
+    def next_deadline(self, default: int) -> int:
+        """The monotonic time at which the next node wants to be woken."""
+        dues = [lab.node.deadline for lab in self.labs.values() if not lab.is_paused]
+        return min([deadline for deadline in dues if deadline is not None], default=default)
+
+    def advance_to(self, mono: int) -> None:
+        """Set the clocks, and wake no node."""
         self.mono = mono
         for lab in self.labs.values():
             lab._set(mono)

@@ -47,7 +47,7 @@ class Shop:
     def produce_in(self, duration_ms):
         """Produce a large batch whose replication takes this long. An offset is committed meanwhile."""
         self.send()
-        self.cluster._clock(self.cluster.mono + duration_ms * MS)
+        self.cluster.advance_to(self.cluster.mono + duration_ms * MS)
         self.commit()
         self.cluster.run(0)
         assert produced(self.producer.take()).error_code == 0
@@ -165,7 +165,7 @@ def test_pauses_go_on_only_if_they_make_commits_faster(commit_ms_in_a_pause, is_
         end, held_before = shop.cluster.mono + duration_ms * MS, shop.priority.held_ns
         while shop.cluster.mono < end:
             shop.send()
-            shop.cluster._clock(shop.cluster.mono + 50 * MS)
+            shop.cluster.advance_to(shop.cluster.mono + 50 * MS)
             shop.commit()
             while not shop.cluster.run(commit_ms_in_a_pause, shop.producer.responses_waiting):
                 shop.commit()

@@ -136,7 +136,7 @@ def test_a_pause_of_the_only_controller_costs_only_a_silent_broker_its_session()
     cluster.hang(3)
     cluster.run(2 * SESSION_MS)
     cluster.labs[3] = cluster.hung.pop(3)
-    cluster._clock(cluster.mono)
+    cluster.advance_to(cluster.mono)
     cluster.labs[3].feed(ev.Woke())
     for link in list(cluster.labs[2].node.broker.links.links.values()):  # The attempts to connect time out.
         cluster.labs[2].feed(ev.Closed(link.conn))
