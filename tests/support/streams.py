@@ -8,7 +8,7 @@ from odradek.core.wire import streams as wire
 from odradek.sim.clients.scripted.members import ACTIVE, STANDBY, ScriptedStreamThread
 from tests.support.consumers import Scene
 
-QUICK = {"group_streams_assignment_interval_ms": 0, "group_streams_initial_rebalance_delay_ms": 0}
+QUICK = {"group_streams_assignment_interval_ms": 0}
 
 
 def internal(name: str, partitions: int = 0, factor: int = 0, **settings: str) -> Any:

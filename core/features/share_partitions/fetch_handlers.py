@@ -39,6 +39,7 @@ from odradek.core.features.share_partitions.partition import ShareDelivery, Shar
 from odradek.core.features.share_partitions.sessions import CLOSING, OPENING, ShareSession
 from odradek.core.kernel.broker import Broker
 from odradek.core.log.partition.log import Slice
+from odradek.core.requests.fetch.early_end import end_of_wait
 from odradek.core.requests.new_leaders import name_leaders
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import MS, Instant, Now, Offset, TopicId, TopicPartition, made
@@ -139,9 +140,9 @@ class ShareCall:
         now: Now,
     ) -> None:
         body = call.body
-        fetches, wait_ms = False, 0
-        if isinstance(body, wire.ShareFetchRequest) and body.share_session_epoch != CLOSING and body.max_records > 0:
-            fetches, wait_ms = True, max(0, body.max_wait_ms)
+        fetches = (
+            isinstance(body, wire.ShareFetchRequest) and body.share_session_epoch != CLOSING and body.max_records > 0
+        )
         self.broker = broker
         self.call: Call[Any] = call
         """The call. Its request is a ShareFetch wherever there are `pages`, which the type checker cannot know."""
@@ -169,8 +170,8 @@ class ShareCall:
         self.ending: Task | None = None
         """The task that releases the records of a session that this call has closed. The response waits for it, so that
         the next request of the connection finds them available."""
-        self.until: Instant = now.mono + wait_ms * MS
-        """When MaxWaitMs is over."""
+        self.until: Instant = max(now.mono, end_of_wait(call, now)) if fetches else now.mono
+        """When the wait for records is over."""
         self.limit: Instant = max(self.until, now.mono + STORE_MS * MS)
         """When the call also stops waiting for the share coordinator and for reads."""
         self.reserved_until: Instant | None = None
@@ -298,6 +299,13 @@ class ShareCall:
         """Continue the call, because one of its deadlines has passed."""
         self.pages_to_check |= dict.fromkeys([0, *self.busy] if self.pages else ())
         self.proceed(now, out)
+
+    def shorten_wait(self, until: Instant) -> None:
+        """End the wait for records at `until` (see `ConsumerFetch`)."""
+        if until < self.until:
+            self.until = until
+            if not self.queued:  # Otherwise the call sets its timer when it has had its turn.
+                self.broker.timers.set(self.call, until)
 
     def records_available(self, partition: SharePartition, now: Now, out: Out) -> None:
         """Continue the call, because a partition has records (see `ShareWaiter`)."""

@@ -13,7 +13,7 @@ from odradek.core.replica.leader import Leader
 from odradek.core.requests.fetch.replica_view import FETCH_CONSUMER
 from odradek.core.requests.fetch.tail import TailFetch
 from odradek.core.requests.fetch.views import ANY_REPLICA_VIEW, ClientView, is_first_fetch, visible_end
-from odradek.core.types import NO_EPOCH, Now
+from odradek.core.types import NO_EPOCH, Instant, Now
 from odradek.core.wire.fetch import FetchRequest
 
 
@@ -62,6 +62,10 @@ class ConsumerTailFetch(TailFetch):
             else:
                 session.watch(slot.watched, key)
         self.respond_or_wait(has_records, now, out)
+
+    def shorten_wait(self, until: Instant) -> None:
+        """End the wait at `until` (see `ConsumerFetch`)."""
+        self.broker.timers.set(self.call, until)
 
     def _apply_quotas(self, out: Out) -> None:
         """Charge the fetch to the consumer's quotas, if it has any, and limit the response to what they allow."""

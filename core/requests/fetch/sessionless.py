@@ -44,7 +44,7 @@ from odradek.core.requests.fetch.views import (
     visible_end,
 )
 from odradek.core.security.acl import Operation, ResourceType
-from odradek.core.types import MS, NO_EPOCH, Now, Offset
+from odradek.core.types import MS, NO_EPOCH, Instant, Now, Offset
 from odradek.core.wire.fetch import FetchableTopicResponse, FetchRequest, FetchResponse, PartitionData
 from odradek.core.wire.frames import decode_request
 from odradek.core.wire.full_fetch import FULL_VERSIONS, layout_of, positions_by_topic
@@ -347,6 +347,10 @@ class SessionlessFetch:
             self._hand_over().expire(now, out)
         else:
             self._send_records([], out)
+
+    def shorten_wait(self, until: Instant) -> None:
+        """End the wait at `until` (see `ConsumerFetch`)."""
+        self.broker.timers.set(self.call, until)
 
     def abandon(self, out: Out) -> None:
         """Stop waiting, because the connection has closed."""

@@ -12,6 +12,10 @@ from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.states import ACQUIRED
 from odradek.core.features.transactions.schema import PREPARED, TxnState
 from odradek.core.replica.leader import Leader
+from odradek.core.requests.committing import CommitWait
+from odradek.core.requests.fetch.follower_tail import FollowerTailFetch
+from odradek.core.requests.fetch.general import FetchCall
+from odradek.core.requests.fetch.views import ClientView
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.registry import APIS
 from odradek.sim.checkers.obligations.deadlines import Pending
@@ -132,6 +136,21 @@ def parked_calls(subject: Subject) -> Iterator[Pending]:
             is_local = call.api_key == ApiKey.FETCH and subject.host.bucket is None
             due_ms = max(0, getattr(call.body, WAIT_FIELDS[call.api_key])) + (0 if is_local else DETOUR_MS)
         yield Pending(call, f"has not responded to {APIS[call.api_key].name} of {call.client_id}", due_ms)
+
+
+def fetches_in_the_way(subject: Subject) -> Iterator[Pending]:
+    """A consumer's fetch stops waiting for its first record when a request of another API is behind it."""
+    for call, parked in subject.node.broker.parked.items():
+        calls = call.session.calls
+        if call.api_key != ApiKey.FETCH or calls[-1].api_key == ApiKey.FETCH or calls[0] is not call:
+            continue
+        if isinstance(parked, FetchCall):
+            waits_for_records = isinstance(parked.view, ClientView) and not (parked.probes or parked.confirmations)
+        else:
+            waits_for_records = not isinstance(parked, CommitWait | FollowerTailFetch)
+        request: Any = call.body
+        if waits_for_records and request.min_bytes <= 1:
+            yield Pending(call, f"holds up {APIS[calls[-1].api_key].name} behind an empty fetch of {call.client_id}")
 
 
 def completed_deletions(subject: Subject) -> Iterator[Pending]:

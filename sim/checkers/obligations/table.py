@@ -78,6 +78,7 @@ OBLIGATIONS: Final = (
     Obligation("TransactionalIdExpires", coordinators.idle_transactional_ids, SERVICE, 3000, is_timeout=True),
     Obligation("LockExpires", coordinators.held_locks, PROCESS, 1000, is_timeout=True),
     Obligation("ParkedCallEnds", coordinators.parked_calls, CLUSTER, 2000),
+    Obligation("WaitsEnd", coordinators.fetches_in_the_way, PROCESS, AT_ONCE_MS, each_step=True),
     Obligation("WaitsEnd", coordinators.completed_deletions, PROCESS, AT_ONCE_MS, each_step=True),
     Obligation("WaitsEnd", coordinators.decided_leadership_checks, PROCESS, 1000),
     # All timers

@@ -70,6 +70,10 @@ class ConsumerRun(EpochRun):
     def tasks_in(self, assignment: Any) -> Tasks:
         return frozenset(Task(*partition) for partition in partitions_in(assignment))
 
+    def waits(self, member: EpochModelMember) -> bool:
+        """A member also waits for a missing topic, because the whole run is shorter than the limit on that wait."""
+        return member.waits or not self.client.cluster.image.topics.keys() >= set(member.fields[NAMES])
+
     def _subscribers(self, topic: str) -> list[str]:
         return [member.id for member in self.model.members.values() if topic in member.fields[NAMES]]
 

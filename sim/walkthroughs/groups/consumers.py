@@ -19,10 +19,12 @@ from odradek.sim.clients.scripted.requests import offset_commit, topic_creation,
 from odradek.sim.walkthroughs.client import OFFSETS_BY_NAME, OpenTransaction, SandboxClient
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, errors_in
 from odradek.sim.walkthroughs.groups.client import GROUP, GROUP_DELETION, PARTITIONS, TOPIC, GroupClient
+from odradek.sim.walkthroughs.groups.epoch_run import USUAL_INTERVAL_MS, WAITING_INTERVAL_MS
 from odradek.sim.walkthroughs.members import ClassicMember, ConsumerMember, reconcile
 from odradek.sim.walkthroughs.sandbox import MARGIN_MS, Sandbox
 
 SESSION: Final = "consumer.session.timeout.ms"
+TOPIC_AWAITED_MS: Final = 30_000
 
 
 def group_passes_its_states(sandbox: Sandbox) -> None:
@@ -412,3 +414,30 @@ def coordinator_loads_during_a_write(sandbox: Sandbox) -> None:
     sandbox.expect("the failed loads", cluster.logged("shard cannot be loaded"), [])
     client.commit(GROUP, PARTITIONS[0], 2)
     sandbox.expect("the offset after the load", client.committed(GROUP, PARTITIONS[0]), 2)
+
+
+def member_awaits_its_topic(sandbox: Sandbox) -> None:
+    """A member that subscribes before its topic exists sends heartbeats as one that waits for partitions. It stops that
+    when the topic has come, or has not come for 30 s."""
+    client = GroupClient(sandbox)
+    client.configure(GROUP, {"consumer.assignment.interval.ms": 0}, GROUP_RESOURCE)
+    members = {
+        "existing": client.member("existing"),
+        "late": client.member("late", "late"),
+        "pattern": client.member("pattern", subscribed_topic_names=(), subscribed_topic_regex="lat."),
+        "never": client.member("never", "never"),
+    }
+
+    def check_waiting(when: str, *promised: str) -> None:
+        reconcile(*members.values())
+        intervals = {name: member.heartbeat().heartbeat_interval_ms for name, member in members.items()}
+        short = {name: WAITING_INTERVAL_MS if name in promised else USUAL_INTERVAL_MS for name in members}
+        sandbox.expect(f"the heartbeat intervals {when}", intervals, short)
+
+    check_waiting("before the topic exists", "late", "pattern", "never")
+    client.create_topic("late", 2)
+    check_waiting("after its creation", "never")
+    sandbox.sleep(TOPIC_AWAITED_MS - 1000)
+    check_waiting("while a topic is still awaited", "never")
+    sandbox.sleep(1000)
+    check_waiting("after that time")

@@ -191,7 +191,7 @@ class EpochRun(ABC):
                 before = frozenset(member.assigned)
                 self.refresh(self.cause_of_epoch(member, earlier))
                 model.reconcile(member, sent.owned)
-                interval_ms = WAITING_INTERVAL_MS if member.waits else USUAL_INTERVAL_MS
+                interval_ms = WAITING_INTERVAL_MS if self.waits(member) else USUAL_INTERVAL_MS
                 self.sandbox.expect(
                     f"the interval for {sent}", (errors_in(response), response.heartbeat_interval_ms), ("", interval_ms)
                 )
@@ -201,6 +201,10 @@ class EpochRun(ABC):
             self.sandbox.expect(
                 "the member and its epoch", (response.member_id, response.member_epoch), (member.id, member.epoch)
             )
+
+    def waits(self, member: EpochModelMember) -> bool:
+        """Whether the member gets the short heartbeat interval."""
+        return member.waits
 
     def remove(self, member: EpochModelMember) -> None:
         model = self.model

@@ -123,7 +123,8 @@ def _check_owners(client: GroupClient, members: list[ConsumerMember], visible: l
                 filled(OffsetDeleteRequest, 0, group_id=GROUP, name=topic),
                 "GROUP_SUBSCRIBED_TO_TOPIC" if subscribers else "",
             )
-    sandbox.expect("the interval of a stable member", members[0].heartbeat().heartbeat_interval_ms, 5000)
+    if any(re.fullmatch(members[0].fields["subscribed_topic_regex"], topic) for topic in visible):
+        sandbox.expect("the interval of a stable member", members[0].heartbeat().heartbeat_interval_ms, 5000)
 
 
 def groups_hide_forbidden_topics(sandbox: Sandbox) -> None:

@@ -31,6 +31,7 @@ SCRIPTS: Final[ScriptsByFeature] = {
         consumers.assignors_balance,
         consumers.assignors_prefer_racks,
         consumers.subscriptions_follow_topics,
+        consumers.member_awaits_its_topic,
         consumers.protocol_changes_by_policy,
         consumers.history_measures_standstills,
         consumers.offsets_expire_on_time,

@@ -29,6 +29,10 @@ from odradek.sim.walkthroughs.sandbox import Sandbox
 NAMES: Final = (TOPIC, "mails", "scans")
 INTERVAL_MS, WAITING_INTERVAL_MS = 5000, 500
 """The heartbeat intervals of a member that has its partitions, and of one that waits for some."""
+INITIALIZATION_MS: Final = 50
+"""Enough time for the share coordinator to store the states of new partitions."""
+TOPIC_AWAITED_MS: Final = 30_000
+"""For how long a member whose topic is missing counts as waiting."""
 SUBSCRIPTIONS_MAX: Final = 2000
 SUBSCRIPTION_BYTES_MAX: Final = 10_000
 NO_GROUP: Final = ErrorCode.GROUP_ID_NOT_FOUND
@@ -109,7 +113,14 @@ class GroupModel:
         """Let every member learn its assignment, and check the epochs, the description and the balance."""
         sandbox = self.sandbox
         first = self.members[0]
-        sandbox.eventually("the heartbeat interval", lambda: first.heartbeat().heartbeat_interval_ms, INTERVAL_MS, 1000)
+        interval_ms = INTERVAL_MS
+        if not self.client.cluster.image.topics.keys() >= set(first.topics):
+            # Its interval stays short for the missing topic, and so does not show when its assignment is complete.
+            interval_ms = WAITING_INTERVAL_MS
+            for _ in range(3):
+                first.heartbeat()
+                sandbox.sleep(INITIALIZATION_MS)
+        sandbox.eventually("the heartbeat interval", lambda: first.heartbeat().heartbeat_interval_ms, interval_ms, 1000)
         for member in self.members[1:]:
             before = member.assigned
             has_assignment = member.heartbeat().assignment is not None
@@ -199,6 +210,10 @@ def share_members_follow_model(sandbox: Sandbox) -> None:
     member.heartbeat(member_epoch=member.previous_epoch)
     sandbox.sleep(2000)
     model.check()
+    for _ in range(TOPIC_AWAITED_MS // INTERVAL_MS):
+        sandbox.sleep(INTERVAL_MS)
+        intervals_ms = {member.heartbeat().heartbeat_interval_ms for member in model.members}
+    sandbox.expect("the intervals when the topic has not come", intervals_ms, {INTERVAL_MS})
     for member in model.members:
         member.heartbeat(member_epoch=-1)
     sandbox.expect("the group without members", client.groups()[GROUP], "share Empty")

@@ -8,6 +8,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.records.build import build
 from odradek.core.types import MS
 from odradek.core.wire.groups import DeleteGroupsRequest
+from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.share_offsets import DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup
 from odradek.sim.clients.contents import filled
 from odradek.sim.clients.scripted.requests import topic_growth
@@ -36,11 +37,14 @@ HOLD_MS: Final = 200
 """How long a partition that waits for a read keeps the later partitions of its session from delivering."""
 TRUST_MS: Final = 1000
 """Records that are older than this are read and checked before they are sent."""
+WAIT_MS_MIN: Final = 10
+"""How long a fetch waits even if another request is behind it."""
 
 
 def share_fetch_waits_as_requested(sandbox: Sandbox) -> None:
     """A fetch waits until MinBytes are available or MaxWaitMs is over. Waiting fetches are served in their order. A
-    hanging disk and a deleted topic give errors, and do not look like an empty queue."""
+    hanging disk and a deleted topic give errors, and do not look like an empty queue. A request behind a fetch ends its
+    wait for any record."""
     client = QueueClient(sandbox, {}, nodes=1, partitions=2, limits={"parked_requests": 5})
     session = SessionClient(client, "worker")
     wait_ms = sandbox.rng.randint(250, 400)
@@ -48,6 +52,12 @@ def share_fetch_waits_as_requested(sandbox: Sandbox) -> None:
         with sandbox.takes(f"a fetch that adds the partitions {indexes}", promised_ms):
             session.send_fetch(*indexes, max_wait_ms=wait_ms)
             session.expect("the errors with an unknown partition", {7: UNKNOWN})
+    for min_bytes, promised_ms in ((1, WAIT_MS_MIN), (2, wait_ms)):
+        with sandbox.takes(f"a fetch of {min_bytes} bytes with another request behind it", promised_ms):
+            session.send_fetch(max_wait_ms=wait_ms, min_bytes=min_bytes)
+            session.send(MetadataRequest(topics=()), JOBS)
+            session.receive()
+            session.receive()
     with sandbox.takes("a fetch of no partition", 0):
         session.succeed(session.fetch_request({}, (0, 1, 7), max_wait_ms=wait_ms), JOBS)
     batch_bytes = len(build(client.new_records(1)))

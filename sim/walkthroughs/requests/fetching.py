@@ -4,6 +4,7 @@ from collections import Counter
 from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
+from odradek.core.types import MS
 from odradek.core.wire.fetch import (
     FetchPartition,
     FetchRequest,
@@ -12,6 +13,7 @@ from odradek.core.wire.fetch import (
     ForgottenTopic,
     PartitionData,
 )
+from odradek.core.wire.metadata import MetadataRequest
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients.contents import codes
 from odradek.sim.clients.messages import BY_NAME
@@ -32,6 +34,8 @@ LAST_EPOCH_SINCE: Final = 12
 HIGH_WATERMARK_SINCE: Final = 18
 PARTITIONS_MAX: Final = 14
 WAIT_MS: Final = 200
+WAIT_MS_MIN: Final = 10
+"""A fetch waits this long even if another request is behind it."""
 EVICTION_MS: Final = 120_000
 """A fetch session that has been idle for this time may be replaced."""
 SESSIONS_MAX: Final = 3
@@ -289,6 +293,52 @@ def fetches_wait_for_their_bytes(sandbox: Sandbox) -> None:
     for consumer in consumers:
         response = consumer.client.expect(ANY, after_ms=0)
         sandbox.require(codes(response), "a fetch that waits for a deleted topic gets no error")
+
+
+def empty_fetch_ends_for_a_request(sandbox: Sandbox) -> None:
+    """A fetch that waits for any record ends when its client sends another request, on each path of Fetch. It keeps
+    waiting if it collects `min_bytes`, or if that request is only the next fetch."""
+    model = ModelledCluster(sandbox)
+    (partition,) = model.create_topic("orders")
+    model.produce(partition)
+    at_end = [position(partition, model.logs[partition].end)]
+    metadata = MetadataRequest(topics=())
+    for version, with_session in ((BY_NAME, False), (BY_NAME, True), (FETCH_HIGHEST, False), (FETCH_HIGHEST, True)):
+        consumer = ModelledConsumer(model, version, with_session=with_session)
+        # The first fetches of a connection take the general path, and the later ones a fast path.
+        for min_bytes, idle_ms in ((1, 0), (1, WAIT_MS // 2), (1, 0), (1, WAIT_MS // 2), (2, 0)):
+            consumer.send(at_end, WAIT_MS, min_bytes)
+            sandbox.sleep(idle_ms)
+            consumer.client.send(metadata)
+            consumer.receive(max(idle_ms, WAIT_MS_MIN) if min_bytes == 1 else WAIT_MS)
+            consumer.client.expect(ANY)
+
+    # Java closes its session with a fetch of no partitions, while its last fetch still waits.
+    consumer.send(at_end, WAIT_MS)
+    closing = FetchRequest(session_id=consumer.request.session_id, session_epoch=NO_SESSION_EPOCH, max_wait_ms=WAIT_MS)
+    consumer.client.send(closing, FETCH_HIGHEST)
+    consumer.client.expect(ANY, WAIT_MS_MIN, "a fetch whose session is closed")
+    consumer.client.expect(ANY, WAIT_MS_MIN, "the fetch that closes it")
+
+    # Two fetches in flight both wait, until a third request is behind them.
+    client, fetch = model.connect(), model.waiting_fetch(partition, WAIT_MS).request
+    for requests, after_ms in (((fetch, fetch), WAIT_MS), ((fetch, fetch, metadata), WAIT_MS_MIN)):
+        for request in requests:
+            client.send(request, BY_NAME)
+        for _ in requests:
+            client.expect(ANY, after_ms, f"one of {len(requests)} requests in flight")
+
+    # The other request is there already when the fetch begins, because both are behind a slow Produce.
+    (other,) = model.create_topic("other")
+    model.hang_disk(WAIT_MS // 2)
+    append = model.append(other, model.new_batch())
+    client.send(append.request, append.version)
+    client.send(fetch, BY_NAME)
+    client.send(metadata)
+    client.expect(ANY)
+    client.expect(ANY)
+    sandbox.require(client.elapsed_ns < WAIT_MS * MS, "a fetch begins to wait although a request is behind it")
+    client.expect(ANY)
 
 
 def _check_rotation(model: ModelledCluster, partitions: list[NamedPartition]) -> None:

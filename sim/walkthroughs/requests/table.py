@@ -33,6 +33,7 @@ SCRIPTS: Final[ScriptsByFeature] = {
         disk_reads.old_records_are_read_before_sending,
         fetching.fetches_return_the_log,
         fetching.fetches_wait_for_their_bytes,
+        fetching.empty_fetch_ends_for_a_request,
         fetching.fetch_sessions_are_bounded,
         long_requests.long_work_takes_turns,
         long_requests.long_lists_are_served_in_pieces,

@@ -19,7 +19,6 @@ PROTOCOLS = {"classic": ("session.timeout.ms=6000", "heartbeat.interval.ms=500")
 """For each group protocol, the settings of the application that make a killed member leave its group soon."""
 
 NODES = {
-    "group.streams.initial.rebalance.delay.ms": "0",
     **dict.fromkeys(("group.streams.session.timeout.ms", "group.streams.min.session.timeout.ms"), "6000"),
     **dict.fromkeys(("group.streams.heartbeat.interval.ms", "group.streams.min.heartbeat.interval.ms"), "500"),
 }

@@ -41,6 +41,14 @@ def compared(workload, ms=6000, settings=None, **options):
     return attrs.evolve(configured(plan, settings or {}, {}), tied=True)
 
 
+def waiting_consumers():
+    """Consumers of an idle topic, which send other requests behind their fetches."""
+    scene = Scene(SEED, 1, 8000)
+    for _ in range(2):
+        scene.client("consumer", 100, combines=1.0)
+    return scene.plan
+
+
 def shrinking_tier():
     plan = with_workload(SEED, 20_000, "tiering")
     topics = tuple(attrs.evolve(topic, config=topic.config | {"retention.bytes": "1024"}) for topic in plan.topics)
@@ -97,6 +105,12 @@ OMISSIONS = {
         shrinking_tier,
         "features.tiering.uploading.leader",
         "self.start = max(self.start, retained)",
+        "pass",
+    ),
+    "WaitsEnd": (
+        waiting_consumers,
+        "requests.dispatch",
+        "shorten_waits(broker.parked, call, now)",
         "pass",
     ),
     "CoordinatorLoads": (

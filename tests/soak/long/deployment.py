@@ -55,7 +55,6 @@ NODE_SETTINGS = RETENTION_SETTINGS | {
     "transactional.id.expiration.ms": EXPIRY_MS,
     "share.coordinator.state.topic.num.partitions": "3",
     "share.coordinator.state.topic.segment.bytes": SEGMENT_BYTES,
-    "group.streams.initial.rebalance.delay.ms": "0",
     "remote.log.manager.task.interval.ms": "2000",
     # Longer waits than the defaults save processor time, and avoid elections on an overloaded machine.
     "replica.fetch.wait.max.ms": "2000",

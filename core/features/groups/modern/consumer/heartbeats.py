@@ -223,7 +223,12 @@ def _response(
 def _waits(ctx: ShardContext, group: ConsumerGroup, member: ConsumerMember) -> bool:
     if member.state == schema.UNRELEASED or group.epoch > group.target_epoch:
         return True
-    return bool(member.regex) and not regexes.is_resolved(ctx.cluster, group, member)
+    if member.regex and not regexes.is_resolved(ctx.cluster, group, member):
+        return True
+    if not epochs.awaits_topics(ctx, group):
+        return False
+    matches_nothing = bool(member.regex) and not targets.matched(ctx.cluster, group, member)
+    return matches_nothing or epochs.is_any_missing(ctx, member.metadata.subscribed_topic_names)
 
 
 def _leave(ctx: ShardContext, group: ConsumerGroup, member: ConsumerMember, incoming: ConsumerHeartbeat) -> None:

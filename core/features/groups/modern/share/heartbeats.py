@@ -115,7 +115,9 @@ def _respond(draft: Draft, group: ShareGroup, incoming: ShareHeartbeat, member: 
     if draft.changes or member.epoch != group.target_epoch:
         _take_target(draft, group, member)
 
-    waits = group.epoch > group.target_epoch or bool(group.initializing or group.deleting)
+    names = member.metadata.subscribed_topic_names
+    awaits_topic = epochs.awaits_topics(ctx, group) and epochs.is_any_missing(ctx, names)
+    waits = awaits_topic or group.epoch > group.target_epoch or bool(group.initializing or group.deleting)
     body = wire.ShareGroupHeartbeatResponse(
         member_id=member.id, member_epoch=member.epoch, heartbeat_interval_ms=epochs.interval_ms(ctx, group, waits)
     )
