@@ -6,6 +6,7 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.config.memory import POSITION_BYTES
 from odradek.core.connections.backlog import MEDIUM_FRAME_BYTES_MAX, Backlog
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import KIB, Limits
@@ -188,6 +189,19 @@ def test_beyond_the_bound_the_connection_of_a_large_fetch_waits_in_its_place():
     assert admits_large(lab, waiting_production("t"))
     produce(producer, "t", batch(LARGE))
     assert [values(fetched(client.take())) for client in (*waiting, small)] == [[LARGE]] * FILLING
+
+
+def test_a_waiting_fetch_without_a_session_counts_with_the_memory_of_its_partitions():
+    lab, producer = booted(limits=LIMITS)
+    partitions = BOUND_BYTES // POSITION_BYTES // 2 + 1  # Two such fetches fill the bound; their requests would not.
+    create(producer, "t", partitions=partitions)
+    first, second = lab.connect(), lab.connect()
+
+    for client in first, second:
+        client.send(fetching("t", *((index, 0) for index in range(partitions)), wait_ms=LONG_MS), 12)
+
+    assert not first.responses_waiting()
+    assert second.responses_waiting()
 
 
 def test_members_that_wait_for_a_rebalance_count_as_the_state_of_their_group():
