@@ -18,19 +18,21 @@ from odradek.io.tools.backup.copying import LogCopy
 
 
 class Tail:
-    """The tail of one log, up to `end`. Its batches wait in the file `spool`, which all tails share, because a
-    transaction that stays open makes a tail long. `quiet_from` is the end that the log had when the cut began."""
+    """The tail of one log, which is saved up to the offset `cut`. `quiet` are the offsets that were written while the
+    cut was read, and may reach beyond it. The batches wait in the file `spool`, which all tails share, because a
+    transaction that stays open makes a tail long."""
 
-    def __init__(self, partition: TopicPartition, copy: LogCopy, quiet_from: int, end: int, spool: BinaryIO) -> None:
+    def __init__(self, partition: TopicPartition, copy: LogCopy, quiet: range, cut: int, spool: BinaryIO) -> None:
         self.position = copy.position
-        self.end = max(end, copy.position)
+        self.end = max(quiet.stop, copy.position)
         self.open_transactions: dict[int, int] = {}
         """The first offset of each transaction without a marker, by producer id."""
         self.has_commit_in_cut = False
         """Whether a commit marker was written while the cut was read. Other logs may then lack theirs."""
         self._partition = partition
         self._copy = copy
-        self._quiet_from = quiet_from
+        self._quiet_from = quiet.start
+        self._cut = max(cut, copy.position)
         self._spool = spool
         self._spooled: list[tuple[int, int]] = []
         """The position and the size in `spool` of each run of batches."""
@@ -57,7 +59,8 @@ class Tail:
             if header.is_control:
                 self._end_transaction(header, is_abort(self._partition, batch))
                 continue
-            self._spool.write(batch)
+            if header.base_offset < self._cut:
+                self._spool.write(batch)
             if header.is_transactional:
                 self._copy.writers.add(header.producer_id)
                 self.open_transactions.setdefault(header.producer_id, header.base_offset)
@@ -77,8 +80,8 @@ class Tail:
     def move_to_copy(self, progress: Tally) -> None:
         """Append the batches that are committed at the cut to the copy, and end it."""
         copy = self._copy
-        end = min(self.position, self.end)
-        first_open = min(self.open_transactions.values(), default=end)
+        end = min(self.position, self._cut)
+        first_open = min([end, *self.open_transactions.values()])
         for start, size in self._spooled:
             self._spool.seek(start)
             data = memoryview(self._spool.read(size))
