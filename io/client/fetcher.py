@@ -100,6 +100,8 @@ class Fetcher:
         """The topics whose records are deleted as soon as they are processed. They get no messages in `skipped`."""
         self.partition_bytes = PARTITION_BYTES_MAX
         """The bytes that a fetch requests of each partition."""
+        self.bytes_by_partition: Mapping[TopicPartition, int] = {}
+        """The exceptions to `partition_bytes`."""
         self.response_bytes = FETCH_BYTES_MAX
         """The bytes that a fetch requests of each leader."""
         self._client = client
@@ -249,7 +251,7 @@ class Fetcher:
             entry = FetchPartition(
                 partition=partition.partition,
                 fetch_offset=self.positions[partition],
-                partition_max_bytes=self.partition_bytes,
+                partition_max_bytes=self.bytes_by_partition.get(partition, self.partition_bytes),
             )
             topics.setdefault(partition.topic, []).append(entry)
         ids = {name: self._client.id_of(name) for name in topics}

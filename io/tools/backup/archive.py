@@ -51,7 +51,7 @@ class SavedLog(NamedTuple):
     """The size of the file that this backup itself wrote for the partition, without the files reused from earlier
     backups (`parts`). If it is 0, there is no such file."""
     largest: int = 0
-    """The size of the largest batch."""
+    """No batch is larger than this, in the files or as the broker stored it."""
     codec: int = 0
     """The compression codec of the largest batch."""
     sha256: str = ""

@@ -13,9 +13,11 @@ import os
 from collections.abc import Iterator, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
+from types import MappingProxyType
 from typing import Protocol
 
 from odradek.core.records.batch import parse
+from odradek.core.types import Buffer
 from odradek.io.base.errors import Failed
 from odradek.io.base.reporting import Reporter, Tally
 from odradek.io.base.runtime import monotonic
@@ -23,6 +25,7 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.errors import ClientError, TimedOut
 from odradek.io.client.fetcher import Fetcher
 from odradek.io.tools.backup.archive import SavedLog, SavedPart, part_path
+from odradek.io.tools.backup.thinning import batch_without
 
 RESPONSE_BYTES_MIN = 1 << 20
 RESPONSE_BYTES_MAX = 32 << 20
@@ -47,13 +50,16 @@ class LogReader(Protocol):
 class LogCopy:
     """The copy of the committed records of one partition in the file `path`. It continues the planned `log`."""
 
-    def __init__(self, path: Path, log: SavedLog) -> None:
+    def __init__(self, partition: TopicPartition, path: Path, log: SavedLog) -> None:
         self.position = log.own_start
         self.end = log.end
         self.error: ClientError | None = None
         """Why the offsets from `position` on were not saved."""
         self.writers: set[int] = set()
         """The ids of the producers that have written to the log in transactions."""
+        self.unthinned: ClientError | None = None
+        """Why the first batch is saved with its records from below the start of the log."""
+        self._partition = partition
         self._log = log
         self._path = path
         self._digest = hashlib.sha256()
@@ -62,19 +68,37 @@ class LogCopy:
     def is_provisional(self) -> bool:
         return self._log.stable_last_batch is not None
 
-    def count(self, batches: list[memoryview], progress: Tally) -> None:
-        """Add batches to the description of the log. They must then be passed to `write`."""
+    def count(self, batches: list[memoryview], progress: Tally) -> list[Buffer]:
+        """Add batches to the description of the log. Returns them without their deleted records, for `write`."""
         log = self._log
-        for header in map(parse, batches):
+        live = []
+        for batch in batches:
+            stored = header = parse(batch)
+            kept: Buffer | None = batch
+            if stored.base_offset < log.start:
+                kept = self._without_deleted(batch)
+                header = stored if kept is None else parse(kept)
+            if kept is None:
+                continue
+            live.append(kept)
             if header.is_transactional:
                 self.writers.add(header.producer_id)
             progress.add(header.count, header.size)
-            if header.size > log.largest:
-                log = log._replace(largest=header.size, codec=header.compression)
-            log = log._replace(bytes=log.bytes + header.size, last_offset=header.last_offset, last_crc=header.crc)
+            if (size := max(header.size, stored.size)) > log.largest:
+                log = log._replace(largest=size, codec=header.compression)
+            # The next incremental backup compares the checksum with that of the cluster's batch.
+            log = log._replace(bytes=log.bytes + header.size, last_offset=stored.last_offset, last_crc=stored.crc)
         self._log = log
+        return live
 
-    def write(self, batches: list[memoryview]) -> None:
+    def _without_deleted(self, batch: Buffer) -> Buffer | None:
+        try:
+            return batch_without(self._partition, batch, [range(self._log.start)])
+        except ClientError as error:
+            self.unthinned = error
+            return batch
+
+    def write(self, batches: list[Buffer]) -> None:
         """Append batches to the file. This method may run in the writing thread."""
         data = b"".join(batches)  # The thread then rarely needs the interpreter's lock.
         self._digest.update(data)
@@ -82,9 +106,8 @@ class LogCopy:
             file.write(data)
 
     def append(self, batches: list[memoryview], progress: Tally) -> None:
-        if batches:
-            self.count(batches, progress)
-            self.write(batches)
+        if live := self.count(batches, progress):
+            self.write(live)
 
     def reach(self, position: int, error: ClientError | None) -> None:
         self.position = position
@@ -124,25 +147,30 @@ def copy_logs(client: Client, copies: Mapping[TopicPartition, LogCopy], progress
     with ThreadPoolExecutor(1, "backup writer") as writer:
         writing: Future[None] | None = None
         for fetched in read_logs(client, readable, reporter, committed=True):
-            for copy, batches in fetched:
-                copy.count(batches, progress)
+            counted = [(copy, live) for copy, batches in fetched if (live := copy.count(batches, progress))]
             if writing is not None:
                 writing.result()
-            writing = writer.submit(_write, fetched)
+            writing = writer.submit(_write, counted)
         if writing is not None:
             writing.result()
 
 
-def _write(fetched: list[tuple[LogCopy, list[memoryview]]]) -> None:
+def _write(fetched: list[tuple[LogCopy, list[Buffer]]]) -> None:
     for copy, batches in fetched:
         copy.write(batches)
 
 
 def read_logs[R: LogReader](
-    client: Client, readers: Mapping[TopicPartition, R], reporter: Reporter, *, committed: bool
+    client: Client,
+    readers: Mapping[TopicPartition, R],
+    reporter: Reporter,
+    *,
+    committed: bool,
+    partition_bytes: Mapping[TopicPartition, int] = MappingProxyType({}),
 ) -> Iterator[list[tuple[R, list[memoryview]]]]:
     """Fetch until each reader is at its end or has failed, and yield the batches of each round. Unless only `committed`
-    batches are wanted, they include the markers of transactions."""
+    batches are wanted, they include the markers of transactions. `partition_bytes` limits what a Fetch requests of
+    these partitions."""
     fetched: list[tuple[R, list[memoryview]]] = []
 
     def take(partition: TopicPartition, batches: list[memoryview]) -> None:
@@ -154,7 +182,9 @@ def read_logs[R: LogReader](
         return
     fetcher = Fetcher(client, positions, committed=committed, raw=take, markers=not committed)
     fetcher.purged_topics = {partition.topic for partition in positions if partition.topic.endswith(PURGED_SUFFIX)}
-    round_bytes = RESPONSE_BYTES_MIN
+    fetcher.bytes_by_partition = partition_bytes
+    # Twice the sum leaves room for leaders that have more than their share.
+    round_bytes = min(max(RESPONSE_BYTES_MIN, 2 * sum(partition_bytes.values())), ROUND_BYTES_MAX)
     moved_at = monotonic()
     while positions:
         leader_count = max(1, len(set(client.retry(lambda: client.leaders(positions)).succeeded.values())))

@@ -130,7 +130,9 @@ class GroupReader:
         def list_at(node: int) -> None:
             link = self._client.node(node)
             led = {TopicPartition(OFFSETS_TOPIC, n): EARLIEST for n, leader in leaders.items() if leader == node}
-            codes, response = both(lambda: offsets_on(link, led)[1] if led else {}, lambda: link.ask(ListGroupsRequest()))
+            codes, response = both(
+                lambda: offsets_on(link, led)[1] if led else {}, lambda: link.ask(ListGroupsRequest())
+            )
             unserved.extend(at.partition for at, code in codes.items() if code in RETRIABLE)
             # A response with an error may still list the groups of other partitions.
             listed = [group for group in response.groups if self._chosen.has(group.group_id)]
@@ -147,7 +149,9 @@ class GroupReader:
         ]
         return reading
 
-    def _add_offsets(self, reading: GroupReading, skipped: Collection[str] = (), checks_stability: bool = False) -> None:
+    def _add_offsets(
+        self, reading: GroupReading, skipped: Collection[str] = (), checks_stability: bool = False
+    ) -> None:
         def read_at(node: int) -> None:
             names = [name for name in reading.names_by_broker[node] if name not in skipped]
             _read_offsets(self._client.node(node), names, reading, checks_stability)

@@ -1,8 +1,9 @@
 """This module decides which files an incremental backup takes over from an earlier backup. They are hard links, so each
 backup is complete by itself.
 
-Invariant: a file is taken over only if it is intact, its topic has the same id, and the cluster still has its last
-batch. A compacted topic is always saved anew: tombstones may have expired since.
+Invariant: a file is taken over only if it is intact, its topic has the same id, and the cluster still has the last
+batch of its log. It is linked only if the cluster still has all its records, and otherwise rewritten without those that
+are deleted. A compacted topic is always saved anew: tombstones may have expired since.
 """
 
 import os
@@ -15,10 +16,20 @@ from typing import NamedTuple
 from odradek.core.records.batch import parse
 from odradek.io.base.reporting import Reporter
 from odradek.io.client import Client, TopicPartition
-from odradek.io.client.errors import ClientError, TimedOut
-from odradek.io.client.fetcher import Fetcher
-from odradek.io.client.tasks import together
-from odradek.io.tools.backup.archive import Manifest, SavedLog, SavedTopic, files_of, has_checksum, log_path, part_path
+from odradek.io.client.coverage import vanished_among
+from odradek.io.client.errors import ClientError
+from odradek.io.tools.backup.archive import (
+    Manifest,
+    SavedLog,
+    SavedPart,
+    SavedTopic,
+    files_of,
+    has_checksum,
+    log_path,
+    part_path,
+)
+from odradek.io.tools.backup.copying import read_logs
+from odradek.io.tools.backup.thinning import batch_without, batches_in_file, rewrite_without
 
 
 class EarlierBackup(NamedTuple):
@@ -28,67 +39,95 @@ class EarlierBackup(NamedTuple):
     manifest: Manifest
 
 
+class _OldLog:
+    """A log of the earlier backup, and the `LogReader` that compares its last batch with the cluster's."""
+
+    def __init__(self, saved: SavedLog, files: list[tuple[Path, SavedPart]]) -> None:
+        self.saved = saved
+        self.files = files
+        """The files that have offsets from the present start of the log on."""
+        self.position = saved.last_offset
+        self.end = saved.last_offset + 1
+        self.is_in_cluster = False
+        self.error: ClientError | None = None
+
+    def compare(self, batch: memoryview) -> None:
+        header = parse(batch)
+        self.is_in_cluster = (header.last_offset, header.crc) == (self.saved.last_offset, self.saved.last_crc)
+
+    def reach(self, position: int, error: ClientError | None) -> None:
+        self.position = position
+        self.error = error
+
+
 def take_over(
     connected: Client, earlier: EarlierBackup, planned: Mapping[str, SavedTopic], home: Path, reporter: Reporter
 ) -> dict[str, SavedTopic]:
     """Return the planned topics, with their logs extended by the files of the earlier backup that they can reuse.
 
-    Those files are hard-linked into the topics' folders in `home`.
+    Those files are put into the topics' folders in `home`.
     """
-    partitions = [TopicPartition(name, number) for name, topic in planned.items() for number in range(len(topic.logs))]
-    intact = {at: old for at in partitions if (old := _intact_log(earlier, planned[at.topic], at, reporter))}
-    unchanged = together(intact, lambda partition: _has_last_batch(connected, partition, intact[partition]))
+    logs = {TopicPartition(name, n): log for name, topic in planned.items() for n, log in enumerate(topic.logs)}
+    intact = {at: old for at in logs if (old := _intact_log(earlier, planned[at.topic], at, reporter))}
+    comparable = {at: old for at, old in intact.items() if old.saved.end <= logs[at].end}
+    batch_bytes = {at: old.saved.largest for at, old in comparable.items()}
+    for fetched in read_logs(connected, comparable, reporter, committed=True, partition_bytes=batch_bytes):
+        for old, batches in fetched:
+            old.compare(batches[0])
+    vanished = vanished_among(connected, (at.topic for at, old in intact.items() if not old.is_in_cluster))
     topics = {name: topic._replace(logs=list(topic.logs)) for name, topic in planned.items()}
-    for partition, is_unchanged in unchanged.items():
+    for partition, old in intact.items():
         name, number = partition
-        log, old = topics[name].logs[number], intact[partition]
-        if isinstance(is_unchanged, TimedOut):
-            raise is_unchanged
-        if isinstance(is_unchanged, ClientError):  # The copy tries the partition again, and reports the error.
-            continue
-        if old.end > log.end or not is_unchanged:
+        if old.is_in_cluster:
+            with suppress(ClientError):  # The copy meets the unreadable batch too, and reports it.
+                path = log_path(home, topics[name].folder, number)
+                topics[name].logs[number] = _taken_over(partition, old, logs[partition], path)
+        elif old.error is None and partition.topic not in vanished:  # The copy reports a partition that has failed.
             reporter.warn(f"odradek: {partition} has lost records since {earlier.home} was made: it is saved anew")
-            continue
-        old_path = log_path(earlier.home, earlier.manifest.topics[name].folder, number)
-        topics[name].logs[number] = _linked(old, old_path, log, log_path(home, topics[name].folder, number))
     return topics
 
 
 def _intact_log(
     earlier: EarlierBackup, planned: SavedTopic, partition: TopicPartition, reporter: Reporter
-) -> SavedLog | None:
+) -> _OldLog | None:
     """Return the log of a partition in the earlier backup, if it has records that are still needed, and is intact."""
     log, topic = planned.logs[partition.partition], earlier.manifest.topics.get(partition.topic)
     if topic is None or partition.partition >= len(topic.logs) or not planned.id or topic.id != planned.id:
         return None
     old = topic.logs[partition.partition].stable
-    old_path = log_path(earlier.home, topic.folder, partition.partition)
     if topic.is_compacted or planned.is_compacted or old.start > log.start or old.last_offset < log.start:
         return None
+    old_path = log_path(earlier.home, topic.folder, partition.partition)
+    files = [(file, part) for file, part in files_of(old_path, old) if part.end > log.start]
     with suppress(OSError):
-        if all(has_checksum(file, part) for file, part in files_of(old_path, old)):
-            return old
+        if all(has_checksum(file, part) for file, part in files):
+            return _OldLog(old, files)
     reporter.warn(f"odradek: {partition} is damaged in {earlier.home}: it is saved anew")
     return None
 
 
-def _linked(old: SavedLog, old_path: Path, log: SavedLog, path: Path) -> SavedLog:
-    """Link the files of `old` that have records of the planned `log`, and return that log with them."""
-    kept = [(file, part) for file, part in files_of(old_path, old) if part.end > log.start]
-    for file, part in kept:
-        _link(file, part_path(path, part))
-    return old._replace(start=log.start, end=log.end, bytes=0, sha256="", parts=tuple(part for _, part in kept))
+def _taken_over(partition: TopicPartition, old: _OldLog, planned: SavedLog, path: Path) -> SavedLog:
+    """Link or rewrite the files of `old`, and return the planned log with them."""
+    log = old.saved._replace(start=planned.start, end=planned.end, bytes=0, sha256="")
+    parts = []
+    for file, part in old.files:
+        if may_link(partition, file, planned):
+            _link(file, part_path(path, part))
+            parts.append(part)
+            continue
+        live = part._replace(start=max(part.start, log.start))
+        rewritten, largest = rewrite_without(partition, file, part_path(path, live), live, [range(log.start)])
+        parts.append(rewritten)
+        if largest is not None and largest.size > log.largest:
+            log = log._replace(largest=largest.size, codec=largest.compression)
+    return log._replace(parts=tuple(parts))
 
 
-def _has_last_batch(connected: Client, partition: TopicPartition, old: SavedLog) -> bool:
-    fetched: list[memoryview] = []
-    fetcher = Fetcher(
-        connected, {partition: old.last_offset}, wait_ms=0, raw=lambda _, batches: fetched.extend(batches)
-    )
-    fetcher.partition_bytes = 1  # A response has at least one whole batch.
-    while fetcher.positions[partition] == old.last_offset and not fetcher.at_end():
-        fetcher.poll()
-    return bool(fetched) and (parse(fetched[0]).last_offset, parse(fetched[0]).crc) == (old.last_offset, old.last_crc)
+def may_link(partition: TopicPartition, file: Path, planned: SavedLog) -> bool:
+    """Whether an intact file of an earlier backup has no record that the cluster has deleted. The manifest cannot
+    decide that: before release 0.12, the first batch of a file kept its records from below the start of the log."""
+    first = next(batches_in_file(file), None) if planned.start else None
+    return first is None or batch_without(partition, first, [range(planned.start)]) is first
 
 
 def _link(old: Path, new: Path) -> None:

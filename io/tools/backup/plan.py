@@ -95,7 +95,7 @@ class Plan:
         """Give each partition that has joined the plan its copy."""
         for at in self._without_copy:
             topic = self.topics[at.topic]
-            self.copies[at] = LogCopy(log_path(self._home, topic.folder, at.partition), topic.logs[at.partition])
+            self.copies[at] = LogCopy(at, log_path(self._home, topic.folder, at.partition), topic.logs[at.partition])
         self._without_copy.clear()
 
     def add_new_partitions(self) -> None:
@@ -127,6 +127,8 @@ class Plan:
             if name not in saved:
                 continue
             saved[name].logs[partition.partition] = copy.finish()
+            if copy.unthinned is not None:
+                self.errors.append(f"deleted records of partition {partition} were saved too: {copy.unthinned}")
             if copy.error is not None and is_denied(copy.error):
                 shutil.rmtree(self._home / saved.pop(name).folder)
                 self.errors.append(f"topic {name} was not saved: {copy.error}")
