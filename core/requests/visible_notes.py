@@ -22,6 +22,7 @@ from typing import Final, NamedTuple
 from odradek.core.base.client_notes import ClientEvent, ClientIdentity, KeptNote, NoteKind
 from odradek.core.connections.session import ANONYMOUS, Session
 from odradek.core.connections.writers import TopicWriter
+from odradek.core.controller.state.names import INTERNAL_TOPICS
 from odradek.core.kernel.broker import Broker
 from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
 from odradek.core.security.authorizer import ANY_NAME
@@ -235,7 +236,7 @@ def _size_of(event: ClientEvent) -> int:
 def about_clients(broker: Broker, session: Session, request: DescribeNodeStateRequest, now: Now) -> bytes:
     """Return the JSON object with which DescribeNodeState reports notes and writers.  Its `hidden_writers` has the
     positions, in the request, of the topics whose writers the sender may not see.  If the request names no topic,
-    `hides_topics` says whether the cluster has a topic that the sender may not describe."""
+    `hides_topics` says whether the cluster has a topic, other than an internal one, that the sender may not describe."""
     viewer = NoteViewer(broker, session, request.groups, now)
     topics = None if request.topics is None else frozenset(request.topics)
     document = {
@@ -245,5 +246,7 @@ def about_clients(broker: Broker, session: Session, request: DescribeNodeStateRe
         "partial": viewer.is_partial,
     }
     if not request.topics:
-        document["hides_topics"] = not all(map(viewer.may_describe_topic, broker.topics))
+        document["hides_topics"] = not all(
+            viewer.may_describe_topic(name) or name in INTERNAL_TOPICS for name in broker.topics
+        )
     return json.dumps(document, separators=(",", ":")).encode()

@@ -12,8 +12,7 @@ from odradek.io.cli.shared.progress import Progress, StatusLine
 from odradek.io.cli.shared.registry_options import add_registry_options
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, run, warn
 from odradek.io.client import Client
-from odradek.io.client.admin.notes import note_hidden_topics
-from odradek.io.tools.backup.applications import inconsistency_warnings
+from odradek.io.tools.backup.applications import inconsistencies
 from odradek.io.tools.backup.archive import Manifest, read_manifest, require_unused
 from odradek.io.tools.backup.increments import EarlierBackup
 from odradek.io.tools.backup.save import BackupOptions, save
@@ -41,7 +40,7 @@ def backup(argv: list[str]) -> int:
     parser.add_argument(
         "--allow-inconsistent",
         action="store_true",
-        help="if no consistent cut is found within --timeout, save what there is, and mark the backup",
+        help="accept, and mark, a backup without a consistent cut or with a part of a Streams application",
     )
     parser.add_argument("--since", type=Path, metavar="DIR", help="read only what this backup lacks, and link the rest")
     parser.add_argument("--no-schemas", action="store_true", help="leave out the schemas that the records use")
@@ -55,8 +54,6 @@ def backup(argv: list[str]) -> int:
     with client(args) as connected:
         add_schemas = None if args.no_schemas else partial(_add_schemas, args, connected)
         options = BackupOptions(args.topic, groups_of(args), earlier, args.allow_inconsistent, add_schemas)
-        if not args.topic or any("*" in pattern for pattern in args.topic):
-            note_hidden_topics(connected)
         try:
             with StatusLine() as status:
                 manifest, errors, linked_bytes = save(connected, args.home, options, progress, status)
@@ -73,7 +70,10 @@ def backup(argv: list[str]) -> int:
     marks = {"omitted": manifest.omitted, "inconsistent": list(manifest.inconsistent)}
     show_result(args.output, text, **counts, **marks, why_no_cut=manifest.why_no_cut or None, result="saved")
     warn(shown(omission) for omission in manifest.omitted if omission not in errors)
-    warn(map(shown, inconsistency_warnings(manifest, "make a backup with all its topics")))
+    doubts = [*map(shown, inconsistencies(manifest, "make a backup with all its topics"))]
+    if not args.allow_inconsistent:
+        return show_errors([*errors, *doubts])
+    warn(doubts)
     return show_errors(errors)
 
 

@@ -25,10 +25,10 @@ from odradek.io.client.coverage import Coverage, Vanished
 from odradek.io.client.errors import ClientError
 from odradek.io.client.tasks import sleep
 from odradek.io.tools.destructive.steps import DestructiveStep, named
-from odradek.io.tools.groups.visibility import require_visible_groups
 from odradek.io.tools.mirror import status as states
 from odradek.io.tools.mirror.driver import drive
 from odradek.io.tools.mirror.rounds import RoundReport, run_round
+from odradek.io.tools.visibility import require_visible_groups
 
 if TYPE_CHECKING:
     from odradek.io.tools.mirror.verify import ComparedPartition

@@ -16,7 +16,7 @@ from odradek.io.cli.shared.progress import Progress, StatusLine
 from odradek.io.cli.shared.registry_options import add_registry_options
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, run, warn
 from odradek.io.cli.shared.value_types import setting_pair
-from odradek.io.tools.backup.applications import inconsistency_warnings
+from odradek.io.tools.backup.applications import inconsistencies
 from odradek.io.tools.backup.archive import Manifest, read_manifest
 from odradek.io.tools.backup.expiry import check_expiry
 from odradek.io.tools.backup.keeping import keepable
@@ -53,12 +53,19 @@ def restore(argv: list[str]) -> int:
     damage = DamageReport()
     with StatusLine(results=sys.stderr if args.output == "json" else None) as status:
         checked = check_files(args.home, manifest, damage, status)
-    warn(f"the backup is not complete: {shown(omission)}" for omission in manifest.omitted)
-    warn(map(shown, inconsistency_warnings(manifest, "reset it, so that it processes its input again")))
+    gaps = [f"the backup is not complete: {shown(gap)}" for gap in manifest.gaps]
+    warn(f"the backup is not complete: {shown(omission)}" for omission in saved.omitted if omission not in saved.gaps)
+    doubts = [*map(shown, inconsistencies(manifest, "reset it, so that it processes its input again"))]
+    if args.allow_inconsistent:
+        warn(doubts)
+        doubts = []
     if args.verify:
         warn(damage_lines(damage))
         text = f"The backup is {'damaged' if damage else 'intact'}: {_content(manifest)}."
-        return _conclude(args.output, text, _counts(manifest), "intact", damage)
+        code = _conclude(args.output, text, _counts(manifest), "intact", damage)
+        return show_errors([*gaps, *doubts]) or code
+    if doubts:
+        raise Failed(f"{'; '.join(doubts)}. Nothing was changed: --allow-inconsistent restores it anyway")
     for what in ["ACLs"] * args.acls + ["quotas"] * args.quotas:
         if any(omission.startswith(omission_of(what)) for omission in manifest.omitted):
             raise Failed(f"{omission_of(what)} in this backup: leave out --{what.lower()}. Nothing was changed")
@@ -99,10 +106,10 @@ def restore(argv: list[str]) -> int:
             text += f" Restored {rule_counts[flag]} {what}."
         elif rules_of_kind:
             status.warn(f"The backup also has {len(rules_of_kind)} {what}: --{flag} restores them.")
-    if target.errors:
+    if gaps or target.errors:
         text += " The errors name the exceptions."
     code = _conclude(args.output, text, counts | {"records": progress.records}, "restored", damage)
-    return show_errors(target.errors) or code
+    return show_errors([*gaps, *target.errors]) or code
 
 
 def _counts(manifest: Manifest) -> dict[str, int]:
@@ -146,7 +153,8 @@ def _options(argv: list[str]) -> argparse.Namespace:
         metavar="KEY=VALUE",
         help="a setting for all topics",
     )
-    add("--allow-expired", action="store_true", help="also restore topics that retention will empty immediately")
+    add("--allow-expired", action="store_true", help="also restore records that retention will delete immediately")
+    add("--allow-inconsistent", action="store_true", help="also restore what may have only a part of a transaction")
     add("--no-groups", action="store_true", help="leave out the offsets of groups")
     add("--no-schemas", action="store_true", help="do not register the schemas of the records, or check their ids")
     add("--acls", action="store_true", help="also create the saved ACLs, with the names that they had")

@@ -2,8 +2,10 @@
 recognizes the ACLs that a broker would store although they do not do what they seem to."""
 
 from collections.abc import Iterable, Sequence
+from uuid import uuid4
 
 from odradek.core.controller.state.names import why_invalid
+from odradek.core.errors import ErrorCode
 from odradek.core.security.acl import (
     APPLICABLE,
     CREATION,
@@ -28,7 +30,7 @@ from odradek.core.wire.acls import (
 from odradek.core.wire.cluster import DescribeClusterRequest
 from odradek.core.wire.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.io.client import Client
-from odradek.io.client.errors import ADMIN_RETRIABLE, ClientError, check
+from odradek.io.client.errors import ADMIN_RETRIABLE, ClientError, Unsupported, check, is_denied
 from odradek.io.client.tasks import together
 
 ALL = AclFilter()
@@ -113,6 +115,25 @@ def list_acls(client: Client, wanted: AclFilter = ALL) -> list[Acl]:
         for resource in response.resources
         for entry in resource.acls
     )
+
+
+def names_to_try(client: Client, kind: ResourceType) -> list[str] | None:
+    """Return names of resources that together show all permissions which a user has on this type of resource.
+
+    Only ACLs make the permissions differ between names. So there is one name for each pattern that has an ACL, and one
+    that has none. The list is empty if the cluster has no authorizer, and None if this user may not read the ACLs.
+    """
+    try:
+        acls = list_acls(client, AclFilter(resource_type=kind))
+    except ClientError as error:
+        if error.code == ErrorCode.SECURITY_DISABLED or isinstance(error, Unsupported):
+            return []
+        if is_denied(error):
+            return None
+        raise
+    unused = str(uuid4())
+    names = {acl.name + unused if acl.pattern_type == PatternType.PREFIXED else acl.name for acl in acls}
+    return [unused, *sorted(names - {WILDCARD})]
 
 
 def matching_acls(client: Client, filters: Iterable[AclFilter]) -> list[Acl]:

@@ -1,5 +1,5 @@
 """This module finds the Kafka Streams applications of which a backup has some state, but not all topics, and words the
-warnings about an inconsistent backup.
+messages about an inconsistent backup.
 
 With either group protocol, Streams names a changelog `GROUP-STORE-changelog`, which is how applications are recognized.
 
@@ -38,19 +38,19 @@ def inconsistent_applications(
     return reasons
 
 
-def inconsistency_warnings(manifest: Manifest, advice: str) -> list[str]:
+def inconsistencies(manifest: Manifest, advice: str) -> list[str]:
     """Return a sentence for each mark of inconsistency in a backup. `advice` is for an application."""
-    warnings = [
+    sentences = [
         f"the saved state of the Kafka Streams application {group} may not match its offsets, because {reason}. "
         f"After a restore its results, such as counts, can stay wrong: {advice}"
         for group, reason in manifest.inconsistent.items()
     ]
     if manifest.why_no_cut:
-        warnings.append(
+        sentences.append(
             "the backup is inconsistent: it may have only a part of some transactions, and offsets that do not match "
             f"its records. When it was made, {manifest.why_no_cut}"
         )
-    return warnings
+    return sentences
 
 
 def _owner(topic: str, groups: Mapping[str, Offsets]) -> str | None:

@@ -120,6 +120,9 @@ class Manifest(NamedTuple):
     """Why the backup may have only a part of some transactions; "" if it ends at a consistent cut."""
     schemas: tuple[dict[str, Any], ...] = ()
     """The versions of schemas that the records use, as a registry's API shows them."""
+    gaps: Mapping[str, str] = MappingProxyType({})
+    """The sentences of `omitted` that make a restore incomplete, each with its topic, or with "" if it is about groups.
+    Releases before 0.12 did not record this."""
 
 
 def folder_for(number: int, topic: str) -> str:
@@ -184,10 +187,11 @@ def write_manifest(home: Path, manifest: Manifest) -> None:
         "shares": shares,
         "group_configs": dict(manifest.group_configs),
         "inconsistent": dict(manifest.inconsistent),
+        "gaps": dict(manifest.gaps),
         **as_rows(manifest.rules),
     }
     del content["rules"]
-    for optional in ("omitted", "shares", "group_configs", "inconsistent", "why_no_cut", "schemas"):
+    for optional in ("omitted", "shares", "group_configs", "inconsistent", "why_no_cut", "schemas", "gaps"):
         if not content[optional]:
             del content[optional]
     draft = home / DRAFT
@@ -235,7 +239,8 @@ def read_manifest(home: Path) -> Manifest:
         inconsistent = _texts(content.get("inconsistent", {}))
         marks = (inconsistent, _text(content.get("why_no_cut", "")))
         schemas = tuple(map(dict, content.get("schemas", ())))
-        return Manifest(*identity, topics, groups, omitted, shares, of_rows(content), group_configs, *marks, schemas)
+        manifest = Manifest(*identity, topics, groups, omitted, shares, of_rows(content), group_configs, *marks)
+        return manifest._replace(schemas=schemas, gaps=_texts(content.get("gaps", {})))
     except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
         why = f"{error} is missing" if isinstance(error, KeyError) else str(error)
         raise Failed(f"{path} is damaged: {why[:100]}") from None

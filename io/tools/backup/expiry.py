@@ -30,8 +30,9 @@ class Timestamps(NamedTuple):
 def check_expiry(
     target: Target, saved: Manifest, restored: Manifest, spans: Mapping[str, Timestamps], *, allows_expired: bool
 ) -> None:
-    """Raise `Failed` if retention would empty a new topic that was not expired in its source, and warn of each other
-    topic that loses records. `restored` is `saved` with the user's names and settings."""
+    """Raise `Failed` if retention would empty a new topic that was not expired in its source, or if this cluster's
+    shorter default would delete records of it. Warn of each other topic that loses records: its own settings, or the
+    user's, say that they have expired. `restored` is `saved` with the user's names and settings."""
     now_ms = time() * 1000
     defaults = _defaults_of(target.client)
     originals = {topic.folder: topic for topic in saved.topics.values()}
@@ -41,13 +42,15 @@ def check_expiry(
         retention = Retention.of(defaults | topic.configs)
         at_source = Retention.of(KAFKA_DEFAULTS | originals[topic.folder].configs)
         was_alive = newest_ms >= CLOCK_MS_MIN and not at_source.would_empty(newest_ms, saved.at_ms)
-        if was_alive and retention.would_empty(newest_ms, now_ms) and not allows_expired:
+        intended = Retention.of(KAFKA_DEFAULTS | topic.configs)
+        loses_by_default = retention.would_empty(oldest_ms, now_ms) and not intended.would_empty(oldest_ms, now_ms)
+        if was_alive and (retention.would_empty(newest_ms, now_ms) or loses_by_default) and not allows_expired:
             emptied.append(name)
         elif retention.would_empty(oldest_ms, now_ms):
             shortened.append(name)
     if emptied:
         raise Failed(
-            f"retention would delete all restored records of {named('topic', emptied)} within minutes: keep them with "
+            f"retention would delete the restored records of {named('topic', emptied)} within minutes: keep them with "
             "-c retention.ms=-1, or pass --allow-expired. Nothing was changed"
         )
     for name in shortened:

@@ -22,7 +22,7 @@ from odradek.io.client.admin.share_groups import share_offsets_at
 from odradek.io.client.errors import RETRIABLE, ClientError, error_of
 from odradek.io.client.link import Link
 from odradek.io.client.tasks import both, together
-from odradek.io.tools.groups.visibility import EVERY_NAME, require_visible_groups
+from odradek.io.tools.visibility import EVERY_NAME, require_visible_groups
 
 IDLE_OFFSETS_IN_CUT_MAX = 2000
 """The cut reads up to this many offsets of groups that were not seen to commit."""

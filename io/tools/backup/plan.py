@@ -33,8 +33,10 @@ class Plan:
         """The copy of each partition that was available then."""
         self.unread_settings: dict[str, ClientError] = {}
         """The error of each topic whose settings this client may not read."""
+        self.gaps: dict[str, str] = {}
+        """A message for each partition or topic that is not saved, with the name of the topic."""
         self.errors: list[str] = []
-        """A message for each partition or topic that is not saved."""
+        """A message for each partition that is saved with deleted records."""
         self._client = client
         self._coverage = coverage
         self._chosen = chosen
@@ -83,7 +85,8 @@ class Plan:
         """Return the start offset and the last stable offset of each available partition."""
         starts = list_offsets(self._client, dict.fromkeys(partitions, EARLIEST))
         ends = list_offsets(self._client, dict.fromkeys(starts.succeeded, LATEST), committed=True)
-        self.errors += [f"partition {at} was not saved: {error}" for at, error in (starts.errors | ends.errors).items()]
+        for at, error in (starts.errors | ends.errors).items():
+            self.gaps[f"partition {at} was not saved: {error}"] = at.topic
         first = starts.succeeded
         return {at: SavedLog(first[at], end) for at, end in ends.succeeded.items()}
 
@@ -131,10 +134,10 @@ class Plan:
                 self.errors.append(f"deleted records of partition {partition} were saved too: {copy.unthinned}")
             if copy.error is not None and is_denied(copy.error):
                 shutil.rmtree(self._home / saved.pop(name).folder)
-                self.errors.append(f"topic {name} was not saved: {copy.error}")
+                self.gaps[f"topic {name} was not saved: {copy.error}"] = name
             elif copy.error is not None:
                 offsets = f"offsets from {copy.position} on"
-                self.errors.append(f"the {offsets} of partition {partition} were not saved: {copy.error}")
+                self.gaps[f"the {offsets} of partition {partition} were not saved: {copy.error}"] = name
         return saved
 
 

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from odradek.core.config.schemas import enabled_validation
 from odradek.core.config.topic import DECOMPRESSED_MAX, is_odradek_only
+from odradek.core.features.mirroring.client.state import NameFilter
 from odradek.core.offline.restore.damage import DamageReport, PartitionDamage
 from odradek.core.wire.schema import INT32_MAX
 from odradek.io.base.reporting import Reporter, Tally
@@ -90,7 +91,17 @@ def wanted(manifest: Manifest, chosen: Choice) -> Manifest:
 
     shares = restored_settings(manifest.shares)
     group_configs = restored_settings(manifest.group_configs)
-    return manifest._replace(topics=topics, groups=groups, shares=shares, group_configs=group_configs)
+    selection = NameFilter(chosen.topics)
+    gaps = {gap: topic for gap, topic in manifest.gaps.items() if (selection.has(topic) if topic else chosen.groups)}
+    # The topics with the state of a Streams application begin with the name of its group.
+    inconsistent = {
+        name: why
+        for name, why in manifest.inconsistent.items()
+        if any(selection.has(t) and t.startswith(f"{name}-") for t in manifest.topics)
+    }
+    return manifest._replace(
+        topics=topics, groups=groups, shares=shares, group_configs=group_configs, gaps=gaps, inconsistent=inconsistent
+    )
 
 
 def without_topic(manifest: Manifest, left_out: str) -> Manifest:

@@ -31,6 +31,7 @@ from odradek.io.tools.backup.groups import GroupReader
 from odradek.io.tools.backup.increments import EarlierBackup, take_over
 from odradek.io.tools.backup.plan import Plan, saved_settings
 from odradek.io.tools.backup.rules import read_rules
+from odradek.io.tools.visibility import require_visible_topics
 
 ATTEMPTS_MIN = 5
 """A cut gets this many attempts even if they take longer than the client retries."""
@@ -53,7 +54,7 @@ class Saved(NamedTuple):
 
     manifest: Manifest
     errors: list[str]
-    """The messages about topics and groups that could not be saved. They are a subset of `manifest.omitted`."""
+    """The ways in which the backup is not what the user has asked for."""
     linked_bytes: int
     """The size of the files that came from the earlier backup."""
 
@@ -76,6 +77,7 @@ def save(connected: Client, home: Path, options: BackupOptions, progress: Tally,
         raise Failed(f"{earlier.home} is a backup of another cluster: leave out --since")
     names = selected((name for name, metadata in cluster.topics.items() if not metadata.internal), patterns)
     coverage.limit_to(names)
+    require_visible_topics(connected, patterns)
     groups = GroupReader(connected, options.groups)
     plan = Plan(connected, coverage, NameFilter(patterns), home)
     with coverage:
@@ -88,24 +90,32 @@ def save(connected: Client, home: Path, options: BackupOptions, progress: Tally,
             plan.topics.update(take_over(connected, earlier, reusable, home, reporter))
         plan.begin_copies()
         cut = _copy_to_cut(connected, home, plan, groups, options, progress, reporter)
-        saved, errors = plan.finish(), plan.errors
-        for name in saved.keys() - _check_identity(connected, coverage, saved, errors):
+        saved, gaps = plan.finish(), plan.gaps
+        for name in saved.keys() - _check_identity(connected, coverage, saved, gaps):
             shutil.rmtree(home / saved.pop(name).folder)
     omitted: list[str] = []
     for name, vanished in sorted(coverage.vanished.items()):
-        (errors if name in patterns else omitted).append(f"topic {name} was not saved: it {vanished.fate}")
-    if not saved and coverage.vanished.keys() & patterns:
-        raise Failed(f"{errors[-1]}: make a new backup")
-    errors += [
-        f"the settings of topic {name} were not saved: {why}"
-        for name, why in plan.unread_settings.items()
-        if name in saved
-    ]
-    errors += cut.groups.outages
+        if name not in patterns:
+            omitted.append(f"topic {name} was not saved: it {vanished.fate}")
+        elif saved:
+            gaps[f"topic {name} was not saved: it {vanished.fate}"] = name
+        else:
+            raise Failed(f"topic {name} was not saved: it {vanished.fate}: make a new backup")
+    for name, why in plan.unread_settings.items():
+        if name in saved:
+            gaps[f"the settings of topic {name} were not saved: {why}"] = name
+    gaps |= dict.fromkeys(cut.groups.outages, "")
     for name, why in sorted(cut.groups.refused.items()):
-        (omitted if why.code == ErrorCode.GROUP_ID_NOT_FOUND else errors).append(f"group {name} was not saved: {why}")
-    manifest = _manifest(connected, coverage, plan, saved, cut, omitted, has_all_topics=not patterns)
-    manifest = manifest._replace(omitted=(*errors, *omitted))
+        if why.code == ErrorCode.GROUP_ID_NOT_FOUND:
+            omitted.append(f"group {name} was not saved: {why}")
+        else:
+            gaps[f"group {name} was not saved: {why}"] = ""
+    manifest = _manifest(connected, coverage, plan, saved, cut, gaps, has_all_topics=not patterns)
+    unread_rules: list[str] = []
+    rules = read_rules(connected, unread_rules)
+    manifest = manifest._replace(rules=rules, omitted=(*gaps, *omitted, *unread_rules), gaps=gaps)
+    # ACLs and quotas belong to the whole cluster, so a user who names topics has not asked for them.
+    errors = [*gaps, *plan.errors, *(() if patterns else unread_rules)]
     if options.add_schemas is not None:
         manifest = options.add_schemas(manifest, errors)
     write_manifest(home, manifest)
@@ -160,12 +170,11 @@ def _manifest(
     plan: Plan,
     saved: dict[str, SavedTopic],
     cut: Cut,
-    omitted: list[str],
+    gaps: dict[str, str],
     *,
     has_all_topics: bool,
 ) -> Manifest:
-    """Read the settings of the groups, the ACLs and the quotas, and return the manifest. What cannot be read is added
-    to `omitted`."""
+    """Read the settings of the groups, and return the manifest. What cannot be read is added to `gaps`."""
     groups, types = dict(sorted(cut.groups.offsets.items())), cut.groups.types
     shares = {name for name in groups if types[name] == SHARE}
     kept = {
@@ -174,41 +183,40 @@ def _manifest(
     }
     kept = {name: offsets for name, offsets in kept.items() if offsets or (name in shares and has_all_topics)}
     consumers = {name: offsets for name, offsets in groups.items() if name not in shares}
-    configs = _group_settings(connected, {name: types[name] for name in (groups if has_all_topics else kept)}, omitted)
+    configs = _group_settings(connected, {name: types[name] for name in (groups if has_all_topics else kept)}, gaps)
     return Manifest(
         coverage.listing.id or "",
         cut.at_ms,
         saved,
         kept,
         shares={name: settings for name, settings in configs.items() if name in shares},
-        rules=read_rules(connected, omitted),
         group_configs={name: settings for name, settings in configs.items() if settings and name not in shares},
         inconsistent=inconsistent_applications(consumers, coverage.listing.topics, saved),
         why_no_cut=cut.obstacle,
     )
 
 
-def _group_settings(connected: Client, group_types: Mapping[str, str], omitted: list[str]) -> dict[str, dict[str, str]]:
+def _group_settings(
+    connected: Client, group_types: Mapping[str, str], gaps: dict[str, str]
+) -> dict[str, dict[str, str]]:
     """Return the settings of these groups. A broker that names no types of groups is too old to have such settings.
 
-    A message is added to `omitted` for each group whose settings cannot be read, unless it is a classic group. That
+    A message is added to `gaps` for each group whose settings cannot be read, unless it is a classic group. That
     uses none, and has some only if it had another type, or has just been restored.
     """
     configs = read_configs(connected, GROUP, [name for name, kind in group_types.items() if kind])
-    omitted += [
-        f"the settings of group {name} were not saved: {error}"
-        for name, error in configs.errors.items()
-        if group_types[name] != CLASSIC
-    ]
+    for name, error in configs.errors.items():
+        if group_types[name] != CLASSIC:
+            gaps[f"the settings of group {name} were not saved: {error}"] = ""
     return {name: {} if isinstance(read, ClientError) else saved_settings(read) for name, read in configs.items()}
 
 
-def _check_identity(connected: Client, coverage: Coverage, names: Iterable[str], errors: list[str]) -> set[str]:
-    """Return the topics that are certainly still those of the listing. A message is added to `errors` for each other
+def _check_identity(connected: Client, coverage: Coverage, names: Iterable[str], gaps: dict[str, str]) -> set[str]:
+    """Return the topics that are certainly still those of the listing. A message is added to `gaps` for each other
     topic, unless it has vanished."""
     results = connected.retry_each(names, coverage.examine, topic_of=str)
     for name, error in results.errors.items():
         if not is_denied(error):
             raise error
-        errors.append(f"topic {name} was not saved: {error}")
+        gaps[f"topic {name} was not saved: {error}"] = name
     return set(results.succeeded)

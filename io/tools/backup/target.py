@@ -181,7 +181,7 @@ class Target:
         """Restore the settings of a resource. They may depend on each other, so they are sent together. This cluster
         may have other bounds, so after a refusal each is sent alone."""
         owner = name or "the cluster"
-        with self.entry(f"the configuration of {owner}", is_optional=True):
+        with self.entry(f"the configuration of {owner}"):
             present = self.own_settings(kind, name) if values and self.existing_topics else {}
             missing = self._missing(values, present, owner, "setting")
             try:
@@ -189,7 +189,7 @@ class Target:
                     self.client.change_configs(kind, name, missing)
             except ServerError:
                 for key, value in missing.items():
-                    with self.entry(key, is_optional=True):
+                    with self.entry(key):
                         self.client.change_configs(kind, name, {key: value})
 
     def write_rules(self, rules: SavedRules) -> dict[str, int]:
@@ -230,18 +230,14 @@ class Target:
         return {key: value for key, value in saved.items() if key not in present}
 
     @contextmanager
-    def entry(self, what: str, *, is_optional: bool = False) -> Iterator[None]:
-        """Report a refusal within the block, and go on after it. For an optional entry it is only a warning."""
+    def entry(self, what: str) -> Iterator[None]:
+        """Report a refusal within the block, and go on after it."""
         try:
             yield
         except ClientError as error:
             if not _is_refusal(error):
                 raise
-            message = f"{shown(what)} was not restored: {error}"
-            if is_optional:
-                self.reporter.warn(f"Warning: {message}")
-            else:
-                self.errors.append(message)
+            self.errors.append(f"{shown(what)} was not restored: {error}")
 
 
 def _name_of(entity: Entity) -> str:
