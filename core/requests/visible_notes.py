@@ -236,7 +236,7 @@ def _size_of(event: ClientEvent) -> int:
 def about_clients(broker: Broker, session: Session, request: DescribeNodeStateRequest, now: Now) -> bytes:
     """Return the JSON object with which DescribeNodeState reports notes and writers.  Its `hidden_writers` has the
     positions, in the request, of the topics whose writers the sender may not see.  If the request names no topic,
-    `hides_topics` says whether the cluster has a topic, other than an internal one, that the sender may not describe."""
+    `hides_topics` says whether the cluster has a topic that is not internal, and that the sender may not describe."""
     viewer = NoteViewer(broker, session, request.groups, now)
     topics = None if request.topics is None else frozenset(request.topics)
     document = {

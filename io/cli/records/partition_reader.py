@@ -11,11 +11,12 @@ from typing import NamedTuple
 
 from odradek.core.records.read import Record
 from odradek.io.base.errors import Failed
-from odradek.io.base.runtime import monotonic
+from odradek.io.base.runtime import monotonic, time
 from odradek.io.cli.records.consuming import Order, Output
 from odradek.io.cli.records.subscription import Subscription
 from odradek.io.client import Client, TopicPartition
-from odradek.io.client.admin.offsets import LATEST
+from odradek.io.client.admin.offsets import LATEST, offsets_at
+from odradek.io.client.columns import columns_of
 from odradek.io.client.errors import ServerError
 from odradek.io.client.fetcher import Chunk, Fetcher, TopicReplaced, first_record
 from odradek.io.client.tasks import sleep, together
@@ -42,7 +43,11 @@ class PartitionReader:
         owed: Collection[TopicPartition] = (),
         restart: int = LATEST,
     ) -> None:
-        self.positions = positions
+        self._positions = positions
+        """The positions of the partitions that are being read."""
+        self._ended: dict[TopicPartition, int] = {}
+        """The positions of the partitions that have reached a record of the time `until_ms`."""
+        self._exits_at_end = order.exit_at_end
         self.topic_ids = subscription.ids()
         self.is_outdated = False
         """Whether the topics or their partitions have changed."""
@@ -57,13 +62,24 @@ class PartitionReader:
         """The positions at which an open transaction is known to hide committed records."""
         self._give_up_at: float | None = None
 
+    @property
+    def positions(self) -> dict[TopicPartition, int]:
+        return self._positions | self._ended
+
     def poll(self) -> list[Chunk]:
         """The next records. Raises `ClientError`."""
-        if not self._order.exit_at_end and monotonic() >= self._subscription.refresh_at:
+        until_ms = self._order.until_ms
+        if until_ms is not None and not self._exits_at_end and time() * 1000 >= until_ms:
+            # From now on the ends of the logs are the limit, but only ends that are read after that time.
+            self._exits_at_end = True
+            self._owed.update(self._fetcher.ends)
+            self._fetcher.ends.clear()
+            self._fetcher.first_high_watermarks.clear()
+        if not self._exits_at_end and monotonic() >= self._subscription.refresh_at:
             self.is_outdated = self._subscription.refresh()
         if self.is_outdated:
             return []
-        if not self.positions:
+        if not self._positions:
             sleep(IDLE_S)  # A group may have more members than partitions.
             return []
         try:
@@ -78,14 +94,26 @@ class PartitionReader:
             # A partition has a known end once a fetch was in range.
             if self._fetcher.ends.pop(partition, None) is not None or partition in self._owed:
                 self._output.incomplete.add(partition)
-            chunks.append(Chunk(partition, [], self.positions[partition]))  # A group must commit the new position.
-        return chunks
+            chunks.append(Chunk(partition, [], self._positions[partition]))  # A group must commit the new position.
+        return chunks if until_ms is None else [self._before(until_ms, chunk) for chunk in chunks]
+
+    def _before(self, until_ms: int, chunk: Chunk) -> Chunk:
+        """Cut a chunk off before its first record of that time, and read no more of its partition."""
+        partition, records = chunk.place, columns_of(chunk.records)
+        if partition in self._ended:
+            return Chunk(partition, [], self._ended[partition])
+        if max(records.timestamps, default=-1) < until_ms:
+            return chunk
+        count = next(index for index, timestamp in enumerate(records.timestamps) if timestamp >= until_ms)
+        del self._positions[partition]
+        self._ended[partition] = records.offsets[count]
+        return Chunk(partition, records[:count], self._ended[partition])
 
     def is_finished(self) -> bool:
         """Whether all requested records are printed. Raises `Failed` if an open transaction keeps hiding some."""
-        if self._output.is_full:
+        if self._output.is_full or (self._ended and not self._positions):
             return True
-        if not (self._order.exit_at_end and self._fetcher.at_end()):
+        if not (self._exits_at_end and self._fetcher.at_end()):
             return False
         hidden = self._hidden() if self._order.committed else []
         if not hidden:
@@ -94,21 +122,30 @@ class PartitionReader:
         if monotonic() < self._give_up_at:
             return False
         raise Failed(
-            f"an open transaction hides committed records of {hidden[0]} after offset {self.positions[hidden[0]]}: "
+            f"an open transaction hides committed records of {hidden[0]} after offset {self._positions[hidden[0]]}: "
             "`odradek txn list` shows it. Try again when it has ended, or print all with --isolation read_uncommitted"
         )
 
     def _hidden(self) -> list[TopicPartition]:
         """The partitions with unread records that were committed when the reading began."""
         ends = self._fetcher.first_high_watermarks
-        unread = {partition: range(at, ends[partition]) for partition, at in self.positions.items()}
+        unread = {partition: range(at, ends[partition]) for partition, at in self._positions.items()}
         unchecked = [partition for partition, span in unread.items() if span and self._hiding.get(partition) != span[0]]
         if unchecked:
             from odradek.io.client.committed import committed_batches  # noqa: PLC0415 - start-up time
 
-            hides = together(unchecked, lambda at: any(committed_batches(self._client, at, unread[at])), at_once=16)
+            late = {}
+            if self._order.until_ms is not None:  # Records from that time on are not missed.
+                late = offsets_at(self._client, dict.fromkeys(unchecked, self._order.until_ms))
+
+            def hides_any(partition: TopicPartition) -> bool:
+                batches = committed_batches(self._client, partition, unread[partition])
+                end = late.get(partition, -1)
+                return any(end < unread[partition].start or batch.start < end for batch in batches)
+
+            hides = together(unchecked, hides_any, at_once=16)
             self._hiding |= {partition: unread[partition].start for partition, has in hides.checked().items() if has}
-        return [partition for partition, at in self._hiding.items() if self.positions[partition] == at]
+        return [partition for partition, at in self._hiding.items() if self._positions.get(partition) == at]
 
 
 class _LastRecord(NamedTuple):
@@ -137,11 +174,11 @@ def read_alone(connected: Client, order: Order, output: Output, subscription: Su
             chunks = reader.poll()
             last |= {chunk.place: _LastRecord.of(chunk.records[-1]) for chunk in chunks if chunk.records}
             output.write(chunks)
-        ids = subscription.ids()
+        ids, positions = subscription.ids(), reader.positions
         kept = {}
         for partition in subscription.partitions(order.partitions):
-            if partition in reader.positions and ids[partition.topic] == reader.topic_ids[partition.topic]:
-                kept[partition] = reader.positions[partition]
+            if partition in positions and ids[partition.topic] == reader.topic_ids[partition.topic]:
+                kept[partition] = positions[partition]
             elif partition in last and _has_record(connected, partition, last[partition]):
                 kept[partition] = last[partition].offset + 1
         last = {partition: record for partition, record in last.items() if partition in kept}

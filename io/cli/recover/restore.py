@@ -7,23 +7,33 @@ from pathlib import Path
 from odradek.core.config.schemas import REGISTRY_TOPIC
 from odradek.core.offline.restore.damage import DamageReport
 from odradek.io.base.errors import Failed
+from odradek.io.base.quantities import TIME_FORMS
 from odradek.io.base.text import shown
 from odradek.io.cli.recover.backup import topic_option
-from odradek.io.cli.recover.restore_report import WITH_DAMAGE, damage_lines, damage_summary, resumable
+from odradek.io.cli.recover.restore_report import (
+    WITH_DAMAGE,
+    damage_lines,
+    damage_summary,
+    require_consistent,
+    resumable,
+)
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors, show_result
 from odradek.io.cli.shared.progress import Progress, StatusLine
 from odradek.io.cli.shared.registry_options import add_registry_options
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, run, warn
-from odradek.io.cli.shared.value_types import setting_pair
+from odradek.io.cli.shared.value_types import point_in_time, setting_pair
+from odradek.io.client import TopicPartition
 from odradek.io.tools.backup.applications import inconsistencies
 from odradek.io.tools.backup.archive import Manifest, read_manifest
+from odradek.io.tools.backup.backup_log import BackupLog
 from odradek.io.tools.backup.expiry import check_expiry
 from odradek.io.tools.backup.keeping import keepable
 from odradek.io.tools.backup.restore import (
     Choice,
     check_files,
     dropped_dead_letters,
+    end_at_time,
     load,
     timestamps_of,
     wanted,
@@ -55,17 +65,28 @@ def restore(argv: list[str]) -> int:
         checked = check_files(args.home, manifest, damage, status)
     gaps = [f"the backup is not complete: {shown(gap)}" for gap in manifest.gaps]
     warn(f"the backup is not complete: {shown(omission)}" for omission in saved.omitted if omission not in saved.gaps)
-    doubts = [*map(shown, inconsistencies(manifest, "reset it, so that it processes its input again"))]
-    if args.allow_inconsistent:
-        warn(doubts)
-        doubts = []
+    doubts = inconsistencies(manifest, "reset it, so that it processes its input again")
+    if args.until is not None:
+        manifest, doubts_of_time = end_at_time(manifest, checked, args.until)
+        doubts += doubts_of_time
     if args.verify:
         warn(damage_lines(damage))
         text = f"The backup is {'damaged' if damage else 'intact'}: {_content(manifest)}."
         code = _conclude(args.output, text, _counts(manifest), "intact", damage)
-        return show_errors([*gaps, *doubts]) or code
-    if doubts:
-        raise Failed(f"{'; '.join(doubts)}. Nothing was changed: --allow-inconsistent restores it anyway")
+        return show_errors([*gaps, *(() if args.allow_inconsistent else map(shown, doubts))]) or code
+    require_consistent(doubts, allows_inconsistent=args.allow_inconsistent)
+    return _write(args, saved, manifest, checked, damage, status) | show_errors(gaps)
+
+
+def _write(
+    args: argparse.Namespace,
+    saved: Manifest,
+    manifest: Manifest,
+    checked: dict[TopicPartition, BackupLog],
+    damage: DamageReport,
+    status: StatusLine,
+) -> int:
+    """Restore `manifest`, which is the chosen part of the backup `saved`, and return the exit code."""
     for what in ["ACLs"] * args.acls + ["quotas"] * args.quotas:
         if any(omission.startswith(omission_of(what)) for omission in manifest.omitted):
             raise Failed(f"{omission_of(what)} in this backup: leave out --{what.lower()}. Nothing was changed")
@@ -106,10 +127,10 @@ def restore(argv: list[str]) -> int:
             text += f" Restored {rule_counts[flag]} {what}."
         elif rules_of_kind:
             status.warn(f"The backup also has {len(rules_of_kind)} {what}: --{flag} restores them.")
-    if gaps or target.errors:
+    if manifest.gaps or target.errors:
         text += " The errors name the exceptions."
     code = _conclude(args.output, text, counts | {"records": progress.records}, "restored", damage)
-    return show_errors([*gaps, *target.errors]) or code
+    return show_errors(target.errors) or code
 
 
 def _counts(manifest: Manifest) -> dict[str, int]:
@@ -136,8 +157,10 @@ def _options(argv: list[str]) -> argparse.Namespace:
         "examples:\n"
         "  odradek restore monday -b new:9092\n"
         "  odradek restore monday --topic orders --prefix old. -c retention.ms=-1    # beside the original\n"
+        "  odradek restore monday --until 2024-05-01T12:00:00Z\n"
         "  odradek restore monday --verify\n"
-        "  odradek restore --from-bucket s3://streams/production --store-config server.properties -b new:9092",
+        "  odradek restore --from-bucket s3://streams/production --store-config server.properties -b new:9092\n"
+        f"\nTIME: {TIME_FORMS}.",
     )
     add = parser.add_argument
     add("home", type=Path, nargs="?", metavar="DIR", help="what odradek backup wrote")
@@ -153,6 +176,7 @@ def _options(argv: list[str]) -> argparse.Namespace:
         metavar="KEY=VALUE",
         help="a setting for all topics",
     )
+    add("--until", type=point_in_time, metavar="TIME", help="end each partition before its first record of this time")
     add("--allow-expired", action="store_true", help="also restore records that retention will delete immediately")
     add("--allow-inconsistent", action="store_true", help="also restore what may have only a part of a transaction")
     add("--no-groups", action="store_true", help="leave out the offsets of groups")
@@ -174,6 +198,8 @@ def _options(argv: list[str]) -> argparse.Namespace:
     args = parser.parse_args(argv)
     if (args.home is None) == (args.from_bucket is None):
         parser.error("name either DIR or --from-bucket URL")
+    if args.list and args.until is not None:
+        parser.error("--list reads no records: use --until with --verify, or in a restore")
     if args.acls and args.no_acls:
         parser.error("use either --acls or --no-acls")
     for_bucket = ("store-config", "incarnation", "list", "all-uploads", "no-acls")

@@ -21,7 +21,13 @@ from odradek.io.base.text import lasting, plural, shown, sized
 from odradek.io.broker.objects.opening import open_store
 from odradek.io.broker.objects.store import ObjectStore
 from odradek.io.broker.startup.providers import PROVIDERS, resolved
-from odradek.io.cli.recover.restore_report import WITH_DAMAGE, damage_lines, damage_summary, resumable
+from odradek.io.cli.recover.restore_report import (
+    WITH_DAMAGE,
+    damage_lines,
+    damage_summary,
+    require_consistent,
+    resumable,
+)
 from odradek.io.cli.recover.saved_schemas import SchemaRestore
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import show_errors, show_result
@@ -67,6 +73,9 @@ def restore(args: argparse.Namespace, choice: Choice) -> int:
         lost = _select_cluster(bucket, args.incarnation.lower(), connected, args.all_uploads)
         try:
             plan = from_bucket.planned(lost, choice, not args.no_acls, status)
+            if args.until is not None:
+                plan, doubts = from_bucket.end_at_time(plan, args.until)
+                require_consistent(doubts, allows_inconsistent=args.allow_inconsistent)
             if args.verify:
                 from_bucket.verify(plan, progress)
             elif connected is None:

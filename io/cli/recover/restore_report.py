@@ -2,12 +2,14 @@
 bucket."""
 
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
 from odradek.core.offline.restore.damage import DamageReport, OffsetRange, merged_ranges
+from odradek.io.base.errors import Failed
 from odradek.io.base.text import plural, shown
 from odradek.io.cli.shared.progress import Progress
+from odradek.io.cli.shared.terminal import warn
 
 WITH_DAMAGE = {"intact": "damaged", "restored": "restored_with_damage"}
 """For each value of the output field `result`, the value that replaces it if damage was found."""
@@ -17,6 +19,13 @@ def damage_summary(damage: DamageReport) -> str:
     """Return one sentence with the totals of the damage that a restore has found."""
     count = sum(lost_range.last_offset - lost_range.first_offset + 1 for lost_range in damage.lost_ranges())
     return f"Missing or damaged: {plural(len(damage.bad_objects), 'object')}. Lost: {plural(count, 'offset')}."
+
+
+def require_consistent(doubts: Sequence[str], *, allows_inconsistent: bool) -> None:
+    """Refuse a restore whose result may be inconsistent, unless the user has accepted that."""
+    if doubts and not allows_inconsistent:
+        raise Failed(f"{shown('; '.join(doubts))}. Nothing was changed: --allow-inconsistent restores it anyway")
+    warn(map(shown, doubts))
 
 
 @contextmanager

@@ -3,7 +3,8 @@
 import argparse
 from collections.abc import Callable
 
-from odradek.io.base.quantities import BadValue, setting_value, throttle_bytes
+from odradek.io.base.quantities import BadValue, setting_value, throttle_bytes, time_ms
+from odradek.io.base.runtime import time
 from odradek.io.cli.shared.terminal import pair
 
 
@@ -24,6 +25,12 @@ def setting_pair(text: str) -> tuple[str, str]:
     """Parse `KEY=VALUE` into the name of a setting, and its value as a broker expects it."""
     name, value = pair(text)
     return name, setting_value(name, value)
+
+
+@argument_type
+def point_in_time(text: str) -> int:
+    """Parse a time into milliseconds since 1970. It may begin with @, as in a position."""
+    return time_ms(text.removeprefix("@"), int(time() * 1000))
 
 
 rate = argument_type(throttle_bytes)

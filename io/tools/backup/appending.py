@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import NamedTuple
 
 from odradek.core.errors import ErrorCode
-from odradek.core.records.batch import Header, scan
+from odradek.core.records.batch import Header, parse, scan
 from odradek.core.types import NO_EPOCH, Buffer
 from odradek.core.wire import mirrors as w
 from odradek.io.base.errors import Failed
@@ -25,6 +25,7 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.mirrors import append_mirrors
 from odradek.io.client.errors import ClientError, ServerError
 from odradek.io.client.tasks import Event, together
+from odradek.io.tools.backup.thinning import batch_before
 
 REQUEST_BYTES = 4 << 20
 """The most bytes of one append, unless a single batch is larger. A request is closed when it reaches this size."""
@@ -46,6 +47,7 @@ class LogToPlace(NamedTuple):
     holds `offset`. The batches may have gaps between their offsets, and may include transaction markers.
     """
 
+    partition: TopicPartition
     start: int
     end: int
     batches: Callable[[int], Iterable[Buffer]]
@@ -222,11 +224,16 @@ def _chunks(log: LogToPlace, offset: int) -> Iterator[tuple[bytearray, list[Head
 
 
 def batches_from(log: LogToPlace, offset: int) -> Iterator[tuple[Header, memoryview]]:
-    """The batches that have offsets from `offset` to before the end of the log."""
+    """The batches that have offsets from `offset` to before the end of the log. A batch that reaches beyond the end is
+    cut off there."""
     for chunk in log.batches(offset) if offset < log.end else ():
         view, scanned = memoryview(chunk), scan(chunk)
         for at, header in scanned:
             if header.base_offset >= log.end:
+                return
+            if header.next_offset > log.end:
+                if (head := batch_before(log.partition, view[at : at + header.size], log.end)) is not None:
+                    yield parse(head), memoryview(head)
                 return
             if header.next_offset > offset:
                 offset = header.next_offset

@@ -84,6 +84,12 @@ class BackupLog:
             except Damage as error:
                 raise Failed(f"{file} has changed since it was checked: {error.why}") from None
 
+    def end_at(self, end: int) -> None:
+        """Leave out the records from the offset `end` on."""
+        self.saved = self.saved._replace(end=end)
+        self._files = [(file, part) for file, part in self._files if part.start < end]
+        self.contents = self._contents()
+
     def records(self) -> Iterator[Record]:
         """The records of the intact batches, with their old offsets."""
         return chain.from_iterable(records for _, records in self.runs())
@@ -164,6 +170,8 @@ class BackupLog:
         partition = TopicPartition(self.damage.topic, self.damage.partition)
         wanted = self.saved.start
         for header, batch in self.batches(wanted):
+            if header.base_offset >= self.saved.end:
+                return
             for piece in in_pieces(partition, batch, wanted, record_bytes_max=RECORD_BYTES_MAX):
                 offsets = piece.records.offsets
                 if (

@@ -18,7 +18,7 @@ from odradek.core.wire.mirrors import PROMOTED
 from odradek.io.base.errors import Failed
 from odradek.io.base.reporting import Reporter, Tally
 from odradek.io.base.text import shown
-from odradek.io.client import Client
+from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.acl_copy import describe
 from odradek.io.client.admin.mirrors import describe_mirrors, has_mirrors
 from odradek.io.client.admin.users import import_credential, users
@@ -33,6 +33,7 @@ from odradek.io.tools.backup.restore import Choice, dropped_dead_letters, wanted
 from odradek.io.tools.backup.resumed import EarlierPart, report_earlier_losses
 from odradek.io.tools.backup.rules import SavedRules
 from odradek.io.tools.backup.target import Target
+from odradek.io.tools.backup.until import PointInTime
 from odradek.io.tools.destructive.steps import listed
 from odradek.io.tools.health.examination import state_at
 
@@ -50,6 +51,8 @@ class Restoration(NamedTuple):
     """The metadata from which users and other settings are restored. Like `rules`, it is empty if only some topics are
     restored."""
     rules: SavedRules
+    until_ms: int | None = None
+    """The time at which the logs were shortened, if they were."""
 
     @property
     def settings(self) -> dict[Resource, dict[str, str]]:
@@ -78,7 +81,8 @@ class Restoration(NamedTuple):
 
     def origin(self, name: str) -> str:
         topic = self.lost.image.topics[self.manifest.topics[name].folder]
-        return f"bucket/{self.lost.remains.incarnation.hex()}/{topic.topic_id.hex()}"
+        until = "" if self.until_ms is None else f"/{self.until_ms}"
+        return f"bucket/{self.lost.remains.incarnation.hex()}/{topic.topic_id.hex()}{until}"
 
 
 def clusters_in(
@@ -119,6 +123,16 @@ def planned(lost: LostCluster, choice: Choice, acls: bool, reporter: Reporter) -
     return Restoration(
         lost, saved, manifest, logs, rest, SavedRules(tuple(rest.access.acls if acls else ()), rest.access.quotas)
     )
+
+
+def end_at_time(plan: Restoration, until_ms: int) -> tuple[Restoration, list[str]]:
+    """Shorten the logs to a point in time, for which they are read. Returns the new plan, and the point's `doubts`."""
+    point = PointInTime(plan.manifest, _to_place(plan), until_ms)
+    logs = {name: list(partitions) for name, partitions in plan.logs.items()}
+    for (name, number), end in point.ends.items():
+        log = logs[name][number]
+        logs[name][number] = log._replace(saved=end, end=end, newest_ms=min(log.newest_ms, until_ms))
+    return plan._replace(logs=logs, until_ms=until_ms if point.ends else None), point.doubts
 
 
 def verify(plan: Restoration, progress: Tally) -> None:
@@ -190,26 +204,39 @@ def apply(target: Target, plan: Restoration, progress: Tally) -> None:
     for (kind, name), values in plan.settings.items():
         if kind != GROUP_RESOURCE or name not in plan.manifest.shares:  # A share group brings its settings itself.
             target.write_settings(kind, name, values)
+    logs = _to_place(plan)
     topics = [
-        NewTopic(name, topic.replicas, topic.configs, list(map(_to_place, plan.logs[name])), plan.origin(name))
+        NewTopic(
+            name,
+            topic.replicas,
+            topic.configs,
+            [logs[TopicPartition(name, n)] for n in range(len(plan.logs[name]))],
+            plan.origin(name),
+        )
         for name, topic in plan.manifest.topics.items()
     ]
     earlier_ends = place_topics(connected, topics, progress)
-    # Before the start of its log, a consumer might skip to the end by `auto.offset.reset`.
-    target.write_groups(plan.manifest, lambda at, offset: max(offset, plan.logs[at.topic][at.partition].new_start))
+
+    def new_offset(partition: TopicPartition, old: int) -> int:
+        """Outside of its log, a consumer might skip records by `auto.offset.reset`."""
+        offset = max(old, logs[partition].start)
+        return offset if plan.until_ms is None else min(offset, logs[partition].end)
+
+    target.write_groups(plan.manifest, new_offset)
     _add_users(target, plan.rest.credentials.users.values())
     earlier_parts = []
     for (name, number), end in earlier_ends.items():
         log = plan.logs[name][number]
         damage = PartitionDamage(plan.damage, name, number)
         is_compacted = plan.manifest.topics[name].is_compacted
-        earlier_parts.append(EarlierPart(_to_place(log), min(end, log.saved), is_compacted, damage))
+        earlier_parts.append(EarlierPart(logs[TopicPartition(name, number)], min(end, log.saved), is_compacted, damage))
     report_earlier_losses(connected, earlier_parts)
     target.write_rules(plan.rules)
 
 
-def _to_place(log: LostLog) -> LogToPlace:
-    return LogToPlace(log.new_start, log.end, log.batches)
+def _to_place(plan: Restoration) -> dict[TopicPartition, LogToPlace]:
+    logs = {TopicPartition(name, n): log for name, partitions in plan.logs.items() for n, log in enumerate(partitions)}
+    return {at: LogToPlace(at, log.new_start, log.end, log.batches) for at, log in logs.items()}
 
 
 def _add_users(target: Target, credentials: Collection[UserScramCredentialRecord]) -> None:

@@ -140,7 +140,7 @@ def restore_expired(
     if error is not None and not (error.code == ErrorCode.TOPIC_ALREADY_EXISTS and _is_begun(client, name, origin)):
         raise error
     if progress is not None:
-        logs = [LogToPlace(source.start, source.end, source.batches) for source in sources]
+        logs = [LogToPlace(TopicPartition(name, n), log.start, log.end, log.batches) for n, log in enumerate(sources)]
         place_topics(client, [NewTopic(name, replicas, settings, logs, origin)], progress)
         progress.end()
     return [

@@ -84,7 +84,7 @@ def keep(
     progress: Tally,
 ) -> None:
     """Restore the named topics from the files of their partitions, or complete them."""
-    logs = {at: LogToPlace(log.saved.start, log.saved.end, partial(_anonymous, log)) for at, log in checked.items()}
+    logs = {at: LogToPlace(at, log.saved.start, log.saved.end, partial(_anonymous, log)) for at, log in checked.items()}
     topics = []
     for name in names:
         topic = manifest.topics[name]

@@ -6,7 +6,8 @@ record of a partition gets the offset n, so an interrupted restore can continue.
 record that it would have read next.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -14,6 +15,7 @@ from odradek.core.config.schemas import enabled_validation
 from odradek.core.config.topic import DECOMPRESSED_MAX, is_odradek_only
 from odradek.core.features.mirroring.client.state import NameFilter
 from odradek.core.offline.restore.damage import DamageReport, PartitionDamage
+from odradek.core.types import Buffer
 from odradek.core.wire.schema import INT32_MAX
 from odradek.io.base.reporting import Reporter, Tally
 from odradek.io.base.text import shown
@@ -21,6 +23,7 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.configs import TOPIC, change_configs
 from odradek.io.client.admin.topics import create_topics
 from odradek.io.client.tasks import together
+from odradek.io.tools.backup.appending import LogToPlace
 from odradek.io.tools.backup.archive import Manifest, SavedTopic, log_path
 from odradek.io.tools.backup.backup_log import BackupLog, Contents
 from odradek.io.tools.backup.expiry import Timestamps
@@ -28,6 +31,7 @@ from odradek.io.tools.backup.keeping import keep
 from odradek.io.tools.backup.renumbering import Renumbering
 from odradek.io.tools.backup.save import selected
 from odradek.io.tools.backup.target import Target
+from odradek.io.tools.backup.until import PointInTime
 from odradek.io.tools.values.schema_ids import TopicScan
 
 FOREVER = str(2**63 - 1)
@@ -138,6 +142,26 @@ def check_files(
             path = log_path(home, topic.folder, number)
             logs[partition] = BackupLog(path, log, PartitionDamage(damage, name, number), scan)
     return logs
+
+
+def end_at_time(
+    manifest: Manifest, checked: Mapping[TopicPartition, BackupLog], until_ms: int
+) -> tuple[Manifest, list[str]]:
+    """Shorten the `checked` logs to a point in time. Returns their manifest, and the `doubts` of that point."""
+
+    def batches(log: BackupLog, offset: int) -> Iterator[Buffer]:
+        return (batch for _, batch in log.batches(offset))
+
+    logs = {at: LogToPlace(at, log.saved.start, log.saved.end, partial(batches, log)) for at, log in checked.items()}
+    point = PointInTime(manifest, logs, until_ms)
+    for partition, end in point.ends.items():
+        checked[partition].end_at(end)
+    topics = {
+        name: topic._replace(logs=[checked[TopicPartition(name, n)].saved for n in range(len(topic.logs))])
+        for name, topic in manifest.topics.items()
+    }
+    # The time is part of the origin of a restored topic, so `--resume` continues only a restore with the same end.
+    return manifest._replace(topics=topics, at_ms=until_ms if point.ends else manifest.at_ms), point.doubts
 
 
 def timestamps_of(checked: Mapping[TopicPartition, BackupLog]) -> dict[str, Timestamps]:

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from odradek.core.errors import Refused
 from odradek.core.records.batch import HEADER_BYTES, Header, parse
+from odradek.core.records.build import with_packed
 from odradek.core.records.read import body_of
 from odradek.core.records.thin import thinned
 from odradek.core.types import Buffer
@@ -40,6 +41,17 @@ def batch_without(partition: TopicPartition, batch: Buffer, removed: Sequence[ra
     except Refused as error:
         raise ClientError(f"the batch at offset {header.base_offset} of {partition} cannot be read: {error}") from None
     return thinned(header, bytes(body), stays, header.delete_horizon)
+
+
+def batch_before(partition: TopicPartition, batch: Buffer, end: int) -> Buffer | None:
+    """Return the part of a batch before the offset `end`, or None if it has no record there. Unlike a thinned batch, it
+    leaves the later offsets free for new records."""
+    kept = batch_without(partition, batch, [range(end, parse(batch).next_offset)])
+    if kept is None:
+        return None
+    header = parse(kept)
+    shortened = header._replace(last_offset_delta=end - 1 - header.base_offset)
+    return with_packed(shortened, memoryview(kept)[HEADER_BYTES:], header.compression)
 
 
 def rewrite_without(

@@ -349,6 +349,7 @@ def test_a_backup_saves_what_is_served_and_names_the_rest(odradek, tmp_path):
                 done = odradek("backup", tmp_path / home, *at)
             assert (done.code, "partition t-0" in done.err, "__consumer_offsets" in done.err) == (1, True, True)
 
-            assert "t-0" in odradek.ok("restore", tmp_path / home, "--prefix", home, "--no-groups", *at).err
+            done = odradek("restore", tmp_path / home, "--prefix", home, "--no-groups", *at)
+            assert (done.code, "t-0" in done.err, "__consumer_offsets" in done.err) == (1, True, False)
             assert odradek.ok("consume", f"{home}t", "-e", *at).out == "intact\n"
             assert list(read_manifest(tmp_path / home).groups) == ["b"]

@@ -69,9 +69,9 @@ def named(odradek, application, home, monkeypatch):
             copying.copy_logs(*arguments)
 
         monkeypatch.setattr(save, "copy_logs", disturbed)
-        done = odradek.ok("backup", home, "--json", *(options or ("--topic", f"{application.name}*")))
+        done = odradek("backup", home, "--json", *(options or ("--topic", f"{application.name}*")))
         groups = [group for group in done.objects[0]["inconsistent"] if group.startswith(application.name)]
-        assert (f"application {application.name}" in done.err) == bool(groups)
+        assert (f"application {application.name}" in done.err) == bool(groups) == done.code
         return groups
 
     return back_up
@@ -90,14 +90,17 @@ def test_an_application_that_works_during_the_backup_is_saved_as_it_is_at_the_en
     assert [topic.logs[0].end for topic in manifest.topics.values()] == [2, 2]
 
 
-def test_a_backup_that_release_0_10_has_marked_is_restored_with_a_warning(odradek, application, named, home):
+def test_a_backup_that_release_0_10_has_marked_is_restored_only_on_request(odradek, application, named, home):
     named()
     content = json.loads((home / MANIFEST).read_text())
     content["inconsistent"] = {application.name: "it processed records during the backup"}
     (home / MANIFEST).write_text(json.dumps(content))
 
     for options in (("--verify",), ("--prefix", "copy-")):
-        assert f"application {application.name} may not match its offsets" in odradek.ok("restore", home, *options).err
+        refused = odradek("restore", home, *options)
+        assert (refused.code, f"application {application.name} may not match its offsets" in refused.err) == (1, True)
+        odradek.ok("restore", home, *options, "--allow-inconsistent")
+    odradek.ok("restore", home, "--verify", "--topic", application.input)
 
 
 def test_an_idle_application_is_not_named(odradek, application, named, home):

@@ -94,11 +94,11 @@ def test_commits_behind_an_open_transaction_are_saved_and_the_next_backup_adds_t
 
 
 @pytest.mark.parametrize("api", ["ListOffsets", "ListTransactions", "ListGroups", "OffsetFetch", "Metadata", "Fetch"])
-@pytest.mark.parametrize("empty_groups_max", [0, 500])
+@pytest.mark.parametrize("idle_offsets_max", [0, 500])
 def test_a_commit_at_any_step_is_saved_wholly_or_not_at_all(
-    odradek, client, home, before_each, monkeypatch, api, empty_groups_max
+    odradek, client, home, before_each, monkeypatch, api, idle_offsets_max
 ):
-    monkeypatch.setattr(groups, "EMPTY_GROUPS_IN_CUT_MAX", empty_groups_max)
+    monkeypatch.setattr(groups, "IDLE_OFFSETS_IN_CUT_MAX", idle_offsets_max)
     writer = Transfers(client, "writer")
     writer.transfer(TOPICS)
     # The commits end at some time, because one that is held would block this thread, and with it the command.
@@ -139,7 +139,8 @@ def test_without_a_cut_the_backup_names_the_missing_permission_unless_it_may_be_
     assert (failed.code, "ALTER on the cluster" in failed.err, list(home.iterdir())) == (1, True, [])
 
     assert "is inconsistent" in odradek.ok("backup", home, "--timeout", 2, "--allow-inconsistent").err
-    assert "is inconsistent" in odradek.ok("restore", home, "--prefix", "r.").err
+    assert ("--allow-inconsistent" in odradek("restore", home, "--prefix", "r.").err, "r.debits" in client.metadata().topics) == (True, False)
+    assert "is inconsistent" in odradek.ok("restore", home, "--prefix", "r.", "--allow-inconsistent").err
     assert len(odradek.ok("consume", "r.debits", "-e").lines) > 1
 
 
@@ -200,7 +201,7 @@ def test_a_group_that_the_user_cannot_read_is_left_out_only_on_request(
     if not may_list_all:
         deny(client, Operation.DESCRIBE, ResourceType.CLUSTER, CLUSTER_NAME)
 
-    done = odradek("backup", home, *options)
+    done = odradek("backup", home, "--topic", "debits", *options)
 
     if saved is None and may_list_all:
         assert (done.code, "group theirs was not saved" in done.err) == (1, True)
@@ -218,12 +219,14 @@ def test_a_user_who_sees_every_group_needs_no_permission_on_the_cluster_if_the_b
     deny(client, Operation.DESCRIBE, ResourceType.CLUSTER, CLUSTER_NAME)
     before_each("ListGroups", lambda request: setattr(request, "report_hidden", reports_hidden_groups))
 
-    assert odradek("backup", home).code == code
+    assert odradek("backup", home, "--topic", "debits").code == code
 
 
-def test_acls_that_the_backup_could_not_read_are_not_restored_as_none(odradek, client, home):
+@pytest.mark.parametrize(("options", "code"), [((), 1), (("--topic", "debits"), 0)])
+def test_acls_that_the_backup_could_not_read_are_not_restored_as_none(odradek, client, home, options, code):
     deny(client, Operation.DESCRIBE, ResourceType.CLUSTER, CLUSTER_NAME)
-    odradek.ok("backup", home)
+    done = odradek("backup", home, *options)
+    assert (done.code, "the ACLs were not saved" in done.err) == (code, True)
 
     assert "leave out --acls" in odradek("restore", home, "--prefix", "r.", "--acls").err
     odradek.ok("restore", home, "--prefix", "r.")

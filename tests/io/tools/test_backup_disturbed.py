@@ -197,7 +197,8 @@ def test_a_refused_setting_of_a_share_group_costs_neither_its_offsets_nor_its_ot
     odradek.ok("backup", home)
     (home / MANIFEST).write_text((home / MANIFEST).read_text().replace('"earliest"', '"sideways"'))
 
-    assert "share.auto.offset.reset was not restored" in odradek.ok("restore", home, "--prefix", "r.").err
+    done = odradek("restore", home, "--prefix", "r.")
 
+    assert (done.code, "share.auto.offset.reset was not restored" in done.err) == (1, True)
     assert client.share_offsets("r.workers")[TopicPartition("r.orders", 0)].start == 2
     assert Target(client, Mock(), resume=False).own_settings(GROUP, "r.workers") == {"share.delivery.count.limit": "3"}
