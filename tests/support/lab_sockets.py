@@ -51,6 +51,7 @@ class LabSocket:
 
     def __init__(self, world: LabRuntime, cluster: LabCluster, port: int) -> None:
         self._world = world
+        self._line = world.line
         self._cluster = cluster
         self._node = port - (CONTROLLERS if port > CONTROLLERS else BROKERS)
         if self._node not in cluster.labs:
@@ -67,7 +68,7 @@ class LabSocket:
 
     def carry(self, now: int) -> bool:
         """Deliver what has arrived at either end. Returns whether the node has got anything."""
-        if self._node in self._world.line.unreachable:
+        if self._node in self._line.unreachable:
             return False
         has_fed = False
         while self._requests and self._requests[0][0] <= now:
@@ -77,7 +78,7 @@ class LabSocket:
                 has_fed = True
         frames = self._connection.lab.sent[self._connection.conn]
         while frames:
-            self._responses.put(frames.popleft(), self._world.line, now)
+            self._responses.put(frames.popleft(), self._line, now)
         while self._responses and self._responses[0][0] <= now:
             self._received += self._responses.popleft()[1]
         if self._is_closed and not self._requests:
@@ -88,12 +89,12 @@ class LabSocket:
 
     def arrivals(self) -> list[int]:
         """The times at which the next request and the next response arrive."""
-        if self._node in self._world.line.unreachable:
+        if self._node in self._line.unreachable:
             return []
         return [frames[0][0] for frames in (self._requests, self._responses) if frames]
 
     def has_input(self) -> bool:
-        is_reachable = self._node not in self._world.line.unreachable
+        is_reachable = self._node not in self._line.unreachable
         return bool(self._received) or (is_reachable and not self._responses and self._is_broken())
 
     def fileno(self) -> int:
@@ -107,7 +108,7 @@ class LabSocket:
 
     def sendall(self, frame: bytes) -> None:
         with self._world.lock:
-            self._requests.put(frame, self._world.line, self._world.now)
+            self._requests.put(frame, self._line, self._world.now)
             self.carry(self._world.now)
 
     def recv(self, size: int) -> bytes:

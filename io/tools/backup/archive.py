@@ -196,7 +196,7 @@ def write_manifest(home: Path, manifest: Manifest) -> None:
             del content[optional]
     draft = home / DRAFT
     with draft.open("w", encoding="ascii") as file:
-        json.dump(content, file, indent=1)
+        file.write(json.dumps(content, indent=1))  # `json.dump` has no compiled encoder.
         file.flush()
         os.fsync(file.fileno())
     _sync(*(home / topic.folder for topic in manifest.topics.values()), home)

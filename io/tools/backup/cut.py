@@ -172,7 +172,7 @@ class CutFinder:
         before, groups = both(self._commits, lambda: self._groups.list_groups(cluster))
         is_blind = bool(before.outage) or before.may_hide or -1 in _coordinators(cluster)
         self._groups.read_in_cut(groups, checks_stability=is_blind)
-        after, (compacted_ends, _) = both(self._commits, lambda: both(read_compacted_ends, plan.add_new_partitions))
+        after, compacted_ends = both(lambda: both(self._commits, plan.add_new_partitions)[0], read_compacted_ends)
         compacted_ends |= read_compacted_ends(known=compacted_ends)  # This sends nothing unless a partition is new.
         return _Readings(quiet_from, before, groups, after, compacted_ends, plan.read_ends(plan.readable))
 

@@ -101,7 +101,7 @@ def wanted(manifest: Manifest, chosen: Choice) -> Manifest:
     inconsistent = {
         name: why
         for name, why in manifest.inconsistent.items()
-        if any(selection.has(t) and t.startswith(f"{name}-") for t in manifest.topics)
+        if any(selection.has(topic) and topic.startswith(f"{name}-") for topic in manifest.topics)
     }
     return manifest._replace(
         topics=topics, groups=groups, shares=shares, group_configs=group_configs, gaps=gaps, inconsistent=inconsistent

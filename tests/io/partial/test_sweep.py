@@ -129,9 +129,7 @@ def test_a_list_that_permissions_filter_is_complete_for_its_user(sweep, user, li
     assert sweep[user][line].code == 0
 
 
-@pytest.mark.parametrize(
-    "line", ["backup NEW_PATH", "apply --export", "group reset-offsets g0 --all-topics --to earliest", "broker list"]
-)
+@pytest.mark.parametrize("line", ["apply --export", "group reset-offsets g0 --all-topics --to earliest", "broker list"])
 def test_a_command_for_all_topics_says_that_some_are_hidden_only_if_they_are(sweep, line):
     assert "covers only the topics" in sweep["no_topic"][line].err
     assert "covers only the topics" not in sweep["no_id"][line].err

@@ -139,7 +139,10 @@ def test_without_a_cut_the_backup_names_the_missing_permission_unless_it_may_be_
     assert (failed.code, "ALTER on the cluster" in failed.err, list(home.iterdir())) == (1, True, [])
 
     assert "is inconsistent" in odradek.ok("backup", home, "--timeout", 2, "--allow-inconsistent").err
-    assert ("--allow-inconsistent" in odradek("restore", home, "--prefix", "r.").err, "r.debits" in client.metadata().topics) == (True, False)
+    assert (
+        "--allow-inconsistent" in odradek("restore", home, "--prefix", "r.").err,
+        "r.debits" in client.metadata().topics,
+    ) == (True, False)
     assert "is inconsistent" in odradek.ok("restore", home, "--prefix", "r.", "--allow-inconsistent").err
     assert len(odradek.ok("consume", "r.debits", "-e").lines) > 1
 

@@ -7,6 +7,8 @@ from unittest.mock import Mock
 
 import pytest
 
+from odradek.core.controller.state.image import BROKER_RESOURCE
+from odradek.io.base.runtime import time
 from odradek.io.client import TopicPartition
 from odradek.io.client.admin.configs import GROUP, TOPIC
 from odradek.io.client.admin.topics import delete_topics
@@ -202,3 +204,16 @@ def test_a_refused_setting_of_a_share_group_costs_neither_its_offsets_nor_its_ot
     assert (done.code, "share.auto.offset.reset was not restored" in done.err) == (1, True)
     assert client.share_offsets("r.workers")[TopicPartition("r.orders", 0)].start == 2
     assert Target(client, Mock(), resume=False).own_settings(GROUP, "r.workers") == {"share.delivery.count.limit": "3"}
+
+
+@pytest.mark.parametrize(("options", "code"), [((), 1), (("-c", "retention.ms=3600000"), 0)])
+def test_a_shorter_default_of_the_target_deletes_no_records_unasked(odradek, client, home, options, code):
+    create_topic(client, "events", [(1,)])
+    now_ms = int(time() * 1000)
+    odradek.ok("produce", "events", "-f", "%T %v\\n", stdin=b"%d old\n%d new\n" % (now_ms - 7_200_000, now_ms))
+    odradek.ok("backup", home)
+    client.change_configs(BROKER_RESOURCE, "", {"log.retention.ms": "3600000"})
+
+    done = odradek("restore", home, "--prefix", "r.", *options)
+
+    assert (done.code, "--allow-expired" in done.err) == (code, bool(code))

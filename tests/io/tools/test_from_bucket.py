@@ -126,6 +126,28 @@ def test_one_topic_brings_the_schemas_of_its_records(odradek, tmp_path):
         assert [stored[:3] for stored in TopicStore(connected).catalog.versions.values()] == [("table-value", 1, 7)]
 
 
+def test_a_restore_ends_at_a_time_unless_that_splits_a_transaction(odradek, objects, tmp_path):
+    lab = tiered_lab(WITH_BACKUP | ONE_LOG)
+    client = lab.connect()
+    create(client, "t", **TIERED | {"retention_ms": "-1"})
+    find(client, "g")
+    fill(lab, client, range(7))
+    lab.sleep(ROUND_MS)
+    until_ms = lab.wall
+    fill(lab, client, range(7, 21))
+    assert commit(client, "g", "t", 20) == 0
+    lab.sleep(6 * ROUND_MS)
+    with Broker() as new, Client(new.bootstrap_servers) as connected:
+        options = ("--topic", "t", "-c", "remote.storage.enable=false", "-b", new.bootstrap_servers)
+
+        refused = odradek(*restoring(written(objects, tmp_path / "other"), *options, "--until", "1970-01-02"))
+        odradek.ok(*restoring(written(lab.objects, tmp_path), *options, "--until", until_ms))
+
+        assert (refused.code, "part of a transaction" in refused.err) == (1, True)
+        assert odradek.ok("consume", "t", "-e", "-f", "%o", *options[-2:]).out == "0123456"
+        assert connected.committed_offsets("g") == {TopicPartition("t", 0): 7}
+
+
 def test_a_cluster_comes_back_and_then_comes_back_again(odradek, objects, bucket):
     config = {"remote.storage.url": f"file://{bucket}", **secured.SETTINGS, **ONE_LOG, **QUICK}
     with Broker(config=config) as new, Client(new.bootstrap_servers) as client:
