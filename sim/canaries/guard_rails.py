@@ -1,5 +1,5 @@
-"""This module lists the planted bugs of readiness, of the rules for topics and of the audit log. Each is an edit of
-the core that removes one safeguard."""
+"""This module lists the planted bugs of readiness, of the rules for topics, of the audit log, and of what a node
+refuses because it cannot vouch for it. Each is an edit of the core that removes one safeguard."""
 
 from collections.abc import Callable
 from functools import partial
@@ -8,7 +8,7 @@ from typing import Final
 import attrs
 
 from odradek.sim.canaries.edits import Edit
-from odradek.sim.canaries.planted import Canary
+from odradek.sim.canaries.planted import Canary, as_drawn
 from odradek.sim.plans.plan import FaultPlan, Plan
 from odradek.sim.workloads import access, audit, topic_rules
 
@@ -42,6 +42,9 @@ _protection = _bugs(partial(_only, topic_rules.KIND, 3000), 1, "topic-rules")
 _minimums = _bugs(partial(_only, "", 3000), 3, "topic-rules")
 _changes = _bugs(partial(_only, audit.KIND, 6000), 3, "audit")
 _denials = _bugs(partial(_only, access.GUEST, 25_000), 1, "access", "audit")
+_cut_off = _bugs(as_drawn, 3, "dense", "fast-ending", "cut-off")
+_unguarded_start = _bugs(as_drawn, 1, "dense", "fast-ending", "forgotten-authorizer")
+_unguarded_node = _bugs(as_drawn, 3, "dense", "fast-ending", "forgotten-authorizer")
 
 # fmt: off
 GUARD_RAIL_CANARIES: Final = (
@@ -60,5 +63,11 @@ GUARD_RAIL_CANARIES: Final = (
              "features.audit.setting_changes", "return setting.dynamic and not setting.sensitive", "return True"),
     _denials("AU3", "a summary forgets how many denials it stands for", "RefusalsAudited",
              "features.audit.lines", "common, out, count)", "common, out)"),
+    _cut_off("CO1", "the fast path acknowledges alone at a leader that is cut off", "CutOffLeaderWaits",
+             "requests.produce.fast", "if leader.followers and self.body.acks == 1", "if False"),
+    _unguarded_start("IA1", "a node without an authorizer starts although ACLs exist", "IgnoredAclsAreRefused",
+                     "kernel.lifecycle", "if ignores_acls and completes_start:", "if False:"),
+    _unguarded_node("IA2", "a running node does not report the ACLs that it ignores", "IgnoredAclsAreReported",
+                    "kernel.lifecycle", "elif ignores_acls != self._reports_ignored_acls:", "elif False:"),
 )
 # fmt: on

@@ -34,6 +34,12 @@ class CutOffLeaders:
         self._acked_ends: dict[str, dict[Leader, Offset]] = {}
         """For each node that is cut off, the `early_acked_end` of its leaders with followers after its last step."""
 
+    def is_losing_session(self, host: Host) -> bool:
+        """Return whether a running node had heard from no other one for half a session at its last step."""
+        assert host.node is not None
+        silent_ns = host.mono - self._heard_at.get(host.name, host.mono)
+        return 2 * silent_ns > host.node.broker.config.broker_session_timeout_ms * MS
+
     def began(self, host: Host) -> None:
         self._heard_at.pop(host.name, None)
         self._acked_ends.pop(host.name, None)

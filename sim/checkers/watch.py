@@ -51,6 +51,8 @@ class Watch:
         """Whether the clients are slow enough for the limit `BURST_STEPS`."""
         self.expects_halt = False
         """Whether a script has given a node a reason to halt."""
+        self.may_refuse_to_start: Callable[[Host], bool] = lambda host: False
+        """Returns whether a node that halts has settings with which it must not start."""
         self.exposed: Container[str] = ()
         """The logs that the latest power cut can have changed."""
         self.must_wait: Callable[[Host], bool] = lambda host: False
@@ -194,7 +196,7 @@ class Watch:
         if host.name in self.recoveries:
             self.recovery_of(host).died(host.node, host.disk, power)
             has_reason = self.expects_halt or host.timed_disk.halt_reason or self.distrusts_disk(host)
-            if host.node is not None and host.halted and not has_reason:
+            if host.node is not None and host.halted and not has_reason and not self.may_refuse_to_start(host):
                 raise Violation("HaltsForAReason", f"{host.name} halted by itself: {host.halted}")
         for other in self.others:
             other.dies(host, power)

@@ -71,8 +71,10 @@ RESTRICTED: Final = "requests of nodes with only CLUSTER_ACTION"
 THROTTLED: Final = "greedy client throttled: "
 """The prefix of the counters of throttled requests."""
 
-CONFLICTING: Final = frozenset(("access", "logins", "mirror", "quotas", "subscribers", "upgrade"))
-"""The workloads that have principals or quotas of their own, expect no authorizer, or begin at a level without ACLs."""
+CONFLICTING: Final = frozenset(
+    ("access", "forgotten-authorizer", "logins", "mirror", "quotas", "subscribers", "upgrade")
+)
+"""The workloads that have principals or quotas of their own, may lack an authorizer, or begin without ACLs."""
 
 
 def fits(plan: Plan) -> bool:

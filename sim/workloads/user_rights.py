@@ -66,6 +66,7 @@ def with_users(plan: Plan, rng: Random) -> Plan:
     """Give most producers and consumers a user if the plan has logins or an authorizer. With an authorizer, they also
     get rights."""
     has_authorizer = "authorizer.class.name" in plan.nodes[0].lives[0].config
+    has_authorizer &= "forgotten-authorizer" not in plan.workloads  # Its nodes need not keep theirs.
     if plan.beyond or not (has_authorizer or "logins" in plan.workloads):  # Damage may destroy users and ACLs.
         return plan
     clients = []

@@ -1,0 +1,74 @@
+"""The workload `cut-off` separates a leader from the other nodes, and adds a producer with `acks=1` that stays with it.
+
+Other producers seldom write to a leader at such a time. This one writes only then. It begins within the leader's
+session, so that its requests take the fast path when that session ends.
+
+Invariant: after that session the leader acknowledges nothing alone (`CutOffLeaderWaits` in `checkers/cut_off.py`).
+"""
+
+from functools import partial
+from random import Random
+from typing import Final
+
+import attrs
+
+from odradek.sim.checkers.model import NamedPartition
+from odradek.sim.clients.client import Client, Program
+from odradek.sim.clients.standard_producer import StandardProducer
+from odradek.sim.operating import everyday
+from odradek.sim.plans.plan import STANDARD_TOPICS, ClientPlan, Plan, with_faults
+from odradek.sim.simulation import Simulation
+from odradek.sim.workloads import dense, maintenance
+from odradek.sim.world import aiming, roles
+from odradek.sim.world.randomness import between, chosen
+
+KIND: Final = "stranded-producer"
+GAP_MS: Final = 50
+TIMEOUT_MS: Final = 200
+
+
+def fits(plan: Plan) -> bool:
+    """Return whether the plan has a cluster whose faults may be changed."""
+    return maintenance.fits(plan)
+
+
+def extend(plan: Plan, rng: Random) -> Plan:
+    """Add the producer. In a dense plan, let an early chain begin with a partition that outlasts a session. The other
+    plans draw such long partitions by themselves."""
+    faults = list(plan.faults)
+    for position in dense.early_chains(plan, rng, 1):
+        first = faults[position]
+        if first.kind not in dense.FAULT_WEIGHTS:
+            continue  # Another workload counts on this fault.
+        session_ms = int(plan.nodes[0].lives[0].config["broker.session.timeout.ms"])
+        options = dense.without_window(first, roles.LEADER, first.options[aiming.SETTLE_MS])
+        options |= {"ms": between(rng, 2 * session_ms, 3 * session_ms), "way": chosen(rng, ("in", "both"))}
+        faults[position] = attrs.evolve(first, kind="alone", options=options | {"overlaps": True})
+    options = everyday.OPTIONS | {"acks": 1, "request_timeout_ms": TIMEOUT_MS}
+    client = ClientPlan(name=KIND, kind=KIND, start_ms=0, ops=1, gap_ms=GAP_MS, options=options)
+    return attrs.evolve(with_faults(plan, faults), clients=(*plan.clients, client))
+
+
+def attach(run: Simulation) -> None:
+    """Register the producer."""
+    run.programs[KIND] = partial(_write_to_cut_off_leaders, run)
+
+
+def _write_to_cut_off_leaders(run: Simulation, client: Client) -> Program:
+    producer = StandardProducer(client, run.model)
+    while not client.final:
+        yield client.gap()
+        for node, partition in _cut_off_leaders(run)[:1]:
+            if (yield from client.reached(node)):
+                yield from producer.send_once(partition, node)
+
+
+def _cut_off_leaders(run: Simulation) -> list[tuple[str, NamedPartition]]:
+    """Return the standard partitions with the node that believes it leads them, if that is losing its session."""
+    return [
+        (host.name, (topic.name, index))
+        for host in run.hosts.values()
+        if host.node is not None and host.ready and run.cut_off_leaders.is_losing_session(host)
+        for topic, index, state in host.node.broker.metadata.image.partitions()
+        if topic.name in STANDARD_TOPICS and state.leader == host.plan.node_id
+    ]
