@@ -4,8 +4,8 @@ requests reach coordinators while they load, and replicas while they move.
 The APIs are Metadata and those that the core declares as changing nothing, so a new one is included automatically. Each
 is sent in a random version to any node, with the names that the other clients of the plan use.
 
-Invariant: no response has UNKNOWN_SERVER_ERROR (`ReadsAreServed`). As for every request, the node must not halt, and
-must respond once the cluster has settled.
+Invariant: no response has UNKNOWN_SERVER_ERROR, or denies a super user (`ReadsAreServed`). As for every request, the
+node must not halt, and must respond once the cluster has settled.
 """
 
 from functools import partial
@@ -25,6 +25,7 @@ from odradek.sim.clients.contents import codes, filled
 from odradek.sim.clients.options import options_of
 from odradek.sim.plans.plan import ClientPlan, Plan
 from odradek.sim.simulation import Simulation
+from odradek.sim.workloads.user_rights import DENIALS
 from odradek.sim.world import Violation
 from odradek.sim.world.randomness import between, chosen
 
@@ -54,6 +55,8 @@ def attach(run: Simulation) -> None:
 def _describe(plan: Plan, client: Client) -> Program:
     apis = [APIS[key] for key, declared in CLIENT_APIS.items() if declared.audit is READS_ONLY]
     apis += [NAMES["Metadata"]] * WEIGHT
+    # Without a login, the client is a super user wherever there is an authorizer.
+    forbidden = {ErrorCode.UNKNOWN_SERVER_ERROR, *(DENIALS if client.login is None else ())}
     while client.more():
         yield client.gap()
         api, node = chosen(client.rng, apis), chosen(client.rng, client.nodes)
@@ -61,7 +64,7 @@ def _describe(plan: Plan, client: Client) -> Program:
         if not (yield from client.reached(node)):
             continue
         response = yield from client.request(_request(plan, api, version, node, client.rng), version=version, at=node)
-        if response is not None and ErrorCode.UNKNOWN_SERVER_ERROR in codes(response):
+        if response is not None and not forbidden.isdisjoint(codes(response)):
             raise Violation("ReadsAreServed", f"{node} responds to {api.name} v{version} with {response}")
         client.world.count(SERVED, response is not None)
 

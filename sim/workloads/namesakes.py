@@ -10,7 +10,8 @@ partition, whichever coordinator responds. In a plan that emulates Kafka, it has
 
 `ReadersRewind`: a group that had an offset in the deleted topic has the offset 0 in the new one. A position in the
 deleted topic is never stored for the new one, if the commit has an old leader epoch, or comes from a member that has
-not joined again. With `emulate.kafka`, the group has no offset there.
+not joined again. The heartbeats of such a member soon fail, even if it commits nothing. With `emulate.kafka`, the group
+has no offset there.
 
 `NamesakeBeginsAbove`: the new topic's leader epoch is above that of the deleted one, so that running consumers rewind.
 With `emulate.kafka`, it is not.
@@ -26,8 +27,8 @@ import attrs
 from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.coordinator.routing import shard_of
 from odradek.core.features.groups.classic.joining import KNOWN_ID_SINCE
-from odradek.core.types import NO_EPOCH, NO_OFFSET, TopicId
-from odradek.core.wire.membership import LeaveGroupRequest, MemberIdentity
+from odradek.core.types import MS, NO_EPOCH, NO_OFFSET, TopicId
+from odradek.core.wire.membership import HeartbeatRequest, LeaveGroupRequest, MemberIdentity
 from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.sim.checkers import consumer_protocol
 from odradek.sim.checkers.model import NamedPartition
@@ -58,7 +59,11 @@ REWIND_CHECKED: Final = "positions in deleted topics committed"
 READERS: Final = "namesake-readers"
 """A group whose only member runs while the topic is recreated."""
 OLD_POSITION: Final = 1_000
+WEEK_MINUTES: Final = 7 * 24 * 60
 SESSION_MS: Final = 6_000
+REJOIN_MS: Final = 5_000
+"""How long an undisturbed cluster may take to make a member join again. The metadata must reach its coordinator."""
+REJOIN_CHECKED: Final = "idle members of recreated topics made to join again"
 
 BY_NAME: Final = 9
 BY_ID: Final = 10
@@ -78,14 +83,21 @@ def fits(plan: Plan) -> bool:
 def extend(plan: Plan, rng: Random) -> Plan:
     """Add the client."""
     gap_ms = plan.safety_ms // ROUNDS // 2
-    client = ClientPlan(name=KIND, kind=KIND, start_ms=0, ops=ROUNDS, gap_ms=gap_ms, options={"grows": 1, "is_late": 1})
+    options = {"grows": 1, "is_late": 1, "heartbeats": 1}
+    client = ClientPlan(name=KIND, kind=KIND, start_ms=0, ops=ROUNDS, gap_ms=gap_ms, options=options)
     return attrs.evolve(plan, clients=(*plan.clients, client))
 
 
 def attach(run: Simulation) -> None:
     """Register the client."""
-    may_expire = "offsets.retention.minutes" in run.plan.nodes[0].lives[0].config
-    run.programs[KIND] = partial(_recreate, operator=run.operator, may_expire=may_expire)
+    run.programs[KIND] = partial(_recreate, operator=run.operator, may_expire=offsets_may_expire(run.plan))
+
+
+def offsets_may_expire(plan: Plan) -> bool:
+    """Return whether committed offsets may expire in a run. The week that `transactions` sets ends only by a jump of
+    the clock. Without the setting, nodes keep even overdue offsets."""
+    minutes = plan.nodes[0].lives[0].config.get("offsets.retention.minutes")
+    return minutes is not None and (int(minutes) < WEEK_MINUTES or "wrong-clocks" in plan.workloads)
 
 
 def _recreate(client: Client, operator: Operator, may_expire: bool) -> Program:
@@ -105,6 +117,8 @@ def _recreate(client: Client, operator: Operator, may_expire: bool) -> Program:
         if (inherited == 0) not in (may_rewind, must_rewind):
             raise Violation(REWIND_RULE, f"the new topic has the offset {inherited}, and the deleted one had {kept}")
         if member is not None:
+            if offset % 2:  # In the other rounds, the commit comes before the coordinator has acted by itself.
+                yield from _heartbeat_until_refused(client, operator, member)
             yield from _commit_old_position(client, operator, topic_id, member, NO_EPOCH)
             leave = LeaveGroupRequest(group_id=READERS, members=(MemberIdentity(member_id=member.member),))
             yield from client.request(leave, REQUEST_MS, at=(yield from client.coordinator(READERS)))
@@ -124,7 +138,8 @@ def _recreate(client: Client, operator: Operator, may_expire: bool) -> Program:
             yield from _commit(client, topic_id, offset)  # This stores the offset of the added partition.
         if is_late and deleted_epoch > 0:  # Whether the epoch 0 counts depends on clocks, which a plan may move.
             yield from _commit_old_position(client, operator, topic_id, NO_MEMBER, deleted_epoch)
-        member = (yield from _join(client, topic_id)) if is_late and offset % 2 == 0 and not may_expire else None
+        joins = is_late and not may_expire and (offset % 2 == 0 or client.plan.options.get("heartbeats"))
+        member = (yield from _join(client, topic_id)) if joins else None
 
         yield client.gap()
         topics = (DeleteTopicState(name=None, topic_id=topic_id),)
@@ -175,6 +190,23 @@ def _join(client: Client, topic_id: TopicId) -> Generator[ClientOperation, Any, 
     membership = messages.Membership(READERS, member.id, member.epoch)
     is_reading = synced is not None and not synced.error_code and (yield from _commit(client, topic_id, 1, membership))
     return membership if is_reading else None
+
+
+def _heartbeat_until_refused(client: Client, operator: Operator, member: messages.Membership) -> Program:
+    """Send heartbeats, as an idle consumer does, until the coordinator asks the member to join again."""
+    world, began = client.world, client.world.now
+    request = HeartbeatRequest(group_id=READERS, member_id=member.member, generation_id=member.generation)
+    while True:
+        coordinator = yield from client.coordinator(READERS)
+        undisturbed_ns = world.now - max(began, world.disturbances.steady_since(operator.faults.hosts))
+        response = yield from client.request(request, REQUEST_MS, at=coordinator)
+        if response is None or response.error_code:
+            world.count(REJOIN_CHECKED, response is not None and response.error_code not in RETRIABLE)
+            return
+        if undisturbed_ns > REJOIN_MS * MS:
+            raise Violation(REWIND_RULE, f"the member of {READERS} keeps its position in the deleted {TOPIC.name}")
+        client.coordinators.pop(READERS, None)  # A coordinator that is cut off may not know of the new topic.
+        yield client.pause()
 
 
 def _commit_old_position(

@@ -1,9 +1,11 @@
 """The workload `trash` writes to a topic, deletes it and restores it, again and again during the faults.
 
 `RestoreIsComplete`: the topic can be restored, and a partition for which the restore reports no gap has every record
-that was acknowledged. At the end, the account reads these records back like those of any other topic.
+that was acknowledged. At the end, the account reads these records back like those of any other topic, and a group still
+has the offset that it committed before a deletion.
 
 A second client shortens the retention of another topic by mistake, and takes that back (`checkers/mistaken_retention`).
+It reads what retention has moved to the trash, which must be whole batches with all offsets that the entry names.
 """
 
 from collections.abc import Generator
@@ -14,19 +16,25 @@ from typing import Any, Final
 import attrs
 
 from odradek.core.controller.state.image import TOPIC_RESOURCE
+from odradek.core.log.files.trash_names import Reason
+from odradek.core.records.batch import check_crc, scan
 from odradek.core.wire import trash
 from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
-from odradek.sim.checkers.mistaken_retention import MistakenRetention
+from odradek.sim.checkers import mistaken_retention
 from odradek.sim.checkers.model import NamedPartition, Payload
+from odradek.sim.clients import messages
 from odradek.sim.clients.admins import setup
-from odradek.sim.clients.client import Client, ClientOperation, Program, Sleep
+from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Program, Sleep
+from odradek.sim.clients.contents import codes
 from odradek.sim.clients.operators import alteration
 from odradek.sim.clients.producer import write_one
 from odradek.sim.operating.acts import REQUEST_MS, Operator
 from odradek.sim.plans.plan import ClientPlan, Plan, TopicPlan, configured
 from odradek.sim.simulation import Simulation
+from odradek.sim.workloads.namesakes import BY_NAME, offsets_may_expire
 from odradek.sim.world import Violation
 from odradek.sim.world.host import Host
+from odradek.sim.world.randomness import chosen
 
 KIND: Final = "undeleter"
 TOPIC: Final = TopicPlan(name="undeleted", partitions=2, config={"durability": "sync", "retention.ms": "-1"})
@@ -36,6 +44,10 @@ STEADY: Final = TopicPlan(name="steadily-emptied", partitions=1, config=SHORTENE
 ROUNDS: Final = 5
 RULE: Final = "RestoreIsComplete"
 RESTORED: Final = "partitions restored from the trash without a gap"
+FIRST_PARTITION: Final = (TOPIC.name, 0)
+OFFSET: Final = 1
+OFFSET_KEPT: Final = "offsets of restored topics checked"
+EXPIRED_READ: Final = "entries of retention read from the trash"
 
 
 def fits(plan: Plan) -> bool:
@@ -56,9 +68,12 @@ def extend(plan: Plan, rng: Random) -> Plan:
 
 def attach(run: Simulation) -> None:
     """Register the clients and the checker."""
-    run.programs[KIND] = partial(_delete_and_restore, operator=run.operator)
+    offset = KeptOffset(run.operator)
+    run.programs[KIND] = partial(_delete_and_restore, operator=run.operator, offset=offset)
+    if not offsets_may_expire(run.plan):
+        run.final_programs[f"{KIND}-last"] = offset.check
     run.programs[MISTAKER] = partial(_shorten_retention, operator=run.operator)
-    run.watch.others.append(MistakenRetention(run.watch.marks, SHORTENED.name, STEADY.name))
+    run.watch.others.append(mistaken_retention.MistakenRetention(run.watch.marks, SHORTENED.name, STEADY.name))
 
 
 def _shorten_retention(client: Client, operator: Operator) -> Program:
@@ -71,9 +86,64 @@ def _shorten_retention(client: Client, operator: Operator) -> Program:
             for topic in (SHORTENED, STEADY):
                 yield from write_record(client, operator, (topic.name, 0), b"key")
             yield client.gap()
+        yield from _read_expired(client, chosen(client.rng, client.nodes))
 
 
-def _delete_and_restore(client: Client, operator: Operator) -> Program:
+def _read_expired(client: Client, node: str) -> Program:
+    """Try once to read one entry that retention has made on a broker, as `odradek trash restore` does."""
+    if not (yield from client.reached(node)):
+        return
+    page = yield from client.request(trash.DescribeTrashRequest(), REQUEST_MS, at=node)
+    entries = [entry for entry in page.entries if entry.reason == Reason.RETENTION.value] if page else []
+    if not entries:
+        return
+    entry, content = chosen(client.rng, entries), b""
+    while True:
+        request = trash.DescribeTrashRequest(read_path=entry.path, read_position=len(content))
+        response = yield from client.request(request, REQUEST_MS, at=node)
+        if response is None or response.error_code in RETRIABLE:
+            return
+        if not response.content:
+            break
+        content += response.content
+    intact = [header for at, header in scan(content) if check_crc(content, at)]
+    offsets = {offset for header in intact for offset in range(header.base_offset, header.next_offset)}
+    if entry.topic == SHORTENED.name and not offsets.issuperset(range(entry.first_offset, entry.end_offset)):
+        raise Violation(mistaken_retention.RULE, f"{node} returns the offsets {sorted(offsets)} of {entry}: {response}")
+    client.world.count(EXPIRED_READ)
+
+
+class KeptOffset:
+    """The committed offset of a group in the topic that is deleted and restored."""
+
+    def __init__(self, operator: Operator) -> None:
+        self._operator = operator
+        self._is_committed = False
+
+    def commit(self, client: Client) -> Program:
+        """Try once to commit the offset, unless that has succeeded. A second commit would hide its loss."""
+        if self._is_committed:
+            return
+        request = messages.commit(messages.Membership(KIND, "", -1), {FIRST_PARTITION: OFFSET})
+        response = yield from client.request(request, REQUEST_MS, BY_NAME, (yield from client.coordinator(KIND)))
+        self._is_committed = response is not None and not codes(response)
+        client.coordinators.pop(KIND, None)
+
+    def check(self, client: Client) -> Program:
+        """Read the offset when the cluster has settled. A delayed request may have deleted the topic once more."""
+        while self._is_committed and TOPIC.name in self._operator.evidence.image.topics:
+            request = messages.fetch_offsets(KIND, [FIRST_PARTITION])
+            response = yield from client.request(request, REQUEST_MS, BY_NAME, (yield from client.coordinator(KIND)))
+            if response is not None and not codes(response):
+                if (kept := messages.offsets_fetched(response)[1][FIRST_PARTITION][1]) != OFFSET:
+                    raise Violation(RULE, f"{KIND} has committed the offset {OFFSET}, and has {kept} after a restore")
+                client.world.count(OFFSET_KEPT)
+                return
+            client.coordinators.pop(KIND, None)
+            yield client.pause()
+
+
+def _delete_and_restore(client: Client, operator: Operator, offset: KeptOffset) -> Program:
     yield from setup(client, (TOPIC,))
     acknowledged_ends = [0] * TOPIC.partitions
     while client.more() and not client.final:
@@ -81,6 +151,7 @@ def _delete_and_restore(client: Client, operator: Operator) -> Program:
         for index in range(TOPIC.partitions):
             end = yield from write_record(client, operator, (TOPIC.name, index), b"key")
             acknowledged_ends[index] = max(acknowledged_ends[index], end)
+        yield from offset.commit(client)
         yield from client.request(DeleteTopicsRequest(topics=(DeleteTopicState(name=TOPIC.name),)), REQUEST_MS, 6)
         yield client.gap()
         while TOPIC.name not in operator.evidence.image.topics:

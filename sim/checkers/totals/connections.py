@@ -6,6 +6,7 @@ from odradek.core.connections.backlog import RequestPool
 from odradek.core.connections.client_limits import ClientLimits
 from odradek.core.connections.fetch_sessions import FetchSessions
 from odradek.core.connections.reserve import SMALL_FRAME_BYTES, Reserve
+from odradek.core.connections.revocations import Revocations
 from odradek.core.connections.writers import Writers
 from odradek.core.features.telemetry.readings import Readings
 from odradek.core.kernel.broker import Broker
@@ -63,6 +64,17 @@ def fetch_sessions(instances: Instances) -> Iterator[Total]:
         holders = [session.sessionless_fetch for session in broker.sessions.values()]
         reserved = sum(budget._by_use[holder][0] for holder in holders if holder in budget._by_use)
         yield Total("the positions of consumers without a session", budget.positions, reserved)
+
+
+@recounts("connections/revocations._by_credential")
+def watched_credentials(instances: Instances) -> Iterator[Total]:
+    """A credential is watched only for the sessions whose last login has used it."""
+    for revocations in instances.of(Revocations):
+        watched, of_session = revocations._by_credential.values(), revocations._of_session
+        yield Total("the watched credentials", len(watched), len(set(watched).intersection(of_session.values())))
+        for credential in watched:
+            own = sum(of_session.get(session) is credential for session in credential.sessions)
+            yield Total("the sessions of a credential", len(credential.sessions), own)
 
 
 @recounts("connections/writers._count")

@@ -59,6 +59,8 @@ def group_memory(instances: Instances) -> Iterator[Total]:
         yield Total("the groups", memory._groups, len(groups))
         yield Total("the groups by family", without_zeros(memory._families), families)
         yield Total("the memory of the histories of groups", memory.histories.used, history_bytes)
+        with_facts = memory.histories._with_facts
+        yield Total("the histories with facts", len(with_facts), sum(history in with_facts for _, history in histories))
     for group_id, history in histories:
         event_bytes = sum(map(events._weight, history.events))
         yield Total(f"the bytes of the events of {group_id}", history._events_weight, event_bytes)
