@@ -98,7 +98,9 @@ def test_a_missing_right_costs_its_rows_or_columns_and_is_named(odradek, tmp_pat
 
     manifest = json.loads((tmp_path / "saved/manifest.json").read_text())
     assert (list(manifest["topics"]), list(manifest["groups"])) == (["mine"], ["mine"])
-    assert "not complete: topic theirs" in odradek.ok("restore", tmp_path / "saved", "--verify").err
+    verified = odradek("restore", tmp_path / "saved", "--verify")
+    assert (verified.code, "not complete: topic theirs" in verified.err) == (1, True)
+    odradek.ok("restore", tmp_path / "saved", "--verify", "--topic", "mine", "--no-groups")
 
 
 def test_a_copy_into_a_new_topic_has_the_same_partitions(odradek, at_broker, name):
