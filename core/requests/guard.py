@@ -145,6 +145,9 @@ def _entries(need: Need, broker: Broker, call: Call, out: Out) -> object:
         code = 0
         if need.when is None or need.when.holds(body, entry):
             name = _name(need, broker, entry)
+            if name is None and call.api_key == ApiKey.TXN_OFFSET_COMMIT:
+                successor = broker.successor_of(entry.topic_id)
+                name = None if successor is None else successor.name
             if name is None:
                 code = precedence.error_of_unknown_id(entry)
             elif not broker.authorizer.allows(call.session, need.operation, need.resource, name) and (

@@ -110,6 +110,8 @@ def _as_offset_commit(
             TxnOffsetCommitResponseTopic(name=requested.name, topic_id=requested.topic_id, partitions=tuple(outcomes))
         )
         topic = broker.topic_of(requested.name, requested.topic_id, by_id)
+        if topic is None and by_id and body.member_id:
+            topic = broker.successor_of(requested.topic_id)
         exist = ticket.existing(topic, outcomes, unknown)
         partitions = [
             OffsetCommitRequestPartition(

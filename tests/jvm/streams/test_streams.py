@@ -5,7 +5,9 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
+from confluent_kafka import Consumer, TopicPartition
 
+from odradek.io.client import Client
 from odradek.io.main import main
 from odradek.io.testing import Broker
 from tests.compat.transactors import FEW_SHARDS, create_topics, write_plain
@@ -60,6 +62,34 @@ def test_streams_sends_only_the_shapes_of_request_that_the_simulator_sends(proto
         wait_until(feed, "further deletions after the restart", accept=lambda deletions: deletions > before + 2)
 
     assert_listed(relay.shapes, expected_apis=["transactional Produce", "Fetch", "TxnOffsetCommit", "DeleteRecords"])
+
+
+def test_a_streams_group_commits_what_it_reads_from_a_recreated_topic(tmp_path):
+    """The thread finds the new topic before its next heartbeat, and its producer still has the old topic's id."""
+    class_path = compiled(Path(__file__).with_name("StreamsCount.java"))
+    config = FEW_SHARDS | {"group.streams.initial.rebalance.delay.ms": "0"}
+    with Broker(config=config) as broker, Client(broker.bootstrap_servers) as client, ExitStack() as stack:
+        servers = broker.bootstrap_servers
+        create_topics(servers, ["numbers", "counts"], 1)
+        settings = f"bootstrap.servers={servers}", f"state.dir={tmp_path / 'state'}", "group.protocol=streams"
+        application = stack.enter_context(subprocess.Popen(java(class_path, "StreamsCount", *settings)))
+        stack.callback(application.kill)
+        reader = Consumer({"bootstrap.servers": servers, "group.id": "reader", "enable.auto.commit": False})
+        stack.callback(reader.close)
+        reader.assign([TopicPartition("counts", 0, 0)])
+        counted = []
+
+        def read():
+            counted.extend(int(record.value().split()[0]) for record in reader.consume(100, 0.2))
+            return counted
+
+        write_plain(servers, "numbers", [(0, str(number)) for number in range(3)])
+        wait_until(read, "the counts of the first topic", accept=lambda numbers: numbers == [*range(3)])
+        client.delete_topics(["numbers"]).checked()
+        create_topics(servers, ["numbers"], 1)
+        write_plain(servers, "numbers", [(0, str(number)) for number in range(3, 8)])
+
+        wait_until(read, "one count for each new record", accept=lambda numbers: numbers == [*range(8)])
 
 
 def test_a_standby_of_a_streams_group_takes_over_and_queries_find_it(tmp_path):

@@ -17,6 +17,7 @@ from odradek.sim.clients.contents import codes, filled
 from odradek.sim.clients.scripted.members import ScriptedClassicMember
 from tests.core.controller.test_topic_policy import mirroring
 from tests.support import exchanges as x
+from tests.support import secured
 from tests.support.consumers import ClassicConsumer, Scene
 from tests.support.streams import StreamsScene
 from tests.support.transacting import with_producer
@@ -180,6 +181,76 @@ def test_a_transaction_cannot_commit_what_a_member_has_read_in_the_new_topic_bef
     assert commit_in_new_epoch() == ErrorCode.ILLEGAL_GENERATION
     join_eagerly(scene, member)
     assert commit_in_new_epoch() == 0
+
+
+def commit_by_id(producer, topic_id, offset, epoch, member=None):
+    sender = {} if member is None else {"member_id": member.id, "generation_id": member.epoch}
+    request, _ = producer.committing(offset, **sender)
+    (topic,) = request.topics
+    topic.name, topic.topic_id, topic.partitions[0].committed_leader_epoch = "", topic_id, epoch
+    (result,) = producer.request(request, 6).topics
+    assert result.topic_id == topic_id
+    return result.partitions[0].error_code
+
+
+def fetch_by_id(client, topic_id, member=None):
+    request = x.offset_fetching("g", "")
+    request.groups[0].topics[0].topic_id = topic_id
+    request.groups[0].member_id = member and member.id
+    (result,) = client.request(request, 10).groups[0].topics
+    assert result.topic_id == topic_id
+    return result.partitions[0].error_code, result.partitions[0].committed_offset
+
+
+def with_id_of_deleted_topic(config):
+    """Return a producer, a scene in which "t" was recreated, the old id of "t", and a member that has joined since."""
+    lab, producer = with_producer(v2=True, config={"group.initial.rebalance.delay.ms": "0"} | config)
+    x.find(producer.client, "g")
+    scene = SimpleNamespace(lab=lab, client=lab.connect())
+    old_id = lab.node.broker.topics["t"].id
+    delete(scene)
+    x.create(scene.client, "t")
+    return producer, scene, old_id, join_eagerly(scene)
+
+
+@pytest.mark.parametrize(("epoch", "stored"), [(0, 0), (1, 5)])
+def test_only_a_member_may_name_the_new_topic_by_the_id_of_the_deleted_one(epoch, stored):
+    producer, scene, old_id, member = with_id_of_deleted_topic({})
+
+    assert commit_by_id(producer, old_id, 5, epoch) == ErrorCode.UNKNOWN_TOPIC_ID
+    assert commit_by_id(producer, old_id, 5, epoch, member) == 0
+    assert producer.end() == 0
+
+    assert fetch_by_id(scene.client, old_id) == (ErrorCode.UNKNOWN_TOPIC_ID, -1)
+    assert fetch_by_id(scene.client, old_id, member) == (0, stored)
+
+
+def test_the_id_of_a_deleted_topic_is_unknown_where_kafka_is_emulated():
+    producer, scene, old_id, member = with_id_of_deleted_topic({"emulate.kafka": "true"})
+
+    assert commit_by_id(producer, old_id, 5, 0, member) == ErrorCode.UNKNOWN_TOPIC_ID
+    assert fetch_by_id(scene.client, old_id, member) == (ErrorCode.UNKNOWN_TOPIC_ID, -1)
+
+
+def test_the_id_of_a_deleted_topic_does_not_name_an_older_one_that_was_restored():
+    producer, scene, old_id, member = with_id_of_deleted_topic({})
+    newer_id = scene.lab.node.broker.topics["t"].id
+    delete(scene)
+    assert not restore(scene.lab, "t", 0).error_code
+    assert scene.lab.node.broker.topics["t"].id == old_id
+
+    assert commit_by_id(producer, newer_id, 5, 1, member) == ErrorCode.UNKNOWN_TOPIC_ID
+
+
+def test_the_id_of_a_deleted_topic_needs_the_permissions_of_its_name():
+    producer, scene, old_id, member = with_id_of_deleted_topic(secured.SETTINGS)
+    secured.grant(scene.client, "WRITE TRANSACTIONAL_ID x", "READ GROUP g")
+    app = secured.as_user(producer.client)
+
+    assert commit_by_id(producer, old_id, 5, 1, member) == ErrorCode.TOPIC_AUTHORIZATION_FAILED
+    assert fetch_by_id(app, old_id, member) == (ErrorCode.TOPIC_AUTHORIZATION_FAILED, -1)
+    secured.grant(scene.client, "READ TOPIC t")
+    assert commit_by_id(producer, old_id, 5, 1, member) == 0
 
 
 @pytest.mark.parametrize("restarts", [False, True])
