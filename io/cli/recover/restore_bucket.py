@@ -105,16 +105,16 @@ def restore(args: argparse.Namespace, choice: Choice) -> int:
 def _schemas(
     args: argparse.Namespace, connected: Client, plan: Restoration, status: StatusLine
 ) -> SchemaRestore | None:
-    """Check the schemas of a restore that leaves out the bucket's `_schemas`. Only a topic whose sample has a schema is
-    read twice."""
+    """Check the schemas of a restore that leaves out the bucket's `_schemas`. This reads all records in advance,
+    because any of them may have an id for which the restore must be refused."""
     if REGISTRY_TOPIC in plan.logs or REGISTRY_TOPIC not in plan.saved.topics:
         return None
-    scans = {
-        name.removeprefix(args.prefix): scan_bucket(name, logs, is_sample=False)
-        for name, logs in plan.logs.items()
-        if any(scan_bucket(name, logs, is_sample=True).schemas())
-    }
-    if not scans:
+    scans = {}
+    for name, logs in plan.logs.items():
+        status.show(f"looking for schema ids in {name}")
+        scans[name.removeprefix(args.prefix)] = scan_bucket(name, logs)
+    status.show("")
+    if not any(any(scan.schemas()) for scan in scans.values()):
         return None
     entries = [
         Entry(record.key or b"", record.value)

@@ -2,7 +2,6 @@
 
 import os
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import chain, islice
 from pathlib import Path
 
 from odradek.core.offline.restore.lost_logs import LostLog
@@ -28,14 +27,11 @@ def scan_files(home: Path, name: str, topic: SavedTopic, *, is_sample: bool) -> 
     return scan
 
 
-def scan_bucket(name: str, logs: Sequence[LostLog], *, is_sample: bool) -> TopicScan:
-    """Scan all objects, or only the first and the last of each partition. Raises `Failed`."""
+def scan_bucket(name: str, logs: Sequence[LostLog]) -> TopicScan:
+    """Scan all objects of a topic. Raises `Failed`."""
     scan = TopicScan()
     for number, log in enumerate(logs):
-        chunks = log.batches(log.start)
-        if is_sample:
-            chunks = chain(islice(chunks, 1), log.batches(max(log.start, log.saved - 1)))
-        for batch in batches_in(chunks):
+        for batch in batches_in(log.batches(log.start)):
             scan.add_batch(TopicPartition(name, number), batch)
     return scan
 

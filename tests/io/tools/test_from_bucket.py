@@ -106,18 +106,20 @@ def restoring(bucket, *words):
     return "restore", "--from-bucket", f"file://{bucket}", *words
 
 
-def test_one_topic_brings_the_schemas_of_its_records(odradek, tmp_path):
+def test_one_topic_brings_a_schema_that_only_an_object_in_its_middle_names(odradek, tmp_path):
     lab = tiered_lab(WITH_BACKUP | ONE_LOG)
     client = lab.connect()
     create(client, "_schemas", cleanup_policy="compact")
-    create(client, "table", cleanup_policy="compact")
+    create(client, "table", **TIERED | {"retention_ms": "-1"})
     for subject, schema_id in {"table-value": 7, "other-value": 8}.items():
         key = json.dumps({"keytype": "SCHEMA", "subject": subject, "version": 1, "magic": 1})
         schema = json.dumps({"subject": subject, "version": 1, "id": schema_id, "schema": '"int"', "deleted": False})
         produce(client, "_schemas", bytes(keyed(f"{key}={schema}".replace(" ", ""), lab.wall)))
+    fill(lab, client, range(20), "table")
     produce(client, "table", bytes(keyed("a=\0\0\0\0\7\2", lab.wall)))
+    fill(lab, client, range(21, 41), "table")
     lab.sleep(3 * ROUND_MS)
-    restore = restoring(written(lab.objects, tmp_path), "--topic", "table")
+    restore = restoring(written(lab.objects, tmp_path), "--topic", "table", "-c", "remote.storage.enable=false")
 
     with Broker() as new, Client(new.bootstrap_servers) as connected:
         odradek.ok(*restore, "--no-schemas", "--prefix", "bare.", "-b", new.bootstrap_servers)
