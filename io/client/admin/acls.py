@@ -105,6 +105,12 @@ def rights_on_topics(client: Client, names: Sequence[str]) -> dict[str, int]:
     }
 
 
+def unreadable_topics(client: Client, names: Sequence[str]) -> set[str]:
+    """Return those topics that this client may describe but not read. A monitor asks this before it reads, because
+    brokers log a warning for each request that they deny."""
+    return {name for name, rights in rights_on_topics(client, names).items() if not rights >> Operation.READ & 1}
+
+
 def list_acls(client: Client, wanted: AclFilter = ALL) -> list[Acl]:
     """Return the ACLs that match a filter, sorted. Raises `ServerError` with SECURITY_DISABLED if the cluster has no
     authorizer."""

@@ -5,10 +5,12 @@ Invariant: one reading looks up at most `LOOKUPS_MAX` records; the partitions ta
 meanwhile.
 """
 
+from contextlib import suppress
 from typing import NamedTuple
 
 from odradek.io.base.runtime import monotonic
 from odradek.io.client import Client, TopicPartition
+from odradek.io.client.admin.acls import unreadable_topics
 from odradek.io.client.errors import ClientError
 from odradek.io.client.fetcher import fetch_first_record
 from odradek.io.client.link import Link
@@ -94,6 +96,12 @@ class Ages:
             is_final = known.timestamp is not None and known.open_transaction is None
             if not is_final and known.offset < reading.ends[at.place]:
                 due.setdefault(at, []).append(key)
+        unreadable: set[str] = set()
+        with suppress(ClientError):  # Ages must not fail a reading.
+            unreadable = unreadable_topics(client, sorted({at.place.topic for at in due}))
+        for at in [at for at in due if at.place.topic in unreadable]:
+            self._ages |= dict.fromkeys(due.pop(at), Age())
+            self._next[at] = _Next(self._next[at].offset)
         pending = list(due)[:LOOKUPS_MAX]
         byte_budget, deadline = LOOKUP_BYTES_MAX, monotonic() + LOOKUPS_S_MAX
         wave_size, largest = FIRST_WAVE, 1
@@ -104,7 +112,7 @@ class Ages:
                 for key in due[at]:  # The key goes to the end of the queue.
                     age = self._ages.pop(key)
                     self._ages[key] = Age() if isinstance(size, ClientError) else age
-            for at in sizes.errors:  # For example, this client may not read the topic.
+            for at in sizes.errors:
                 self._next[at] = _Next(self._next[at].offset)
             byte_budget -= sum(sizes.succeeded.values())
             largest = max([largest, *sizes.succeeded.values()])
