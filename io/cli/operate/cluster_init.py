@@ -24,6 +24,7 @@ from odradek.io.tools.new_cluster.layout import CONTROLLERS, Layout, Node, parse
 CLIENT_PORT = 9092
 REGISTRY_PORT = 8081
 CONSOLE_PORT = 8080
+ADD_CONTROLLER = "odradek cluster add-controller --config server.properties --command-config client.properties"
 
 
 def init(argv: list[str]) -> int:
@@ -33,6 +34,8 @@ def init(argv: list[str]) -> int:
         args.profile or args.registry_host or args.console_host
     ):
         raise Usage("--profile, --registry-host and --console-host are only for a new cluster")
+    if args.voter and not args.add:
+        raise Usage(f"--voter is only for --add: the voters of a new cluster are its first {CONTROLLERS} nodes")
     if args.renew:
         _renew(args)
     elif args.replace is not None:
@@ -70,10 +73,12 @@ def _parser() -> Parser:
         "--registry-host", metavar="HOST[:PORT]", help=f"where the registry runs (the first host, port {REGISTRY_PORT})"
     )
     add("--console-host", metavar="HOST[:PORT]", help=f"where the console runs (the first host, port {CONSOLE_PORT})")
-    later = parser.add_argument_group("for a directory that this command has written").add_mutually_exclusive_group()
+    for_existing = parser.add_argument_group("for a directory that this command has written")
+    later = for_existing.add_mutually_exclusive_group()
     later.add_argument("--add", action="store_true", help="write the folder of one more broker")
     later.add_argument("--replace", metavar="ID", type=int, help="write a new folder for a node that has lost its disk")
     later.add_argument("--renew", action="store_true", help="write a new key and certificate for each server")
+    for_existing.add_argument("--voter", action="store_true", help="with --add: the broker is also a controller")
     output_option(parser, "one object")
     return parser
 
@@ -143,7 +148,7 @@ def _add_broker(args: argparse.Namespace) -> None:
     added = _nodes(args, first_id=max(node.id for node in layout.nodes) + 1)
     if len(added) != 1:
         raise Usage("--add needs one host")
-    (node,) = added
+    node = added[0]._replace(is_added_voter=args.voter)
     serves_java = not layout.hosts_that_java_rejects()
     layout = layout._replace(nodes=(*layout.nodes, node))
     layout.check()
@@ -152,6 +157,8 @@ def _add_broker(args: argparse.Namespace) -> None:
     directory.write_added_broker(args.dir, layout, authority)
     folder = args.dir / node.folder
     text = f"Wrote {folder}. Move it to {node.host}, and run its start.sh. Then run odradek cluster rebalance."
+    if node.is_controller:
+        text += f"\nTo make it a voter, run this in that folder:\n\n{ADD_CONTROLLER}"
     _show(args, text, layout, authority, [(str(folder), str(node.listeners["CLIENTS"]))])
 
 
@@ -161,15 +168,15 @@ def _replace(args: argparse.Namespace) -> None:
     layout, authority = directory.read_cluster(args.dir)
     node = next((node for node in layout.nodes if node.id == args.replace), None)
     if node is None:
-        raise Usage(f"--replace: {args.dir} has the nodes 1 to {len(layout.nodes)}, and no node {args.replace}")
+        ids = ", ".join(str(other.id) for other in layout.nodes)
+        raise Usage(f"--replace: {args.dir} has the nodes {ids}, and no node {args.replace}")
     directory.write_replacement(args.dir, layout, node, authority)
     folder = args.dir / node.folder
     text = f"Wrote {folder}. Move it to {node.host}, make sure that the old node is stopped, and run its start.sh."
     if node.is_controller:
         text += (
             "\nThen restore its vote. In that folder, run:\n\n"
-            f"odradek cluster remove-controller {node.id} --command-config client.properties\n"
-            "odradek cluster add-controller --config server.properties --command-config client.properties"
+            f"odradek cluster remove-controller {node.id} --command-config client.properties\n{ADD_CONTROLLER}"
         )
     _show(args, text, layout, authority, [(str(folder), str(node.listeners["CLIENTS"]))])
 

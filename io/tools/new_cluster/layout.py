@@ -11,7 +11,7 @@ from odradek.core.config.address import PORT_MAX, Address, parse_address, withou
 from odradek.io.base.errors import Usage
 
 CONTROLLERS = 3
-"""The first three nodes are also controllers. Further nodes are only brokers."""
+"""The first three nodes are also controllers. Further nodes are only brokers, unless they are added as voters."""
 LISTENERS = ("CLIENTS", "QUORUM", "BROKERS")
 """The listeners of a node, in the order of their consecutive ports."""
 HOST_NAME = re.compile(r"(?=.{1,253}$)(?!-)([a-z0-9_-]{1,63}\.)*(?![0-9]+$)[a-z0-9_-]{1,63}")
@@ -26,6 +26,7 @@ class Node(NamedTuple):
     port: int
     """The port for clients."""
     rack: str = ""
+    is_added_voter: bool = False
 
     @property
     def folder(self) -> str:
@@ -33,7 +34,7 @@ class Node(NamedTuple):
 
     @property
     def is_controller(self) -> bool:
-        return self.id <= CONTROLLERS
+        return self.id <= CONTROLLERS or self.is_added_voter
 
     @property
     def listeners(self) -> dict[str, Address]:

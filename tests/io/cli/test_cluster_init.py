@@ -161,6 +161,20 @@ def test_an_added_broker_gets_the_next_id_and_is_renewed_with_the_others(odradek
     assert certificate(renewed).public_key() != certificate("cluster/node-5/tls.pem").public_key()
 
 
+def test_an_added_voter_is_a_controller_for_the_folders_that_are_written_later(odradek):
+    assert "only for --add" in odradek("cluster", "init", "--voter", *HOSTS).err
+    odradek.ok("cluster", "init", *HOSTS)
+    assert "add-controller" in odradek.ok("cluster", "init", "--add", "kafka5.example", "--voter").out
+    shutil.rmtree("cluster/node-5")
+
+    odradek.ok("cluster", "init", "--replace", 5)
+    odradek.ok("cluster", "init", "--add", "kafka6.example")
+
+    voter, broker = (read_properties(f"cluster/node-{node}/server.properties") for node in (5, 6))
+    assert (voter["process.roles"], broker["process.roles"]) == ("broker,controller", "broker")
+    assert broker["controller.quorum.bootstrap.servers"].endswith(",kafka5.example:9093")
+
+
 def test_a_cluster_that_has_names_which_java_rejects_can_still_grow_and_be_renewed(odradek):
     odradek.ok("cluster", "init", "kafka-1", "kafka-2", "kafka-3")
     assert "Java" in odradek("cluster", "init", "--add", "kafka_4").err

@@ -25,8 +25,8 @@ STOPPED_NODE = Cause(
         r"health: node-down of \[{subject}\]",
         r"health: quorum-at-risk",
         r"health: partitions-under-replicated",
-        # The node stops during a health check that has chosen it.  A node's ports end with its id.
-        r"health: not checked: .* 127\.0\.0\.\d:\d+{subject}\b",
+        # The node stops during a health check that has chosen it.  A node's host ends with its id.
+        r"health: not checked: .* 127\.0\.0\.1?{subject}:",
         r"command: odradek: broker {subject} has replicas but is down",
         r"command: odradek: orders-\d cannot have 3 replicas: only 2 brokers",
         r"command: (odradek: .*PREFERRED_LEADER_NOT_AVAILABLE.*\n?)+$",

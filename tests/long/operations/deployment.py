@@ -15,7 +15,7 @@ from odradek.io.tools.health.watch import HealthWatch
 from odradek.io.tools.lag.monitor import Monitor
 from tests.long.operations import causes
 from tests.long.operations.clients import JavaClients, LibrdkafkaClients
-from tests.long.operations.cluster import ADMIN, COMMAND_TIMEOUT_S, Cluster, CommandFailed, Node
+from tests.long.operations.cluster import COMMAND_TIMEOUT_S, Cluster, CommandFailed, Node
 from tests.long.operations.judge import Journal, Symptom
 from tests.long.operations.ledger import FIRST_PARTITIONS, Ledger
 from tests.support.waiting import wait_until
@@ -45,8 +45,8 @@ class Deployment:
         self._lag_monitor = Monitor()
         self._cause_watch = CauseWatch(groups_per_poll=10, seconds_per_poll=LOOKUP_S)
 
-    def set_up(self, *, fixed_voters: bool) -> None:
-        self.cluster.found(fixed_voters=fixed_voters)
+    def set_up(self) -> None:
+        self.cluster.found()
         self.wait_until_healthy()
         # A procedure gives `orders` its third replica.
         self.cluster.run(f"odradek topic create orders -p {FIRST_PARTITIONS} -r 2 -c min.insync.replicas=1")
@@ -146,7 +146,7 @@ class Deployment:
 
     def _client(self) -> Client:
         """Make the client that the commands use.  A new process for each frequent task would double the load."""
-        return Client(self.cluster.addresses("CLIENTS"), security=self.cluster.security(ADMIN))
+        return Client(self.cluster.addresses("CLIENTS"), security=self.cluster.security(self.cluster.admin))
 
     def _replace_temporary_topic(self) -> None:
         """Create a topic with the default number of replicas, and delete the previous one."""

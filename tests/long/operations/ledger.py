@@ -6,7 +6,7 @@ from contextlib import closing, contextmanager
 
 from tests.long.operations import causes
 from tests.long.operations.clients import JavaClients, LibrdkafkaClients, read_until
-from tests.long.operations.cluster import ADMIN, Cluster, Login
+from tests.long.operations.cluster import Cluster, Login
 from tests.long.operations.judge import Entry, Journal
 
 FIRST_PARTITIONS = 3
@@ -77,7 +77,7 @@ class Ledger:
     def audit_topic(self, topic: str, acknowledged: list[Entry], partitions: int) -> None:
         """Read the application's topic or a copy of it from the beginning, and compare it with these records."""
         stored: list[Entry] = []
-        with closing(LibrdkafkaClients(self._cluster, topic, ADMIN)) as clients:
+        with closing(LibrdkafkaClients(self._cluster, topic, self._cluster.admin)) as clients:
             clients.assign(partitions)
             read_until(clients, set(acknowledged), stored)
             stored += clients.poll()

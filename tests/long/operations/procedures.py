@@ -7,14 +7,14 @@ their effect.
 import json
 import shutil
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import closing
 from random import Random
 from typing import NamedTuple
 
 from tests.long.operations import causes, manual
 from tests.long.operations.clients import LibrdkafkaClients
-from tests.long.operations.cluster import ADMIN, FIRST_HOST, NEW_ISSUER, OTHER_HOST, Cluster, Node
+from tests.long.operations.cluster import BOTH_ISSUERS, NEW_ISSUER, Cluster, Node
 from tests.long.operations.deployment import Deployment
 from tests.long.operations.judge import Entry
 from tests.support.waiting import wait_until
@@ -35,25 +35,23 @@ def restart_all_nodes(deployment: Deployment, random: Random) -> None:
 def replace_disk(deployment: Deployment, random: Random) -> None:
     cluster, journal = deployment.cluster, deployment.journal
     node = random.choice(cluster.nodes)
-    own_file = {"node3.properties": node.file}
+    page = "replace-disk.md"
+    own_file = {"node3.properties": node.settings_file.name}
     with journal.causing(causes.STOPPED_NODE, node.id), journal.causing(causes.NEW_DISK, node.id):
         with deployment.node_stopped(node):
             cluster.run("odradek cluster health", exit_codes=(3,))  # With the status critical, the disk must stay.
-            shutil.rmtree(cluster.directory / node.settings["log.dirs"])
-            cluster.assign("replace-disk.md", "CLUSTER_ID")
-            cluster.follow("replace-disk.md", "odradek format", own_file)
-        if not cluster.has_fixed_voters:
-            with journal.causing(causes.OBSERVER, node.id):
-                cluster.follow("replace-disk.md", "odradek cluster remove-controller", {"3": node.id})
-                cluster.follow("replace-disk.md", "odradek cluster add-controller", own_file)
-        cluster.follow("replace-disk.md", "odradek cluster health --wait")
+            shutil.rmtree(node.folder / "data")
+            cluster.run_on(node, _on_node(page, "CLUSTER_ID="), _on_node(page, "odradek format", own_file))
+        with journal.causing(causes.OBSERVER, node.id):
+            cluster.run_on(node, _on_node(page, "odradek cluster remove-controller", {"3": node.id}))
+            cluster.run_on(node, _on_node(page, "odradek cluster add-controller", own_file))
+        cluster.follow(page, "odradek cluster health --wait")
     _check_voters(cluster)
 
 
-def convert_fixed_voters(deployment: Deployment, _: Random) -> None:
-    """The procedures that change voters come later, and fail unless this one has worked."""
-    deployment.cluster.follow("cluster.md", "odradek cluster upgrade kraft.version")
-    deployment.cluster.write_files()
+def _on_node(page: str, beginning: str, replacements: Mapping[str, object] | None = None) -> str:
+    """Return a command of the manual for a node's folder, where it logs in with the node's certificate."""
+    return manual.command(page, beginning, replacements, connection="--command-config client.properties")
 
 
 def add_node(deployment: Deployment, _: Random) -> None:
@@ -62,18 +60,16 @@ def add_node(deployment: Deployment, _: Random) -> None:
 
 def commission(deployment: Deployment, node_id: int) -> None:
     cluster, page = deployment.cluster, "add-remove-nodes.md"
-    cluster.assign(page, "CLUSTER_ID")
-    node = cluster.add_node(node_id)
-    own_file = {"node4.properties": node.file}
-    cluster.follow(page, "odradek format", own_file)
+    node = cluster.add_voter(node_id)
+    own_file = {"node4.properties": node.settings_file.name}
     with deployment.journal.causing(causes.OBSERVER, node.id):
         with deployment.journal.causing(causes.STOPPED_NODE, node.id):
             cluster.start(node)
         with deployment.journal.causing(causes.MOVED_LEADERS):
             cluster.follow(page, "odradek cluster rebalance --add-broker", {"4": node.id})
-        cluster.follow(page, "odradek cluster add-controller", own_file)
+        cluster.run_on(node, _on_node(page, "odradek cluster add-controller", own_file))
         cluster.follow(page, "odradek cluster health --wait")
-    cluster.write_files()
+    cluster.update_bootstrap_servers()
     _check_voters(cluster)
     assert any(node.id in replicas for replicas in _replicas(cluster)), "the new broker has no replica"
 
@@ -97,7 +93,8 @@ def decommission(deployment: Deployment, node: Node) -> None:
             if any(node.id in replicas for replicas in _replicas(cluster)):  # A topic was created meanwhile.
                 cluster.follow(page, "odradek cluster rebalance --remove-broker", own_id)
             cluster.follow(page, "odradek cluster health --wait")
-    cluster.write_files()
+    cluster.forget(node)
+    cluster.update_bootstrap_servers()
     _check_voters(cluster)
 
 
@@ -106,9 +103,9 @@ def move_voter(deployment: Deployment, random: Random) -> None:
     node = random.choice(cluster.nodes)
     with journal.causing(causes.STOPPED_NODE, node.id):
         with deployment.node_stopped(node):
-            node.settings["listeners"] = node.settings["listeners"].replace(FIRST_HOST, OTHER_HOST)
-            cluster.write_file(node)
-        cluster.write_files()
+            cluster.change_host(node, f"127.0.0.1{node.id}")
+            cluster.renew_certificates()
+        cluster.update_bootstrap_servers()
         wait_until(
             lambda: node.address("QUORUM") in cluster.follow("add-remove-nodes.md", "odradek cluster describe"),
             "the voter's new address in the quorum",
@@ -123,14 +120,14 @@ def renew_certificates(deployment: Deployment, _: Random) -> None:
     def is_renewed(node: Node) -> bool:
         return node not in cluster.nodes or cluster.presents_its_certificate(node)
 
+    cluster.renew_certificates()
     for node in cluster.nodes:
-        cluster.issue_certificate(node)
         wait_until(lambda node=node: is_renewed(node), f"the new certificate of node {node.id}", pause_s=0.5)
 
 
 def change_issuer(deployment: Deployment, random: Random) -> None:
-    _trust(deployment, "both-issuers.pem")
-    deployment.cluster.issuer = NEW_ISSUER
+    _trust(deployment, BOTH_ISSUERS)
+    deployment.cluster.run(f"cp {NEW_ISSUER}.key prod/ca.key; cp {NEW_ISSUER}.pem prod/ca.pem")
     renew_certificates(deployment, random)
     _trust(deployment, f"{NEW_ISSUER}.pem")
 
@@ -180,7 +177,7 @@ def restore_from_trash(deployment: Deployment, _: Random) -> None:
     cluster = deployment.cluster
     cluster.run("odradek topic create events")
     values = [(0, f"event-{number}") for number in range(100)]
-    with closing(LibrdkafkaClients(cluster, "events", ADMIN)) as clients:
+    with closing(LibrdkafkaClients(cluster, "events", cluster.admin)) as clients:
         offsets = clients.send(values)
     deployment.delete_topic("events")
     # Another procedure may have stopped a broker, and the list then says that it lacks that broker's entries.
@@ -232,7 +229,7 @@ class Procedure(NamedTuple):
     """Two procedures that change the same thing do not run at once.  The manual says to change one node at a time, and
     two plans for the same replicas, or two renewals of the same files, would undo each other."""
     after: tuple[Callable[[Deployment, Random], None], ...] = ()
-    """The procedures that must have ended before this one begins, if the run has them."""
+    """The procedures that must have ended before this one begins."""
 
     @property
     def name(self) -> str:
@@ -245,10 +242,9 @@ CERTIFICATES = frozenset({"certificates"})
 PROCEDURES = (
     Procedure(restart_all_nodes, NODES),
     Procedure(replace_disk, NODES),
-    Procedure(convert_fixed_voters, NODES),
-    Procedure(add_node, NODES | REPLICAS, after=(convert_fixed_voters,)),
+    Procedure(add_node, NODES | REPLICAS | CERTIFICATES),
     Procedure(remove_node, NODES | REPLICAS, after=(add_node,)),
-    Procedure(move_voter, NODES, after=(convert_fixed_voters,)),
+    Procedure(move_voter, NODES | CERTIFICATES),
     Procedure(renew_certificates, CERTIFICATES),
     Procedure(change_issuer, CERTIFICATES),
     Procedure(change_passwords),
@@ -261,9 +257,9 @@ PROCEDURES = (
 )
 
 
-def draw_stages(random: Random, *, fixed_voters: bool) -> list[list[Procedure]]:
+def draw_stages(random: Random) -> list[list[Procedure]]:
     """Return every procedure once, in stages of one or two that run at the same time."""
-    waiting = [procedure for procedure in PROCEDURES if fixed_voters or procedure.steps is not convert_fixed_voters]
+    waiting = list(PROCEDURES)
     random.shuffle(waiting)
     stages = []
     while waiting:

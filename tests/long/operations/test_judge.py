@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from tests.long.operations.judge import Cause, Entry, Episode, Journal, Symptom
-from tests.long.operations.procedures import PROCEDURES, convert_fixed_voters, draw_stages
+from tests.long.operations.procedures import PROCEDURES, draw_stages
 
 FIRST, SECOND, LATER = Entry(0, 0, "first"), Entry(0, 1, "second"), Entry(0, 2, "later")
 RESTART = Episode(Cause("a restart", (r"node{subject}: stopping",), lingers_s=5), subject=2, began=100, ended=110)
@@ -65,15 +65,14 @@ def test_a_run_in_which_nothing_happens_fails(journal):
     ]
 
 
-@pytest.mark.parametrize("fixed_voters", [False, True])
-def test_each_draw_has_every_procedure_once_in_an_order_that_the_manual_allows(fixed_voters):
-    wanted = [procedure.name for procedure in PROCEDURES if fixed_voters or procedure.steps is not convert_fixed_voters]
+def test_each_draw_has_every_procedure_once_in_an_order_that_the_manual_allows():
+    wanted = [procedure.name for procedure in PROCEDURES]
     for seed in range(100):
-        stages = draw_stages(Random(seed), fixed_voters=fixed_voters)
+        stages = draw_stages(Random(seed))
 
         stage_of = {procedure.steps: number for number, stage in enumerate(stages) for procedure in stage}
         assert sorted(procedure.name for stage in stages for procedure in stage) == sorted(wanted)
         assert sum(len(stage) == 2 for stage in stages) >= 4
         assert not any(stage[0].changes & stage[1].changes for stage in stages if len(stage) == 2)
         for procedure in PROCEDURES:
-            assert all(stage_of.get(earlier, -1) < stage_of[procedure.steps] for earlier in procedure.after)
+            assert all(stage_of[earlier] < stage_of[procedure.steps] for earlier in procedure.after)

@@ -1,4 +1,4 @@
-"""An operator follows the procedures of the manual on real, secured nodes, two at a time, and meets no surprise.
+"""An operator follows the manual's procedures on the cluster of `cluster init`, two at a time, and meets no surprise.
 
     pytest tests/long/operations                         a fresh seed, which the test prints
     OPERATIONS_SEED=7 pytest tests/long/operations       the same procedures, order and nodes again
@@ -49,8 +49,7 @@ def test_the_procedures_of_the_manual_have_no_surprise(tmp_path, capsys):
     need("openssl", "java", "javac", "mvn")
     seed = int(os.environ.get("OPERATIONS_SEED") or secrets.randbelow(10**9))
     random = Random(seed)
-    fixed_voters = random.random() < 0.5
-    stages = draw_stages(random, fixed_voters=fixed_voters)
+    stages = draw_stages(random)
     stages = [[procedure for procedure in stage if procedure.name in chosen_names()] for stage in stages]
     with capsys.disabled():
         order = ", ".join(" + ".join(procedure.name for procedure in stage) for stage in stages if stage)
@@ -60,7 +59,7 @@ def test_the_procedures_of_the_manual_have_no_surprise(tmp_path, capsys):
         journal = Journal(stack.enter_context((tmp_path / "journal.log").open("w")))
         deployment = Deployment(stack, journal, tmp_path)
         with deployment.noting_failure():
-            deployment.set_up(fixed_voters=fixed_voters)
+            deployment.set_up()
             with deployment.running():
                 for stage in filter(None, stages):
                     seeded = [(procedure, Random(f"{seed}/{procedure.name}")) for procedure in stage]
