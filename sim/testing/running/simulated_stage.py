@@ -39,6 +39,7 @@ from odradek.sim.testing.services.faults import OUTAGE
 from odradek.sim.testing.services.stage import Launch, Process, Program, WrittenFile, cluster_variables
 from odradek.sim.testing.traced.commands import command_for
 from odradek.sim.testing.traced.life import TracedLife
+from odradek.sim.testing.traced.names import resolver_files
 from odradek.sim.testing.traced.processors import processor
 from odradek.sim.testing.traced.run_files import RunFiles
 from odradek.sim.world import World
@@ -142,7 +143,9 @@ class VirtualStage:
         self._traced: list[TracedLife] = []
         self._home = os.path.dirname(output_path)
         self._output_path = os.path.realpath(output_path)
-        self._files = RunFiles(self._home, lambda: WALL_NS + self.world.now)
+        self._files = RunFiles(
+            self._home, lambda: WALL_NS + self.world.now, lambda: resolver_files(self.network, self.nodes)
+        )
         self._hash = blake2b(digest_size=8)
         self._topics: dict[bytes, str] = {}
         self._conversations: dict[str, Conversation] = {}

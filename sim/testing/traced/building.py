@@ -1,4 +1,4 @@
-"""The build of the two C parts of tracing: the launcher (`launch.c`) and the clock library (`vdso.c`).
+"""The build of the C parts of tracing: the launcher (`launch.c`), the clock library (`vdso.c`), and `traps.c`.
 
 An installation builds them into a folder of this package whose name has a checksum of the sources, so no stale build is
 used. A checkout or a pure wheel builds them into the user's cache when they are first needed.
@@ -20,6 +20,7 @@ C_STANDARD: Final = "-std=gnu2x"
 """C23, by the name that Debian 12's GCC 12 knows too. That compiler lacks `nullptr`, `constexpr` and `bool`."""
 LAUNCHER: Final = "launch"
 CLOCK_LIBRARY: Final = "vdso"
+TRAPS_LIBRARY: Final = "traps"
 SHARED_ADDRESS: Final = 0x6F00_0000_0000
 """Where a traced program has the memory that it shares with the simulator. The kernel maps its loader above that, so it
 must have addresses of at least 47 bits."""
@@ -44,7 +45,7 @@ class Target(NamedTuple):
 
 def folder_name(target: Target) -> str:
     """Return the name of the folder for a build of the present sources."""
-    sources = b"".join((SOURCES / name).read_bytes() for name in ("launch.c", "vdso.c", "vdso.lds"))
+    sources = b"".join((SOURCES / name).read_bytes() for name in ("launch.c", "traps.c", "vdso.c", "vdso.lds"))
     return f"compiled_{crc32(sources + repr((LIBRARY_FLAGS, *target)).encode()):08x}"
 
 
@@ -64,7 +65,7 @@ def build(parent: Path, target: Target) -> Path:
         versions = Path(work, "versions")
         versions.write_text(f"{target.vdso_version} {{ global: __*; local: *; }};")
         library_flags = (*LIBRARY_FLAGS, *target.definitions, "-Xlinker", f"--version-script={versions}")
-        for name, flags in ((LAUNCHER, ()), (CLOCK_LIBRARY, library_flags)):
+        for name, flags in ((LAUNCHER, ()), (CLOCK_LIBRARY, library_flags), (TRAPS_LIBRARY, ("-shared", "-fPIC"))):
             command = [*compiler, C_STANDARD, "-O2", "-s", *flags, "-o", str(unfinished / name), f"{name}.c"]
             done = subprocess.run(command, cwd=SOURCES, stderr=subprocess.PIPE, check=False)
             if done.returncode:

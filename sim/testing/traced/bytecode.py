@@ -18,7 +18,7 @@ from typing import Final
 
 from odradek.sim.testing.services.stage import PYTHON
 from odradek.sim.testing.traced.building import user_cache
-from odradek.sim.testing.traced.ptrace import read_file
+from odradek.sim.testing.traced.ptrace import read_file, traps
 
 PREFIX: Final = "/world.home/.pycache"
 """The value of PYTHONPYCACHEPREFIX. It lies in the directory of the run, in case that a program compiles into it."""
@@ -89,6 +89,7 @@ def _compiler(interpreter: str, folder: bytes) -> tuple[int, int]:
     _remove_oldest(folder)
     its_input, requests = posix.pipe()
     responses, its_output = posix.pipe()
+    traps().end_traps()
     posix.posix_spawn(
         interpreter,
         [interpreter, "-S", "-W", "ignore", "-c", COMPILER],

@@ -6,9 +6,10 @@ Whether anything is there shows when the program connects, and the report can th
 
 import struct
 from _socket import inet_aton
+from collections.abc import Sequence
 from typing import Final
 
-from odradek.sim.testing.network.addresses import Network
+from odradek.sim.testing.network.addresses import LOCALHOST, Network
 
 DNS_PORT: Final = 53
 HEADER_BYTES: Final = 12
@@ -19,6 +20,16 @@ CLASS_INTERNET: Final = 1
 AUTHORITATIVE_RESPONSE: Final = 0x8580
 NAME_OF_QUESTION: Final = 0xC000 | HEADER_BYTES
 TTL_S: Final = 3600
+
+
+def resolver_files(network: Network, nodes: Sequence[str]) -> dict[bytes, str]:
+    """Return the text of each file that configures the resolvers. The nodes are in /etc/hosts, because a client that
+    gets no connection looks them up many times a second, and a query costs twenty stops more than that file."""
+    return {
+        b"/etc/hosts": "".join(f"{network.ip_address(host)} {host}\n" for host in (LOCALHOST, *nodes)),
+        b"/etc/resolv.conf": "nameserver 127.0.0.53\n",
+        b"/etc/nsswitch.conf": "passwd: files\ngroup: files\nhosts: files dns\n",
+    }
 
 
 def dns_response(query: bytes, network: Network) -> bytes:

@@ -70,6 +70,8 @@ class Overlay:
         self.times = times
         self.is_private = is_private
         """If False, all paths are shared, so the instance changes the user's files."""
+        self.system_files: dict[bytes, bytes] = {}
+        """The files that the instance finds in place of some of the real machine, such as /etc/hosts."""
         self.copied: set[Identity] = set()
         """The user's files that have a copy. A descriptor that was opened before still leads to the original."""
         self.known_directories: set[bytes] = set()

@@ -6,6 +6,7 @@ import shutil
 import stat
 from collections.abc import Callable
 from contextlib import suppress
+from functools import cached_property
 
 from odradek.sim.testing.services.stage import WrittenFile
 from odradek.sim.testing.traced.file_times import FileTimes, RealStatus
@@ -15,11 +16,13 @@ from odradek.sim.testing.traced.overlay import Overlay
 class RunFiles:
     """This class holds the overlay of each instance, and the times of the files."""
 
-    def __init__(self, home: str, wall_clock: Callable[[], int]) -> None:
+    def __init__(self, home: str, wall_clock: Callable[[], int], system_texts: Callable[[], dict[bytes, str]]) -> None:
+        """`system_texts` returns the files that replace those of the real machine, by their paths."""
         self._home = os.fsencode(os.path.realpath(home))
         self._folder = self._home + b".private"
         """Holds the upper directories. It lies beside the directory of the run, whose files a service may delete."""
         self._times = FileTimes(posix.stat(home).st_mtime_ns, wall_clock)
+        self._system_texts = system_texts
         self._overlays: dict[str, Overlay] = {}
         self._prepared: Overlay | None = None
         """The files with which a new instance begins."""
@@ -30,11 +33,23 @@ class RunFiles:
             os.makedirs(self._folder, exist_ok=True)
             upper = b"%s/%d" % (self._folder, len(self._overlays))
             overlay = self._overlays[instance] = Overlay(self._home, upper, self._times, is_private)
+            overlay.system_files = self._system_files
             if is_private and self._prepared is not None:
                 overlay.begin_as_copy_of(self._prepared)
         if prepares_others:
             self._prepared = self._overlays[instance]
         return self._overlays[instance]
+
+    @cached_property
+    def _system_files(self) -> dict[bytes, bytes]:
+        """These are real files, so that `stat` and `open` agree. Otherwise libc takes the configuration of its resolver
+        for changed, and reads it again for each look-up."""
+        real_paths = {}
+        for path, text in self._system_texts().items():
+            real_paths[path] = os.path.join(self._folder, os.path.basename(path))
+            with open(real_paths[path], "wb") as file:
+                file.write(text.encode())
+        return real_paths
 
     def written_since(self, wall_ns: int) -> list[WrittenFile]:
         """Return the regular files that an instance has written, created or renamed at or after this time."""

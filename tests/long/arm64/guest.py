@@ -105,7 +105,7 @@ def _compiled_parts() -> Path:
         command = [sys.executable, "-P", "setup.py", "build_ext", f"--build-lib={into}/lib", f"--build-temp={into}/tmp"]
         run(["env", "-C", ROOT, *variables, *command], system.BUILD_S)
 
-    tracing = ("launch.c", "vdso.c", "vdso.lds", "building.py", "processors/aarch64.py")
+    tracing = ("launch.c", "traps.c", "vdso.c", "vdso.lds", "building.py", "processors/aarch64.py")
     sources = ["setup.py", "core/records/fields.py", "core/records/fields.pxd"]
     sources += [f"sim/testing/traced/{name}" for name in tracing]
     return cached(f"arm64-parts-{system.PYTHON_VERSION}", [ROOT / source for source in sources], build) / "lib"
