@@ -55,6 +55,14 @@ def minutes(text: str) -> float:
     return float(text)
 
 
+def shard(text: str) -> tuple[int, int]:
+    """Parse K/N, the number of a job and the number of all jobs."""
+    number, _, total = text.partition("/")
+    if not (number.isdecimal() and total.isdecimal() and 1 <= int(number) <= int(total)):
+        raise argparse.ArgumentTypeError(f"{text!r} is not K/N with a K from 1 to N, such as 2/3")
+    return int(number), int(total)
+
+
 def _repeated(group: argparse._ArgumentGroup, name: str, metavar: str, about: str) -> None:
     group.add_argument(name, action="append", default=[], metavar=metavar, help=f"+ {about}")
 
@@ -152,6 +160,9 @@ def _add_runs(group: argparse._ArgumentGroup) -> None:
     about = "after the first verdict, run random seeds for this long; 0 for none (2, unless --seeds is given)"
     add("--minutes", type=minutes, metavar="N", help=about)
     add("--seeds", type=count, metavar="COUNT", help="after the first verdict, run the seeds from 0 to COUNT - 1")
+    about = "end within this time, such as 2m; if aimed faults are left untried, there is no verdict"
+    add("--budget", metavar="DURATION", help=about)
+    add("--shard", type=shard, metavar="K/N", help="perform the K-th part of the runs, as one of N jobs in CI")
     add("--seed", type=int, action="append", metavar="N", help="run only this seed; may be repeated")
     about = "inject only this aimed fault, such as 'a kill at commit sent'; the `repeat:` line of a report has it"
     _repeated(group, "--aim", "FAULT", about)

@@ -6,11 +6,12 @@ such as the duration of a migration, can be equal in those runs by chance. So a 
 is repeated without its faults, and for as long as it has lasted. What differs there too is no longer compared, and the
 seed is judged again.
 
-On simulated time, the seed then runs once more, and goes on for an hour. If that brings a missing effect, it is *late*:
-from then on every run waits that long, and the seed is judged again.
+On simulated time, the seed also runs once more with its faults, on another core. That shows whether it repeats. If
+effects are missing, this run goes on for an hour. An effect that comes by then is *late*: from then on every run waits
+that long, and the seed is judged again.
 
-Invariant: the judge changes only here, in the process that forks the runs, and only while none is in progress. Each
-later run gets the changed judge. Every change removes a comparison or lengthens the wait, so a seed is judged again
+Invariant: the judge changes only here, in the process that forks the runs, and a run that was forked before a change is
+discarded. Every change removes a comparison or lengthens the wait, so a seed is judged again
 only a bounded number of times.
 """
 
@@ -42,6 +43,8 @@ class CheckingRunner:
         self.can_repeat = runner.can_repeat
         self.revisions = 0
         """How often a check has changed the judge."""
+        self.repeated_digest = ""
+        """The digest of the latest failed run whose check has shown that it repeats."""
         self._runner = runner
         self._judge = judge
         self._show = show
@@ -83,7 +86,7 @@ class CheckingRunner:
         has changed, and the run must be repeated."""
         if self._needs_check(run):
             self._on_accusation(run)
-            if self._withdraw_accusation(run) or self._finds_late_effects(run):
+            if self._changes_judge(run):
                 self.revisions += 1
                 return False
         self._confirmed_seeds.add(run.seed)
@@ -114,15 +117,35 @@ class CheckingRunner:
             return []
         return list(filter(self._judge.fails, run.result.differences))
 
-    def _withdraw_accusation(self, run: Run) -> bool:
-        """Repeat a seed without its faults. Returns whether that has changed the judge."""
-        accused = {difference.target for difference in self._failures(run)}
-        control = run
+    def _changes_judge(self, run: Run) -> bool:
+        """Perform the runs that check a failure side by side, and return whether one of them has changed the judge."""
+        judge = self._judge
+        longest_s = judge.demands.late_s_max
+        missing = next(filter(is_provisional, self._failures(run)), None)
+        waits_an_hour = self.can_repeat and missing is not None and judge.late_s < longest_s
+        checks = []
         if run.faults:
             self._show(f"seed {run.seed} differs from the runs without faults; repeating it without its faults")
-            self._judge.control_s = run.result.seconds
-            (control,) = self._runner.results([run.planned()._replace(faults=())])
-            self._judge.control_s = 0
+            checks.append(run.planned()._replace(faults=(), arguments={"control_s": run.result.seconds}))
+        if waits_an_hour and missing is not None:
+            self._show(f"so far, {judge.sentence(missing)}")
+            self._show(
+                f"seed {run.seed} waits {longest_s} simulated seconds for late effects; {LATE_VARIABLE}=0 skips that"
+            )
+        if self.can_repeat:
+            checks.append(run.planned()._replace(arguments={"waits_an_hour": waits_an_hour}))
+        with closing(self._runner.results(checks)) as results:
+            if self._withdraw_accusation(run, next(results) if run.faults else run):
+                return True
+            if (repetition := next(results, None)) is None:
+                return False
+        if isinstance(repetition.result, TrialResult) and repetition.result.digest == run.result.digest:
+            self.repeated_digest = run.digest
+        return waits_an_hour and self._note_late_effects(repetition)
+
+    def _withdraw_accusation(self, run: Run, control: Run) -> bool:
+        """Compare a failed run with its repetition without faults. Returns whether that has changed the judge."""
+        accused = {difference.target for difference in self._failures(run)}
         result = control.result if isinstance(control.result, TrialResult) else TrialResult(0, [])
         # An outcome that is not approved may be an approved one without its old rows.
         has_new_outcome = any(difference.rule == NEW_OUTCOME for difference in self._failures(run))
@@ -134,26 +157,15 @@ class CheckingRunner:
         self._show(f"seed {run.seed} differs without faults too; judging it again without what varies by itself")
         return True
 
-    def _finds_late_effects(self, run: Run) -> bool:
-        """Repeat a run, and let it go on for an hour. Returns whether that has changed the judge."""
+    def _note_late_effects(self, longer: Run) -> bool:
+        """Handle a repetition that has gone on for an hour. Returns whether that has changed the judge."""
         judge = self._judge
         waited_s = judge.late_s
-        longest_s = judge.demands.late_s_max
-        if not (self.can_repeat and waited_s < longest_s and any(map(is_provisional, self._failures(run)))):
-            return False
-        suspicion = judge.sentence(next(filter(is_provisional, self._failures(run))))
-        self._show(f"so far, {suspicion}")
-        self._show(
-            f"seed {run.seed} waits {longest_s} simulated seconds for late effects; {LATE_VARIABLE}=0 skips that"
-        )
-        judge.waits_an_hour = True
-        (longer,) = self._runner.results([run.planned()])
-        judge.waits_an_hour = False
         if not (isinstance(longer.result, TrialResult) and longer.result.outcomes):
             self._show(f"warning: that wait for late effects was not completed: {headline(longer)}")
             return False
         for target, seconds in longer.result.late_s.items():
-            judge.late[target] = max((seconds, run.seed), judge.late.get(target, (0, 0)))
+            judge.late[target] = max((seconds, longer.seed), judge.late.get(target, (0, 0)))
         return judge.late_s > waited_s
 
 

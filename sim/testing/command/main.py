@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from odradek.core.config.emulation import EMULATE_KAFKA
+from odradek.sim.testing.command.budget import Budget, BudgetSpent
 from odradek.sim.testing.command.campaign import Plan, name_of_run
 from odradek.sim.testing.command.profile.aiming import AIMED_KINDS, check_names, kinds_chosen
 from odradek.sim.testing.command.setup.isolation import (
@@ -27,7 +28,9 @@ from odradek.sim.testing.command.setup.options import approved_file_of
 from odradek.sim.testing.command.setup.samples import read_file
 from odradek.sim.testing.command.setup.sizes import sizes_of
 from odradek.sim.testing.command.setup.system import System, assignments, redaction_of, system_file_of, system_of
+from odradek.sim.testing.command.status_line import StatusLine
 from odradek.sim.testing.command.trial import setup_problems
+from odradek.sim.testing.command.verdict.agenda import Shard
 from odradek.sim.testing.command.verdict.coverage import Coverage, labelled_line
 from odradek.sim.testing.command.verdict.junit import Case, junit_xml
 from odradek.sim.testing.command.verdict.outcome_table import OutcomeTable
@@ -52,10 +55,11 @@ from odradek.sim.testing.scenarios.shipping import packed
 from odradek.sim.testing.services.faults import OF_DATABASES
 
 MINUTES: Final = 2.0
-CHOICES_OF_RUNS: Final = ("--seed", "--seeds", "--aim")
+CHOICES_OF_RUNS: Final = ("--seed", "--seeds", "--aim", "--budget", "--shard")
 INTERRUPTED: Final = 130
 """The exit code after Ctrl-C, as in shells."""
 INTERRUPTION: Final = "The command was interrupted."
+NO_RUN: Final = "No run with faults had ended, so there is no verdict."
 REAL_S_PER_FAULT: Final = 120
 """Each fault may cost the service a start, which is slow for a traced JVM on a busy machine."""
 LIMIT_S: Final = 86_400.0
@@ -101,6 +105,8 @@ def run(options: argparse.Namespace) -> int:
 
 def _test_system(system: System, invocation: _Invocation) -> int:
     options = system.options
+    budget = Budget(options.budget, options.real)
+    shard = _checked_shard(options)
     small, full = sizes_of(system)
     test = full.test
     invocation = invocation._replace(name=invocation.name or test.services[0].name)
@@ -129,13 +135,15 @@ def _test_system(system: System, invocation: _Invocation) -> int:
         raise ValueError(
             f"--minutes 0 leaves no run with --faults {options.faults}: give more minutes, or other faults"
         )
-    plan = Plan(small, full, aimed_kinds, options.seed or (), options.seeds, minutes, options.aim)
+    plan = Plan(small, full, aimed_kinds, options.seed or (), options.seeds, minutes, options.aim, shard)
     _write_junit(invocation, [Case("verdict", result="error", text=INTERRUPTION)])
-    printer = _Printer(invocation, options.real, options.shrink)
+    status = StatusLine(plan, budget)
+    printer = _Printer(invocation, options.real, options.shrink, budget, status)
     try:
-        findings = _search(
-            system, invocation, plan, Search(packed(programs), setup, [], options.shrink), printer.interim
-        )
+        with status:
+            findings = _search(system, invocation, plan, Search(packed(programs), setup, [], options.shrink), printer)
+    except BudgetSpent:
+        return printer.out_of_time(options.budget)
     except KeyboardInterrupt:
         return printer.interrupted()
     code = printer.final(findings)
@@ -144,6 +152,17 @@ def _test_system(system: System, invocation: _Invocation) -> int:
     elif options.approve:
         print("Nothing was approved.")
     return code
+
+
+def _checked_shard(options: argparse.Namespace) -> Shard:
+    """Return the part of the runs that this command performs. Raises ValueError if it may not leave out any."""
+    if options.approve and (options.budget or options.shard):
+        option = "--budget" if options.budget else "--shard"
+        raise ValueError(f"--approve needs the outcomes of all runs: leave out {option}")
+    if options.shard and options.real:
+        raise ValueError("with --real, each job may plan other faults, so that some are never tried: leave out --shard")
+    # The command that repeats a failure must work with a system file that has a shard.
+    return Shard(*options.shard) if options.shard and not (options.seed or options.aim) else Shard()
 
 
 def _checked_overrides(settings: list[str], nodes: int) -> dict[str, str]:
@@ -160,7 +179,12 @@ class _Printer:
     """A printer writes the result of a campaign. It prints a failure as soon as the campaign has published it, and adds
     later what the runs after it have shown."""
 
-    def __init__(self, invocation: _Invocation, is_real: bool, shrinks: bool) -> None:
+    def __init__(
+        self, invocation: _Invocation, is_real: bool, shrinks: bool, budget: Budget, status: StatusLine
+    ) -> None:
+        self.show = status.show
+        self._status = status
+        self._budget = budget
         self._invocation = invocation
         self._is_real = is_real
         self._shrinks = shrinks
@@ -172,10 +196,17 @@ class _Printer:
         """Note the findings so far."""
         self._latest = findings
         if findings.failure is not None and self._shrinks:  # The report of the smaller run is the verdict.
-            print(f"{headline(findings.failure)}. Shrinking that run; Ctrl-C reports it as it is", file=sys.stderr)
+            self.show(f"{headline(findings.failure)}. Shrinking that run; Ctrl-C reports it as it is")
         elif findings.failure is not None:
             self._failure = _failed(self._invocation, self._is_real, findings)
+            self._status.erase()
             print(self._failure.text, flush=True)
+        self._status.note(findings)
+
+    def tick(self, struck: int) -> None:
+        """Show the status. Raises `BudgetSpent`."""
+        self._budget.check()
+        self._status.update(struck)
 
     def final(self, findings: Findings, notes: Sequence[Case] = ()) -> int:
         """Print the verdict, write the JUnit file with the further cases `notes`, and return the exit code."""
@@ -206,30 +237,41 @@ class _Printer:
     def interrupted(self) -> int:
         """Print the verdict so far. An incomplete test is no pass, so the exit code is not 0."""
         if self._latest is None:
-            print(f"{INTERRUPTION} No run with faults had ended, so there is no verdict.")
+            print(f"{INTERRUPTION} {NO_RUN}")
             return INTERRUPTED
         if self._latest.failure is not None:
             return self.final(self._latest)
-        if self._latest.suspicion:
-            print(f"{INTERRUPTION} There is no verdict, since this failure was still being checked:")
-            print(self._latest.suspicion)
-            return INTERRUPTED
         print(f"{INTERRUPTION} This is the verdict so far:")
         self.final(self._latest, [Case("all runs", result="error", text=INTERRUPTION)])
         return INTERRUPTED
 
+    def out_of_time(self, budget: str) -> int:
+        """Print the verdict of the runs that have ended within the budget, and return the exit code."""
+        text = f"The budget of {budget} is spent."
+        if self._latest is None:
+            print(f"{text} {NO_RUN}")
+            _write_junit(self._invocation, [Case("verdict", result="error", text=f"{text} {NO_RUN}")])
+            return NO_VERDICT
+        if self._latest.failure is not None:
+            text += " Further runs would only have refined this report."
+        elif self._latest.summary.agenda.is_complete:
+            text += " It has ended the random seeds."
+        elif self._latest.summary.agenda.untried:
+            text += " Calls that only a fault reveals get their faults last, and may be missing from this list."
+        code = self.final(self._latest, [Case("further runs", result="skipped", text=text)])
+        print(text)
+        return code
 
-def _search(
-    system: System, invocation: _Invocation, plan: Plan, search: Search, interim: Callable[[Findings], object]
-) -> Findings:
+
+def _search(system: System, invocation: _Invocation, plan: Plan, search: Search, printer: _Printer) -> Findings:
     """Perform the campaign with the mechanism that the options and this computer allow."""
-    show = partial(print, file=sys.stderr)
+    show = printer.show
     options = system.options
     test = plan.full.test
     foreign = first_foreign_program(test)
     if not options.real and is_traced(foreign, options.untraced, show):
         traced = plan._replace(small=plan.small.traced(), full=plan.full.traced())
-        findings = search_in_child(search._replace(strategy=traced.perform), show, interim)
+        findings = search_in_child(search._replace(strategy=traced.perform), show, printer.interim, printer.tick)
         events = findings.failure.events if findings.failure and findings.summary is None else ()
         if not foreign and any(event.kind == LOGIN_REFUSED for event in events):
             show(f"warning: with --untraced, Python code needs no certificate. The service then {REAL_FILES}")
@@ -247,11 +289,11 @@ def _search(
         if options.real:
             from odradek.sim.testing.command.real_runs import search_in_real_time  # noqa: PLC0415 - start-up time
 
-            return search_in_real_time(plan, search, show, interim)
+            return search_in_real_time(plan, search, show, printer.interim, printer.tick)
         in_this_directory = [service for service in test.services if not service.directory]
         commands = [code for service in in_this_directory for code in (service.entry_point, service.migration)]
         untraced = search._replace(parcel=packed(partial(programs, *commands)), strategy=plan.perform)
-        return search_in_child(untraced, show, interim)
+        return search_in_child(untraced, show, printer.interim, printer.tick)
 
 
 def programs(*commands: str | None) -> tuple[str | None, ...]:

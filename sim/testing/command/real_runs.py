@@ -10,7 +10,6 @@ import tempfile
 import warnings
 from collections.abc import Callable, Generator, Sequence
 from functools import partial
-from typing import Final
 from urllib.parse import urlsplit
 
 from odradek.io.testing import Cluster, SettingWarning
@@ -24,43 +23,43 @@ from odradek.sim.testing.real.relayed_stage import RELAYED_FAULTS, RelayedStage
 from odradek.sim.testing.real.stage import in_real_time
 from odradek.sim.testing.real.warden import Warden
 from odradek.sim.testing.running.search import Findings, Search
+from odradek.sim.testing.running.simulation import PROGRESS_S
 from odradek.sim.testing.scenarios.http_stand_in import address_of
 from odradek.sim.testing.scenarios.runs import Run, Scenario, Setup
 from odradek.sim.testing.scenarios.world import World
 
-STATUS_S: Final = 15.0
-"""The time between two lines of progress during a run."""
-
 
 class RealRunner:
-    """This `search.ClusterRunner` works in real time."""
+    """This `search.ClusterRunner` works in real time. `tick` is the argument of `search_in_child`."""
 
     scenario: Scenario
     can_repeat = False
 
-    def __init__(self, setup: Setup, show: Callable[[str], object]) -> None:
+    def __init__(self, setup: Setup, tick: Callable[[int], object]) -> None:
         self.setup = setup
-        self._show = show
+        self._tick = tick
 
     def results(self, runs: Sequence[Run]) -> Generator[Run]:
         for run in runs:
-            yield in_real_time(partial(self._with_progress, self.scenario), self.setup, run, Cluster, RelayedStage)
+            self._tick(0)
+            scenario = partial(self._with_ticks, partial(self.scenario, **run.arguments), len(run.faults))
+            yield in_real_time(scenario, self.setup, run, Cluster, RelayedStage)
 
-    async def _with_progress(self, scenario: Scenario, world: World) -> None:
-        async def show_status() -> None:
-            while True:
-                await asyncio.sleep(STATUS_S)
-                self._show(f"still running: {world.status()}")
+    async def _with_ticks(self, scenario: Scenario, faults: int, world: World) -> None:
+        def tick() -> None:
+            self._tick(min(faults, world.faults_struck()))
+            asyncio.get_running_loop().call_later(PROGRESS_S, tick)
 
-        showing = asyncio.create_task(show_status())
-        try:
-            await scenario(world)
-        finally:
-            showing.cancel()
+        asyncio.get_running_loop().call_soon(tick)
+        await scenario(world)
 
 
 def search_in_real_time(
-    plan: Plan, search: Search, show: Callable[[str], object], publish: Callable[[Findings], object]
+    plan: Plan,
+    search: Search,
+    show: Callable[[str], object],
+    publish: Callable[[Findings], object],
+    tick: Callable[[int], object],
 ) -> Findings:
     """Perform a campaign. Raises ValueError for options that cannot work in real time."""
     kinds = tuple(kind for kind in search.setup.kinds if kind in RELAYED_FAULTS)
@@ -92,7 +91,7 @@ def search_in_real_time(
             for size in (plan.small, plan.full)
         )
         plan = plan._replace(small=small, full=full)
-        return plan.perform(RealRunner(setup, show), search._replace(setup=setup), show, publish)
+        return plan.perform(RealRunner(setup, tick), search._replace(setup=setup), show, publish)
 
 
 def _check_free(address: str, option: str) -> None:

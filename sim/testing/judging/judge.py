@@ -87,11 +87,7 @@ class Judge:
         self._also_usual: set[Outcome] = set()
         """The outcomes that a control run has had, but no reference."""
 
-        # `command/accusations.py` sets these four between runs, and the next run reads them.
-        self.control_s = 0.0
-        """If the next run is a control run: how long it must last. Otherwise 0."""
-        self.waits_an_hour = False
-        """Whether the next run repeats a failed one, to see whether its missing effects come within an hour."""
+        # `command/accusations.py` sets these two between runs, and the next run reads them.
         self.late: dict[Target, tuple[float, int]] = {}
         """The targets that have got such late effects, each with the longest wait in seconds and its seed."""
         self.failed: dict[Target, str] = {}

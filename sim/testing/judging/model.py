@@ -514,6 +514,8 @@ class TrialResult(NamedTuple):
     sightings: Set[Sighting] = frozenset()
     seconds: float = 0
     """How long the run had lasted when it was judged."""
+    digest: str = ""
+    """The hash of its steps before any wait for late effects."""
     cleaned: tuple[Target, ...] = ()
     """The tables from which the service has removed rows while a control run was waiting for its end."""
     roles: dict[Target, Assignment] = {}  # noqa: RUF012 - it is never changed

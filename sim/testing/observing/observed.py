@@ -274,9 +274,10 @@ class Observed:
         """Note the committed records of a partition, as the scenario has just read them."""
         self.logs[partition] = LogRead(len(self.events), messages)
 
-    def status(self) -> str:
-        """Return how far the run has come, for a line of progress."""
-        return f"second {self.clock() // 1000} (starts: {self._counts[START]}, faults: {self._counts[FAULT]})"
+    @property
+    def faults(self) -> int:
+        """How many faults have struck."""
+        return self._counts[FAULT]
 
     def latest_life(self, service: str) -> str:
         """Return the name of the latest process of a service, such as `billing-2#1`, or the given name if it is not

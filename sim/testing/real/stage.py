@@ -127,6 +127,7 @@ class RealStage:
     """This `stage.Stage` is a real cluster. One thread injects the faults of nodes, one after the other."""
 
     sees_wire = False
+    digest = ""
 
     def __init__(self, cluster: RealCluster, home: Path, operator: ThreadPoolExecutor, warden: Warden) -> None:
         began = time.monotonic()

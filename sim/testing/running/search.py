@@ -125,6 +125,8 @@ class Forks:
         free, ahead_max = self._cores[turn:] + self._cores[:turn], AHEAD_PER_CORE * len(self._cores)
         running: dict[int, tuple[int, int, Path]] = {}
         ended: dict[int, Run] = {}
+        statuses: list[Path] = []
+        """The status file of each run that has begun. It stays until the result is yielded."""
         begun = 0
         try:
             for due in range(len(runs)):
@@ -132,18 +134,21 @@ class Forks:
                     while free and begun < min(len(runs), due + ahead_max):
                         core, home = free.pop(0), Path(tempfile.mkdtemp(dir=self._home))
                         running[self._fork(runs[begun], core, home)] = begun, core, home
+                        statuses.append(Path(f"{home}{STATUS_SUFFIX}"))
                         begun += 1
                     pid, status = os.wait()
                     if pid in running:  # The import of the application may have started a process too.
                         number, core, home = running.pop(pid)
                         ended[number] = self._result(os.waitstatus_to_exitcode(status), home, runs[number])
                         free.append(core)
+                statuses[due].unlink(missing_ok=True)
                 yield ended.pop(due)
         finally:
             for pid in running:
                 os.kill(pid, signal.SIGKILL)
                 os.waitpid(pid, 0)
-                Path(f"{running[pid][2]}{STATUS_SUFFIX}").unlink(missing_ok=True)
+            for status_file in statuses:
+                status_file.unlink(missing_ok=True)
 
     def _real_s_max(self, run: Run) -> int:
         return RUN_S_MAX + self.setup.real_s_per_fault * len(run.faults)
@@ -181,7 +186,6 @@ class Forks:
             why = OWN_ERROR if code == os.EX_SOFTWARE else why
             run = run._replace(failure=f"the process of the run {why}\n{output[-3000:]}", rule="process")
         shutil.rmtree(home, ignore_errors=True)
-        Path(f"{home}{STATUS_SUFFIX}").unlink(missing_ok=True)
         return run._replace(output=output)
 
 
@@ -217,12 +221,14 @@ def searched(runner: Runner, search: Search, show: Callable[[str], object]) -> F
 
 
 def repeated_and_shrunk(runner: Runner, findings: Findings, shrink: bool, show: Callable[[str], object]) -> Findings:
-    """Add to the findings a second run of the seed that has failed, and with `shrink` its smallest variant."""
+    """Add to the findings a second run of the seed that has failed, unless they have one, and with `shrink` its
+    smallest variant."""
     run = findings.failure
     assert run is not None
     if run.rule in ("escape", "process"):
         return findings
-    (repeated,) = runner.results([run.planned()]) if runner.can_repeat else (run,)
+    if (repeated := findings.repeated) is None:
+        (repeated,) = runner.results([run.planned()]) if runner.can_repeat else (run,)
     shrunk = Shrinker(run, runner.results, show).shrunk() if shrink else None
     return findings._replace(repeated=repeated._replace(events=(), logs={}), shrunk=shrunk)
 

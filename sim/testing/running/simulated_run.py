@@ -20,25 +20,25 @@ from odradek.sim.testing.scenarios.world import World
 from odradek.sim.testing.services.faults import OF_DATABASES
 
 STATUS_SUFFIX: Final = ".status"
-"""The file that says how far a run of `sim service` has come lies beside the run's directory, which services see."""
-STATUS_MS: Final = 2000
+"""The file that counts the faults of a run of `sim service` lies beside the run's directory, which services see."""
 _open: Final = os.open
 """The real `os.open`, which is replaced for the application."""
 
 
 class _Status:
-    """This class writes the status of a run. It follows simulated time, so that a repetition does the same."""
+    """This class writes how many of the `planned` faults of a run have struck."""
 
-    def __init__(self, path: str, observed: Observed) -> None:
+    def __init__(self, path: str, observed: Observed, planned: int) -> None:
         self._path = path
         self._observed = observed
-        self._due_ms = 0
+        self._planned = planned
+        self._written = 0
 
     def update(self) -> None:
-        if self._observed.clock() >= self._due_ms:
-            self._due_ms = self._observed.clock() + STATUS_MS
+        if (struck := min(self._planned, self._observed.faults)) > self._written:
+            self._written = struck
             descriptor = _open(self._path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-            os.write(descriptor, self._observed.status().encode())
+            os.write(descriptor, b"%d" % struck)
             os.close(descriptor)
 
 
@@ -53,8 +53,8 @@ def simulated(scenario: Scenario, setup: Setup, run: Run, home: str) -> Run:
     stage.runs_commands_of_user = setup.runs_commands_of_user
     patches.before_run(str(run.seed), home)
     world = World(stage, run.seed, run.faults, setup.seconds, home, run.records_max)
-    process = stage.start_scenario(partial(world.play, scenario))
-    status = _Status(home + STATUS_SUFFIX, stage.observed)
+    process = stage.start_scenario(partial(world.play, partial(scenario, **run.arguments)))
+    status = _Status(home + STATUS_SUFFIX, stage.observed, len(run.faults))
 
     def has_ended() -> bool:
         if setup.runs_commands_of_user:

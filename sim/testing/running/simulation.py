@@ -13,7 +13,6 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, suppress
@@ -39,8 +38,6 @@ from odradek.sim.testing.services.faults import draw, kinds_named
 
 NODES_MAX: Final = 9
 PROGRESS_S: Final = 0.5
-SILENCE_S_MAX: Final = 10.0
-"""After this much real time without a line of progress, the status of the runs is shown."""
 UNREPEATABLE: Final = "A second run of this seed took other steps: the code reads something outside of the simulation."
 ADDR_NO_RANDOMIZE: Final = 0x0040000
 PROXY_VARIABLES: Final = ("http_proxy", "https_proxy", "all_proxy")
@@ -144,10 +141,15 @@ def _name(scenario: Callable[..., object]) -> str:
 
 
 def search_in_child(
-    search: Search, show: Callable[[str], object], interim: Callable[[Findings], object] = lambda findings: None
+    search: Search,
+    show: Callable[[str], object],
+    interim: Callable[[Findings], object] = lambda findings: None,
+    tick: Callable[[int], object] = lambda struck: None,
 ) -> Findings:
     """Run the seeds in a child process, and return its results. `interim` gets the findings that a strategy publishes
-    meanwhile. The child has a fixed `PYTHONHASHSEED`, because the order of sets of strings affects a run."""
+    meanwhile. `tick` is called every `PROGRESS_S` with the number of faults that the runs in progress have struck, and
+    ends the search if it raises. The child has a fixed `PYTHONHASHSEED`, because the order of sets of strings affects
+    a run."""
     with tempfile.TemporaryDirectory(prefix="odradek-scenario-") as home, Warden(home) as warden:
         Path(home, "search").write_bytes(pickle.dumps(search))
         command = [sys.executable, "-P", "-u", "-m", "odradek.sim.testing", "search", home]
@@ -160,7 +162,7 @@ def search_in_child(
         with process:
             try:
                 warden.watch(process.pid)
-                errors = _errors_at_end(process, Path(home), show, interim)
+                errors = _errors_at_end(process, Path(home), show, interim, tick)
             except BaseException:
                 with suppress(ProcessLookupError):
                     os.killpg(process.pid, signal.SIGKILL)
@@ -174,38 +176,38 @@ def search_in_child(
 
 
 def _errors_at_end(
-    process: subprocess.Popen[bytes], home: Path, show: Callable[[str], object], interim: Callable[[Findings], object]
+    process: subprocess.Popen[bytes],
+    home: Path,
+    show: Callable[[str], object],
+    interim: Callable[[Findings], object],
+    tick: Callable[[int], object],
 ) -> str:
     """Show the progress of the search until it ends, and return its standard error."""
     progress = home / PROGRESS_FILE
     progress.touch()
     errors = None
-    shown_at = time.monotonic()
     with progress.open(encoding="utf-8") as lines:
         while errors is None:
             with suppress(subprocess.TimeoutExpired):
                 errors = process.communicate(timeout=PROGRESS_S)[1]
             for line in lines.read().splitlines():
-                shown_at = time.monotonic()
                 if line.startswith(INTERIM_MARK):
                     file = home / line.removeprefix(INTERIM_MARK)
                     interim(pickle.loads(file.read_bytes()))
                     file.unlink()
                 else:
                     show(line)
-            if time.monotonic() - shown_at >= SILENCE_S_MAX and (statuses := _statuses(home)):
-                shown_at = time.monotonic()
-                show(f"still running: {'; '.join(statuses)}")
+            if errors is None:
+                tick(_faults_struck(home))
     return errors.decode(errors="replace")
 
 
-def _statuses(home: Path) -> list[str]:
-    """Return how far each run of a search has come. A run may end meanwhile."""
-    statuses = []
-    with suppress(OSError):
-        for file in home.glob(f"*{STATUS_SUFFIX}"):
-            statuses.append(file.read_text())
-    return list(filter(None, statuses))
+def _faults_struck(home: Path) -> int:
+    struck = 0
+    for file in home.glob(f"*{STATUS_SUFFIX}"):
+        with suppress(OSError):  # The run may have ended, and its file is empty while it is rewritten.
+            struck += int(file.read_text() or 0)
+    return struck
 
 
 @contextmanager

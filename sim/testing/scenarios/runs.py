@@ -103,6 +103,8 @@ class Run(NamedTuple):
     hazards: dict[str, str] = {}  # noqa: RUF012 - it is never changed
     """The warnings that `emulate.kafka` has let a group get the wrong records. Those that differ only in their
     partition and offsets, as they do from seed to seed, have the same key."""
+    arguments: dict[str, Any] = {}  # noqa: RUF012 - it is never changed
+    """Further arguments of the scenario, which only this execution gets."""
 
     def planned(self) -> Run:
         """Return the input of this run, without its result."""

@@ -516,9 +516,9 @@ class World:
             if task.done() and task._log_traceback and (error := task.exception()) is not None:
                 raise error from None
 
-    def status(self) -> str:
-        """Return how far the run has come, for a line of progress."""
-        return self._stage.observed.status()
+    def faults_struck(self) -> int:
+        """Return how many faults have struck, for a line of progress."""
+        return self._stage.observed.faults
 
     def waits_at(self) -> str:
         """Return the line at which the scenario waits."""

@@ -96,6 +96,10 @@ class Stage(Protocol):
     sees_wire: bool
     """Whether `observed` includes the requests of the services."""
 
+    @property
+    def digest(self) -> str:
+        """A hash that identifies the steps so far; empty in real time."""
+
     def start(self, service: str, life: str, program: Program, launch: Launch) -> Process:
         """Start a process of a service."""
 

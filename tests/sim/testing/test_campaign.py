@@ -48,7 +48,7 @@ def test_the_first_round_is_small_unless_the_options_say_otherwise(options, expe
 def test_three_sweeps_and_three_single_runs_strike_all_cells_and_the_kills_keep_their_seeds():
     aims = aims_of(PROFILE, sizes()[0].test, tuple(AIMED_KINDS), overwrites=False, is_real=False)
 
-    endings, calls, *singles, single_failures = aims.first_seeds()
+    endings, calls, single_failures, *singles = aims.first_seeds()
     assert (endings, calls, single_failures) == (2_000_000, 2_000_001, 2_150_000)
     assert [aims.names()[seed] for seed in singles] == [
         "an outage of the cluster",
@@ -58,6 +58,25 @@ def test_three_sweeps_and_three_single_runs_strike_all_cells_and_the_kills_keep_
     assert {seed for cells in aims.sweeps.values() for seed in cells} == aims.singles.keys() - set(singles)
     kills = [aims.singles[seed].trigger for seed in range(1_000_000, 1_000_004)]
     assert kills == ["commit sent", "send (invoices)", "delivery", "delayed sends"]
+
+
+def test_the_likeliest_faults_of_all_services_come_first():
+    services = ("orders", "payments", "shipping", "billing")
+    sites = {f"{moment} in {name}": site._replace(service=name) for name in services for moment, site in SITES.items()}
+    sites = {
+        f"send (audit-{n}) in orders": Site("orders", "send", f"audit-{n}", "", True, True) for n in range(3)
+    } | sites
+    profile = Profile(moments=dict.fromkeys(sites, 5000), sites=sites)
+    aims = aims_of(profile, sizes("--count 12")[0].test, tuple(AIMED_KINDS), overwrites=False, is_real=False)
+
+    runs = [aims.cell_names()[seed] for seed in aims.first_seeds()]
+
+    assert runs[0] == [f"a kill at commit sent in {name}" for name in services]
+    assert runs[1] == [
+        "a refusal of send (audit-0) in orders",
+        *(f"a refusal of send (invoices) in {name}" for name in services[1:]),
+    ]
+    assert sorted(name for run in runs for name in run) == sorted(map(aims.name_of, aims.singles.values()))
 
 
 @pytest.mark.parametrize(
@@ -86,7 +105,7 @@ def test_the_seed_of_a_cell_does_not_depend_on_the_chosen_faults(faults):
 
 @pytest.mark.usefixtures("one_core")
 def test_ctrl_c_prints_the_verdict_so_far():
-    options = "--untraced --nodes 1 --instances 1 --count 6 --seconds 1 --quiet-seconds 2 --faults none --minutes 10"
+    options = "--untraced --nodes 1 --instances 1 --count 6 --seconds 1 --quiet-seconds 2 --faults none --seeds 10"
     words = [Path(sys.executable).with_name("sim"), "service", *COMMAND, *options.split()]
     with subprocess.Popen(
         words,
@@ -96,7 +115,7 @@ def test_ctrl_c_prints_the_verdict_so_far():
         preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),  # noqa: PLW1509 - a background job ignores it
     ) as process:
         for line in process.stderr:
-            if line.startswith("[2]"):
+            if re.match("random seeds: [1-9]", line):
                 process.send_signal(signal.SIGINT)
                 break
         verdict, errors = process.communicate(timeout=120)

@@ -3,6 +3,7 @@
 import pytest
 
 from odradek.sim.main import main
+from tests.sim.testing.languages.examples import digests
 
 pytestmark = pytest.mark.usefixtures("one_core")
 
@@ -28,13 +29,11 @@ def test_a_sweep_goes_on_if_a_refused_commit_is_repeated_only_with_the_next_reco
     (tmp_path / "orders.jsonl").write_text('{"id": "order-{n}"}')
     options = "--topic orders --records orders.jsonl --count 12 --untraced --quiet-seconds 3 --faults call-refused"
 
-    code = main(["service", "invoicing.py", *options.split()])
+    code = main(["service", "invoicing.py", *options.split(), "--junit=ci.xml"])
 
     output = capsys.readouterr()
     assert code == 0, output
-    assert "[1] seed 2000000, 3 aimed faults in turn: ok" in output.err
-    assert "[2] seed 2150000, 3 aimed faults in turn: ok" in output.err
-    assert "[3]" not in output.err
+    assert list(digests("ci.xml")) == [f"seed {seed}, 3 aimed faults in turn" for seed in (2_000_000, 2_150_000)]
 
 
 FORWARDS_ANY_BODY = """

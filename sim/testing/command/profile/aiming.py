@@ -17,6 +17,7 @@ from collections.abc import Iterator, Sequence
 from math import ceil
 from typing import Final, NamedTuple
 
+from odradek.sim.testing.command.profile.likelihood import likeliest_first
 from odradek.sim.testing.command.profile.profile import (
     AIMED,
     COMMIT_TIMER_MS_MIN,
@@ -147,11 +148,13 @@ class Aims(NamedTuple):
             self.sweeps[seed] = _spread(cells, self.end_ms)
 
     def first_seeds(self) -> list[int]:
-        """Return the runs that together aim at each cell once."""
-        swept = {seed for cells in self.sweeps.values() for seed in cells}
-        firsts = {seed: min(cells) for seed, cells in self.sweeps.items()}
-        firsts |= {seed: seed for seed in self.singles if seed not in swept}
-        return sorted(firsts, key=firsts.__getitem__)
+        """Return the runs that together aim at each cell once, in the order of their likeliest cells."""
+        sweep_of = {seed: sweep for sweep, cells in self.sweeps.items() for seed in cells}
+        return list(dict.fromkeys(sweep_of.get(seed, seed) for seed in likeliest_first(self.singles)))
+
+    def cells_of(self, seed: int) -> list[int]:
+        """Return the cells of an aimed run, each as the seed of its own run; none for another seed."""
+        return [seed] if seed in self.singles else list(self.sweeps.get(seed, ()))
 
 
 def kinds_chosen(faults: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
@@ -322,13 +325,14 @@ def _refusal_ms(site: Site, profile: Profile) -> int:
 
 
 def _sweeps(cells: dict[int, Fault], test: ServiceTest) -> Iterator[dict[int, Fault]]:
-    """Divide cells among as few sweeps as their inputs allow."""
+    """Divide cells among as few sweeps as their inputs allow, with the likeliest in the first. A sweep reports only
+    at its end, so the order within it does not matter, and is that of the seeds."""
     cells_max = max(1, min(CELLS_OF_A_SWEEP_MAX, len(test.inputs) // INPUTS_OF_A_CELL_MIN))
-    seeds = list(cells)
+    seeds = likeliest_first(cells)
     size = ceil(len(seeds) / ceil(len(seeds) / cells_max)) if seeds else 1
     for start in range(0, len(seeds), size):
         if len(own := seeds[start : start + size]) > 1:
-            yield _spread({seed: cells[seed] for seed in own}, test.seconds * 1000)
+            yield _spread({seed: cells[seed] for seed in sorted(own)}, test.seconds * 1000)
 
 
 def _spread(cells: dict[int, Fault], end_ms: float) -> dict[int, Fault]:

@@ -1,4 +1,4 @@
-"""This module makes the wait for late effects cheap where the services have no copy of the missing records.
+"""This module makes the wait for missing effects cheap where the services have no copy of the missing records.
 
 Nearly all processor time of that wait goes into the empty polls of idle services. Suppose that every process that
 received a record has ended, that its offset is committed, and that the services have nowhere to store it. Then only a
@@ -45,13 +45,16 @@ def may_have_copy(events: Sequence[Event], lives: Collection[str], records: Coll
 
 
 class IdleTime:
-    """This class lets time pass in a run that lacks only the effects of the committed input `records`."""
+    """This class lets time pass in a run that lacks only the effects of the committed input `records`. `activity`
+    outlasts it, and measures since when the services have done only what idle ones do."""
 
-    def __init__(self, run: Observed, instances: Sequence[Service], records: Collection[Location]) -> None:
+    def __init__(
+        self, run: Observed, instances: Sequence[Service], records: Collection[Location], activity: Progress
+    ) -> None:
         self._run = run
         self._instances = instances
         self._records = records
-        self._activity = Progress()
+        self._activity = activity
 
     async def sleep(self, seconds: float) -> None:
         """Wait this long. Meanwhile the instances are suspended whenever that is safe."""

@@ -20,12 +20,14 @@ async def wait_for_late_effects(
     judge: Judge,
     first: Assessment,
     waited_s: float,
+    limit_s: float,
     assess: Callable[[], Awaitable[Assessment]],
     sleep: Callable[[float], Awaitable[None]],
 ) -> tuple[Assessment, dict[Target, float]]:
-    """Return the last assessment of a run that has waited for `waited_s` so far, and its `TrialResult.late_s`."""
+    """Return the last assessment of a run that has waited for `waited_s` so far and may wait for `limit_s` more, and
+    its `TrialResult.late_s`."""
     longest_s = judge.demands.late_s_max
-    limit_s = longest_s if judge.waits_an_hour else min(longest_s, judge.late_s)
+    limit_s = min(longest_s, limit_s)
     began = time.monotonic()
     latest = first
     late_s: dict[Target, float] = {}

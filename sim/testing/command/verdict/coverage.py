@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from itertools import filterfalse
 from typing import Final, NamedTuple
 
+from odradek.sim.testing.command.verdict.agenda import Agenda
 from odradek.sim.testing.judging.fields import WHOLE, field_label, name_of
 from odradek.sim.testing.judging.judge import Judge
 from odradek.sim.testing.judging.model import Assignment, Role, Target, TrialResult
@@ -43,6 +44,7 @@ class Coverage(NamedTuple):
     """The names of the faults of each aimed run, by its seed."""
     guesses: dict[Target, Assignment] = {}  # noqa: RUF012 - it is never changed
     """The roles of the targets that the runs with faults have reached, unless the user has named them."""
+    agenda: Agenda = Agenda()
 
     def after(self, results: Sequence[TrialResult]) -> Coverage:
         """Return what the runs with these results have really checked."""
@@ -108,7 +110,9 @@ class Coverage(NamedTuple):
         """Why runs without a failure are no pass; empty if they are."""
         judge = self.judge
         outputs = judge.roles.targets(Role.OUTPUT)
-        compared = [target for target in judge.checked_outputs if target not in self.uncompared]
+        # A later shard may have only runs that cannot compare an output. The first one answers for that.
+        uncompared = self.uncompared if self.agenda.shard.number == 1 else ()
+        compared = [target for target in judge.checked_outputs if target not in uncompared]
         for target in outputs:
             if any(not difference.paths for difference in judge.usual.withdrawn.get(target, ())):
                 return f"Effects are missing from {target.name} in some runs without faults."

@@ -63,6 +63,7 @@ class Survival:
         self._judge = judge
         self._results: dict[tuple[str, str], str] = {}
         """The result for each moment and kind of fault."""
+        self._untried: set[tuple[str, str]] = set()
         self._stall = ""
 
     def add_rows(self, sites: dict[str, Site]) -> None:
@@ -100,8 +101,10 @@ class Survival:
                 return False
         return True
 
-    def lines(self) -> list[str]:
-        """Return the lines of the verdict; none if no aimed run has passed."""
+    def lines(self, untried: Iterable[int] = ()) -> list[str]:
+        """Return the lines of the verdict; none if no aimed run has passed. `untried` has the seeds of the cells that
+        still need a run. Their fault has not been survived, even if it has struck at another input."""
+        self._untried = {(cell.trigger, cell.kind) for seed in untried for cell in self._aims.faults_of(seed)}
         kills = [moment for (moment, kind), result in self._results.items() if kind == "kill" and result != MISSED]
         kills = [moment for moment in kills if AFTER not in moment]
         lines = [f"killed at:   {', '.join(kills)}"] if kills else []
@@ -138,7 +141,7 @@ class Survival:
         return [f"survived:    {texts[0]}", *(INDENT + text for text in texts[1:])]
 
     def _result(self, moment: str, kind: str) -> str:
-        result = self._results.get((moment, kind), NOT_TRIED)
+        result = NOT_TRIED if (moment, kind) in self._untried else self._results.get((moment, kind), NOT_TRIED)
         return min(result, UNCHECKED, key=WEAKEST_FIRST.index) if self._writes_unchecked(moment) else result
 
     def _writes_unchecked(self, moment: str) -> bool:

@@ -5,6 +5,7 @@ Scripts parse the line `N seeds passed, with M faults` and the labels of the oth
 
 from typing import Final
 
+from odradek.sim.testing.command.verdict.agenda import Agenda
 from odradek.sim.testing.command.verdict.coverage import Coverage, counted, labelled_line
 from odradek.sim.testing.command.verdict.junit import Case
 from odradek.sim.testing.command.verdict.outcome_table import OutcomeTable, changes_without_faults
@@ -17,7 +18,8 @@ from odradek.sim.testing.scenarios.runs import Run
 
 FAILED: Final = 2
 NO_VERDICT: Final = 3
-"""The exit code after a problem of the set-up, and if the outputs of the service could not be checked."""
+"""The exit code after a problem of the set-up, if the outputs of the service could not be checked, and if the budget
+has not sufficed."""
 READS_OUTSIDE: Final = "the service reads something outside of the simulation, such as a file of an earlier run"
 ONLY_READS: Final = "loss and duplicates, since the service only reads: no record, row or call was seen"
 FLAW_LABELS: Final = {WRONG_ORDER: "wrong order", WRONG_STATE: "race"}
@@ -35,11 +37,18 @@ def verdict_of(findings: Findings, cases: list[Case]) -> tuple[int, str]:
     seeds = len(runs) - len(aimed) or len(runs)
     faults = sum(passed.result.faults for passed in runs)
     lines = _target_lines(coverage, runs)
+    left_out = _left_out(coverage.agenda, cases)
+    if headline := _why_unfinished(findings, coverage.agenda):
+        so_far = [*lines, *OutcomeTable(findings).lines(), *coverage.survival] if runs else []
+        cases.append(Case("verdict", result="error", text="\n".join([headline, *so_far, *left_out])))
+        return NO_VERDICT, cases[-1].text
     if coverage.obstacle:
         shown = f"Nothing has stalled or was skipped in {counted(len(runs), 'run')} with {counted(faults, 'fault')}."
         lines.append(f"There is no verdict. {coverage.obstacle} {shown}")
         cases.append(Case("verdict", result="error", text="\n".join(lines)))
         return NO_VERDICT, cases[-1].text
+    if not runs and coverage.agenda.shard.total > 1:
+        return 0, "\n".join(["This shard has no run with faults, since there are more shards than runs.", *left_out])
     cases += [Case(name, result="skipped", text=f"not checked: {why}") for name, why in coverage.unchecked.items()]
     lines += [*OutcomeTable(findings).lines(), *coverage.survival]
     if coverage.unrepeatable_seed is not None:
@@ -48,7 +57,28 @@ def verdict_of(findings: Findings, cases: list[Case]) -> tuple[int, str]:
     promises += ", no proven loss" if coverage.checked else "; only stalls and skips were checked"
     promises += " but the accepted ones" * any(own.kind is Kind.LOSS for run in runs for own in run.result.outcomes)
     promises += ", nothing twice" * judge.demands.exactly_once
-    return 0, "\n".join([f"{seeds} seeds passed, with {faults} faults: {promises}", *lines])
+    return 0, "\n".join([f"{seeds} seeds passed, with {faults} faults: {promises}", *lines, *left_out])
+
+
+def _why_unfinished(findings: Findings, agenda: Agenda) -> str:
+    """Return the headline for a campaign that was ended before it could pass; empty for any other."""
+    if findings.suspicion:
+        return f"There is no verdict, since this failure was still being checked:\n{findings.suspicion}"
+    if agenda.untried:
+        return f"There is no verdict: {len(agenda.untried)} of {len(agenda.planned)} aimed faults were not tried."
+    return "" if agenda.is_complete else "There is no verdict: not all runs have ended."
+
+
+def _left_out(agenda: Agenda, cases: list[Case]) -> list[str]:
+    """Return the lines about the aimed faults that the campaign has not tried, and add those to `cases`."""
+    cases += [Case(name, result="skipped", text="not tried") for name in agenda.untried.values()]
+    lines = [labelled_line("not tried", name) for name in agenda.untried.values()]
+    if agenda.shard.total > 1:
+        text = f"{agenda.shard.number}/{agenda.shard.total} has {counted(len(agenda.planned), 'aimed fault')}"
+        text += f", and leaves {len(agenda.of_other_shards)} to the other shards"
+        cases.append(Case("other shards", result="skipped", text="\n".join([text, *agenda.of_other_shards])))
+        lines.append(labelled_line("shard", text))
+    return lines
 
 
 def failure_without_faults(judge: Judge) -> str:

@@ -119,7 +119,8 @@ def test_a_wrong_handling_of_errors_fails_and_its_corrected_twin_passes(sim, han
 def test_a_sweep_leaves_a_doubt_about_the_recovery_to_a_run_of_its_own(sim):
     result = sim(*shop("reconnects", "--faults", "call-slow", has_bug=True))
 
-    check(result, 2, "^The service does not recover.*aimed faults in turn: ok")
+    check(result, 2, "^The service does not recover.*after [1-9] that passed.*It has a slow reply")
+    assert "aimed faults in turn: FAILED" not in result[1]
 
 
 @pytest.mark.parametrize("has_bug", [True, False])
@@ -148,9 +149,10 @@ def test_a_client_that_outlasts_a_refusal_is_still_retrying(sim):
 
 
 def test_the_name_of_a_fault_counts_and_not_the_number_of_its_seed(sim):
-    result = sim(*shop("commits_last", "--aim", "a kill at delivery", "--seed", "1000000"))
+    result = sim(*shop("commits_last", "--aim", "a kill at delivery", "--seed", "1000000", "--junit=ci.xml"))
 
-    check(result, 0, "killed at: +delivery\n.*seed 1000000, a kill at delivery: ok")
+    check(result, 0, "killed at: +delivery\n")
+    assert "seed 1000000, a kill at delivery" in Path("ci.xml").read_text()
 
 
 def test_a_service_that_has_lost_the_named_moment_gets_all_faults(sim):

@@ -42,6 +42,14 @@ def test_a_service_that_gives_up_on_its_brokers_stalls(capsys):
     assert (code, bool(re.match(expected, report, re.DOTALL))) == (2, True), report
 
 
+@pytest.mark.parametrize(("attempts", "gives_up"), [(500, True), (2500, True), (3000, False)])
+def test_a_client_that_counts_its_attempts_makes_all_that_fit_into_the_minute(attempts, gives_up, capsys):
+    code = main([*COMMAND, "--aim=an outage of the cluster", f"--env=ATTEMPTS={attempts}"])
+
+    report = capsys.readouterr().out
+    assert (code, report.startswith("A partition stalls")) == (2 * gives_up, gives_up), report
+
+
 @pytest.mark.parametrize("options", [[], ["--env=EXITS=1"]], ids=["by itself", "by its restart"])
 def test_a_service_that_recovers_passes(options, capsys):
     code = main([*COMMAND, "--aim=an outage of the cluster", "--strict", *options])

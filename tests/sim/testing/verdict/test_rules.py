@@ -235,8 +235,10 @@ class ScriptedRunner:
     def __init__(self, judge, observation_of):
         self.judge = judge
         self.observation_of = observation_of
+        self.batches = []
 
     def results(self, runs):
+        self.batches.append(runs)
         for run in runs:
             result = result_of(self.judge, self.observation_of(run))
             yield run._replace(failure="failed" * any(map(self.judge.fails, result.differences)), result=result)
@@ -256,6 +258,18 @@ def test_a_field_that_differs_without_faults_too_is_dropped_and_the_rest_is_judg
 
     assert [found.paths for found in run.result.differences] == [("value.total",)] * loses
     assert list(Coverage(judge, {}).unchecked) == ["duration in the table out"]
+
+
+def test_the_control_and_the_late_repetition_of_a_loss_are_started_together():
+    judge = judge_of({TOPIC: list})
+    runner = ScriptedRunner(judge, lambda run: observation({TOPIC: lambda orders: orders[len(run.faults) :]}, ALL))
+
+    (run,) = CheckingRunner(runner, judge, print).results([Run(0, KILL)])
+
+    _, (control, late) = runner.batches
+    assert run.failure
+    assert (control.faults, list(control.arguments)) == ((), ["control_s"])
+    assert (late.faults, late.arguments) == (KILL, {"waits_an_hour": True})
 
 
 def test_effects_that_are_missing_without_faults_too_give_neither_an_accusation_nor_a_pass():

@@ -1,6 +1,7 @@
 """Writes an invoice for each order, and starts anew whenever a check finds no broker.
 
 With EXITS it leaves that to its supervisor. With BUG it gives up after ten seconds, while its process lives on.
+With ATTEMPTS it tries every 20 ms, and gives up after so many attempts.
 """
 
 import asyncio
@@ -10,6 +11,9 @@ from contextlib import suppress
 
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
 from aiokafka.errors import KafkaError
+
+ATTEMPTS_MAX = 10 if "BUG" in os.environ else int(os.environ.get("ATTEMPTS", "-1"))
+PAUSE_S = 0.02 if "ATTEMPTS" in os.environ else 1
 
 
 async def invoice():
@@ -38,10 +42,10 @@ async def main():
         if "EXITS" in os.environ:
             raise SystemExit("no broker")
         work.cancel()
-        for seconds in itertools.count():
+        for attempt in itertools.count():
             if await has_broker():
                 break
-            await asyncio.sleep(1e6 if "BUG" in os.environ and seconds == 10 else 1)
+            await asyncio.sleep(1e6 if attempt == ATTEMPTS_MAX else PAUSE_S)
 
 
 asyncio.run(main())
