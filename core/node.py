@@ -34,7 +34,6 @@ from odradek.core.config.values import BrokerConfig
 from odradek.core.connections.accept import Acceptor
 from odradek.core.connections.session import Call, CallUnblocked, Session
 from odradek.core.controller.state.identity import Identity
-from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.effects import Effect
 from odradek.core.errors import Broken, ErrorCode
 from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS, DELEGATED, INSTALLED
@@ -387,9 +386,6 @@ class Node:
         if name == METADATA_LOG:
             broker.metadata.moved(now, out)
             return
-        replica = broker.replicas.by_log.get(name)
-        if replica is not None and replica.name == OFFSETS_TOPIC:
-            broker.commit_priority.offsets_written_at = now.mono
         broker.replicas.moved(name, now, out)
 
     def _start_durable(self, fact: log_facts.StartDurable, now: Now, out: Out) -> None:

@@ -44,37 +44,37 @@ class CommitGain:
         self._phase = Phase.DECIDED
         self._began_at: Instant = 0
         """When the current phase began."""
-        self._offsets_before = 0
-        """The number of offsets that had been committed when the current phase began."""
+        self._commits_before = 0
+        """The number of commits when the current phase began."""
         self._control_rate = 0.0
-        """The offsets that were committed in each nanosecond of the last control phase."""
+        """The commits in each nanosecond of the last control phase."""
         self._pauses_help = False
         """The result of the last comparison."""
         self._next_comparison: Instant = 0
         """The first bulk request from this time on begins a comparison."""
 
-    def allows_pause(self, offsets_stored: int, now: Now) -> bool:
+    def allows_pause(self, commits: int, now: Now) -> bool:
         """Advance the comparison, because a bulk request has ended, and return whether a pause may begin.
-        `offsets_stored` is the number of committed offsets that this node has stored since its start."""
+        `commits` counts the commits of the groups for which producers may be paused."""
         elapsed = now.mono - self._began_at
-        rate = (offsets_stored - self._offsets_before) / max(1, elapsed)
+        rate = (commits - self._commits_before) / max(1, elapsed)
         if self._phase is Phase.DECIDED:
             if now.mono >= self._next_comparison:
-                self._begin(Phase.CONTROL, offsets_stored, now)
+                self._begin(Phase.CONTROL, commits, now)
         elif elapsed > PHASE_MS_MAX * MS:
-            self._begin(Phase.CONTROL, offsets_stored, now)
+            self._begin(Phase.CONTROL, commits, now)
         elif self._phase is Phase.CONTROL and elapsed >= CONTROL_MS * MS:
             self._control_rate = rate
-            self._begin(Phase.TRIAL, offsets_stored, now)
+            self._begin(Phase.TRIAL, commits, now)
         elif self._phase is Phase.TRIAL and elapsed >= TRIAL_MS * MS:
             self._pauses_help = rate > GAIN_MIN * self._control_rate
             earliest_wall_ms = now.wall + INTERVAL_MS // 2
             next_wall_ms = (earliest_wall_ms // INTERVAL_MS + 1) * INTERVAL_MS
             self._next_comparison = now.mono + (next_wall_ms - now.wall) * MS
-            self._begin(Phase.DECIDED, offsets_stored, now)
+            self._begin(Phase.DECIDED, commits, now)
         return self._phase is Phase.TRIAL or (self._phase is Phase.DECIDED and self._pauses_help)
 
-    def _begin(self, phase: Phase, offsets_stored: int, now: Now) -> None:
+    def _begin(self, phase: Phase, commits: int, now: Now) -> None:
         self._phase = phase
         self._began_at = now.mono
-        self._offsets_before = offsets_stored
+        self._commits_before = commits

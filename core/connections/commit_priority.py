@@ -7,18 +7,19 @@ serving only one request of a connection at a time, always. Odradek serves the r
 they share syncs and fetches. In return, it must sometimes hold the producer back.
 
 The rule. A *bulk request* is a Produce with acks=all of at least `Limits.bulk_request_bytes`, for a partition that is
-replicated and has consumers. A request with several partitions is judged by its first one. After the response to a bulk
-request, a *pause* of the node's producers begins, unless the node has measured that pauses do not make commits faster
-(`commit_gain.py`). During the pause, a new bulk request waits while the consumers of its partition are *behind*, which
-means that none of them waits for new records. Replication is then quick, and the consumers catch up. The pause ends
-when the last waiting request goes on, or when no offset has been committed for as long as that bulk request took. It
-lasts at most `PAUSE_FACTOR` times as long as that request, and at most `produce.yield.max.ms`.
+replicated and has consumers that commit (`committers.py`). A request with several partitions is judged by its first
+one. After the response to a bulk request, a *pause* of the node's producers begins, unless the node has measured that
+pauses do not make those commits faster (`commit_gain.py`). During the pause, a new bulk request waits while the
+consumers of its partition are *behind*, which means that none of them waits for new records, and while their group
+keeps committing: no longer ago than the measured request took. Replication is then quick, and the consumers catch up.
+The pause ends when the last waiting request goes on, or when none of these groups keeps committing. It lasts at most
+`PAUSE_FACTOR` times as long as the measured request, and at most `produce.yield.max.ms`.
 
 No duration counts as "slow", because a fast machine can be saturated with requests of a few milliseconds. Instead, the
 pause is measured in units of the request: where requests are quick, it is over before the next one arrives.
 
 Each node decides by itself. It sees the commits of the groups for whose partition of `__consumer_offsets` it has a
-replica, and does not know which group reads which partition.
+replica, and pauses no producer for other groups.
 
 Invariant: a request waits for at most one pause, and later requests of its connection wait behind it.
 """
@@ -28,11 +29,9 @@ from typing import Any, Final, Protocol
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Scheduler, Sliced
 from odradek.core.connections.commit_gain import CommitGain
+from odradek.core.connections.committers import RECENT_MS, Committers
 from odradek.core.connections.session import Call, Session
-from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.replica.leader import Leader
-from odradek.core.replica.progress import NEVER
-from odradek.core.replica.topic import Topic
 from odradek.core.services import NodeServices
 from odradek.core.types import MS, ConnId, Instant, Now
 
@@ -43,16 +42,11 @@ than one request for each round trip of replication."""
 CHECK_INTERVAL_MS: Final = 10
 """How often a pause checks whether it can end."""
 
-RECENT_MS: Final = 10_000
-"""Consumers count as active for this long after they got records or committed offsets. A consumer that is behind
-fetches seldom, because each response lasts for many polls."""
-
 
 class PriorityServices(NodeServices, Protocol):
     """This protocol lists the parts of a node that `CommitPriority` uses."""
 
     sessions: dict[ConnId, Session]
-    topics: dict[str, Topic]
 
 
 class Barrier:
@@ -89,11 +83,10 @@ class CommitPriority:
 
     def __init__(self, broker: PriorityServices) -> None:
         self._broker = broker
-        self.offsets_written_at: Instant = NEVER
-        """When a replica of `__consumer_offsets` on this node was last written or synced. The node sets this."""
         self.held_ns = 0
         """The total time for which connections have waited in pauses."""
         self._gain = CommitGain()
+        self._committers = Committers()
         self._barriers: dict[ConnId, Barrier] = {}
         """The connections that wait for the end of the pause."""
         self._pause_until: Instant | None = None
@@ -103,14 +96,16 @@ class CommitPriority:
         self._served_since: Instant = 0
         """When the node began to serve the bulk request that is measured next. A wait in a pause is left out."""
         self._request_ns = 0
-        """The duration of the request that began the pause. If no offset is committed for this long, the pause ends."""
+        """The duration of the request that began the pause. A group that is silent for longer has no claim to it."""
 
     def concerns(self, leader: Leader, now: Now) -> bool:
         """Whether the bulk requests for this partition must be passed to `admit`: the partition is replicated, its
-        last consumer is still connected, and offsets are being committed."""
-        active_at = min(leader.consumed_at, self.offsets_written_at)
-        is_active = now.mono - active_at < RECENT_MS * MS and leader.consumer in self._broker.sessions
-        return leader.followers is not None and is_active
+        last consumer is still connected, and its offsets are being committed."""
+        since = now.mono - RECENT_MS * MS
+        if leader.followers is None or leader.consumed_at <= since or leader.consumer not in self._broker.sessions:
+            return False
+        self._committers.watch(leader, now)
+        return self._committers.committed_at(leader) > since
 
     @property
     def is_pausing(self) -> bool:
@@ -122,7 +117,7 @@ class CommitPriority:
         puts a barrier into the scheduler, so call it before the task of the request is given to the scheduler."""
         call.response_hooks += (self._responding,)
         conn = call.session.conn
-        if self._pause_until is not None and conn not in self._barriers and _consumers_are_behind(leader):
+        if self._pause_until is not None and conn not in self._barriers and self._consumers_need_pause(leader, now):
             barrier = self._barriers[conn] = Barrier(self._broker.scheduler, conn, leader, now.mono)
             self._broker.scheduler.run(conn, barrier, now, out)
             out.note("a producer waits for offset commits", level="debug", conn=conn, topic=leader.name)
@@ -138,14 +133,16 @@ class CommitPriority:
         """Handle the timer: begin a pause after the measured bulk request, or check whether the pause can end."""
         if self._pause_until is None:
             self._request_ns = now.mono - self._served_since
-            if not self._gain.allows_pause(self._offsets_stored(), now):
+            if not self._gain.allows_pause(self._committers.commits, now):
                 return
             longest_ns = self._broker.config.produce_yield_max_ms * MS
             self._pause_until = now.mono + min(PAUSE_FACTOR * self._request_ns, longest_ns)
-        end = min(self._pause_until, self.offsets_written_at + self._request_ns)
+        end = min(self._pause_until, self._committers.latest_at + self._request_ns)
         is_over = now.mono >= end
         released = [
-            conn for conn, barrier in self._barriers.items() if is_over or not _consumers_are_behind(barrier.leader)
+            conn
+            for conn, barrier in self._barriers.items()
+            if is_over or not self._consumers_need_pause(barrier.leader, now)
         ]
         for conn in released:
             barrier = self._barriers.pop(conn)
@@ -157,13 +154,7 @@ class CommitPriority:
         else:
             self._broker.timers.set(self, min(end, now.mono + CHECK_INTERVAL_MS * MS))
 
-    def _offsets_stored(self) -> int:
-        """Return the number of records that this node has appended to `__consumer_offsets`, as leader or follower."""
-        topic = self._broker.topics.get(OFFSETS_TOPIC)
-        return 0 if topic is None else topic.traffic.records_in + topic.replication_traffic.records_in
-
-
-def _consumers_are_behind(leader: Leader) -> bool:
-    """Whether no consumer waits for new records at the end of the partition. `Leader.listeners` has the waiting
-    fetches of consumers, and not those of followers."""
-    return not leader.listeners
+    def _consumers_need_pause(self, leader: Leader, now: Now) -> bool:
+        """Whether no consumer waits for new records at the end of the partition, and its group keeps committing.
+        `Leader.listeners` has the waiting fetches of consumers, and not those of followers."""
+        return not leader.listeners and now.mono < self._committers.committed_at(leader) + self._request_ns

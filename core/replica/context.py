@@ -8,13 +8,13 @@ neither fenced nor shutting down.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Final, Protocol
 
 from odradek.core.base.client_notes import ClientNotes
 from odradek.core.replica.config import ReplicaConfig
 from odradek.core.replica.hand_overs import HandOvers
-from odradek.core.types import NodeId, Offset
+from odradek.core.types import NodeId, Now, Offset
 
 if TYPE_CHECKING:
     from odradek.core.replica.leader import Leader
@@ -41,6 +41,7 @@ class ReplicaContext:
     __slots__ = (
         "acked_uncommitted",
         "announces_emptying",
+        "append_observers",
         "brokers",
         "client_notes",
         "config",
@@ -81,6 +82,9 @@ class ReplicaContext:
         self.acked_uncommitted: dict[Leader, Offset] = {}
         """Maps a partition's leader to the end offset of the records that it has acknowledged to clients before they
         were committed. Those clients expect to be able to read up to that offset (see `Leader.record_early_ack`)."""
+        self.append_observers: dict[str, Callable[[memoryview, Now], None]] = {}
+        """By topic: a function that sees the batches that this node's followers copy, and those that the broker itself
+        writes to its leaders."""
 
     def count_change(self, old: tuple[NodeId, ...], new: tuple[NodeId, ...]) -> None:
         """Count a committed change of the ISR of a partition that this node leads."""

@@ -472,6 +472,8 @@ class Leader:
             transactional=producer is not None,
         )
         info = self.log.append(memoryview(batch), parse(batch), self.epoch, now, out)
+        if self.name in self.context.append_observers:
+            self.context.append_observers[self.name](memoryview(batch), now)
         return info.last + 1
 
     # Replicas ----------------------------------------------------------------------------------------------------

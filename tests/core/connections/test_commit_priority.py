@@ -1,8 +1,11 @@
 """Large Produce requests wait for offset commits only in a saturated cluster whose consumers are behind."""
 
+from string import ascii_lowercase
+
 import pytest
 
 from odradek.core.connections.commit_priority import PAUSE_FACTOR
+from odradek.core.connections.committers import RECENT_MS
 from odradek.core.types import MS
 from odradek.core.wire.membership import FindCoordinatorRequest
 from tests.support.exchanges import batch, committing, creation, fetching, produced, production
@@ -13,17 +16,21 @@ COMMIT_INTERVAL_MS = 10
 
 
 class Shop:
-    """Three nodes with one partition, its producer, and a consumer that has fetched and committed once. With
-    `pauses_help`, the leader takes for granted what it would otherwise measure."""
+    """Three nodes with the partition t-0, its producer, a consumer that has fetched once, and a group that commits
+    offsets of the partition `committed`. With `pauses_help`, the leader takes for granted what it would otherwise
+    measure."""
 
-    def __init__(self, consumed=True, pauses_help=True, **settings):
+    def __init__(self, consumed=True, pauses_help=True, committed=("t", 0), **settings):
+        self.group = "g"
+        self.committed = committed
         self.cluster = cluster = LabCluster(3, **settings)
         assert cluster.run(10_000, lambda: cluster.ready)
-        request = creation("t", 1)
-        request.topics[0].replication_factor = 3
-        cluster.request(1, request)
+        for topic in ("t", "other"):
+            request = creation(topic, 2)
+            request.topics[0].replication_factor = 3
+            cluster.request(1, request)
         for _ in range(2):  # The first request creates the topic of the offsets.
-            self.coordinator = cluster.request(1, FindCoordinatorRequest(key="g"), 3).node_id
+            cluster.request(1, FindCoordinatorRequest(key="g"), 3)
             cluster.run(500)
         self.leader = next(node for node, lab in cluster.labs.items() if lab.node.broker.local_leader("t", 0))
         self.producer = cluster.client(self.leader)
@@ -31,15 +38,17 @@ class Shop:
         self.consumer = cluster.client(self.leader)
         if consumed:
             self.consumer.request(fetching("t", (0, 0)), 12)
-        self.commit()
+        self.produce_in(0)  # From now on, the leader looks for the commits of the partition.
         self.priority = cluster.labs[self.leader].node.broker.commit_priority
         if pauses_help:
             self.priority._gain.allows_pause = lambda offsets, now: True
 
     def commit(self):
-        assert (
-            self.cluster.request(self.coordinator, committing("g", "t", 1), 9).topics[0].partitions[0].error_code == 0
-        )
+        topic, index = self.committed
+        request = committing(self.group, topic, 1)
+        request.topics[0].partitions[0].partition_index = index
+        coordinator = self.cluster.request(1, FindCoordinatorRequest(key=self.group), 3).node_id
+        assert self.cluster.request(coordinator, request, 9).topics[0].partitions[0].error_code == 0
 
     def send(self, data=LARGE, **more):
         self.producer.send(production("t", data, **more), 12)
@@ -91,12 +100,48 @@ def test_a_pause_ends_when_no_offsets_are_committed():
     assert shop.response_delay_ms(commits=False) == 50
 
 
+@pytest.mark.parametrize(("group", "pause_ms"), [("g", 150), ("unrelated", 50)])
+def test_only_the_group_of_the_partition_keeps_a_pause_going_with_other_offsets(group, pause_ms):
+    shop = Shop()
+    shop.produce_in(50)
+    shop.group, shop.committed = group, ("other", 0)
+
+    shop.send()
+
+    assert shop.response_delay_ms() == pause_ms
+
+
+@pytest.mark.parametrize("is_coordinator", [True, False])
+def test_the_leader_sees_the_commits_of_a_group_wherever_its_coordinator_is(is_coordinator):
+    shop = Shop()
+
+    def is_at_leader(group):
+        return shop.cluster.request(1, FindCoordinatorRequest(key=group), 3).node_id == shop.leader
+
+    shop.group = next(group for group in ascii_lowercase[7:] if is_at_leader(group) == is_coordinator)
+    shop.produce_in(50)
+    shop.send()
+
+    assert shop.response_delay_ms() == 150
+
+
+def test_commits_are_no_longer_read_when_the_large_requests_have_ended():
+    shop = Shop()
+    observers = shop.cluster.labs[shop.leader].node.broker.replicas.context.append_observers
+    assert observers
+
+    shop.cluster.run(RECENT_MS)
+    shop.commit()
+
+    assert not observers
+
+
 def test_a_pause_ends_when_the_consumer_has_caught_up():
     shop = Shop()
     shop.produce_in(50)
     shop.send()
 
-    shop.cluster.client(shop.leader).send(fetching("t", (0, 2), wait_ms=500), 12)
+    shop.cluster.client(shop.leader).send(fetching("t", (0, 3), wait_ms=500), 12)
 
     assert shop.response_delay_ms() == 10
 
@@ -105,11 +150,13 @@ def test_a_pause_ends_when_the_consumer_has_caught_up():
     ("setup", "request_fields"),
     [
         ({"consumed": False}, {}),
+        ({"committed": ("other", 0)}, {}),
+        ({"committed": ("t", 1)}, {}),
         ({"produce_yield_max_ms": "0"}, {}),
         ({}, {"data": batch(b"small")}),
         ({}, {"acks": 1}),
     ],
-    ids=["no consumer", "switched off", "small request", "acks=1"],
+    ids=["no consumer", "commits of another topic", "commits of another partition", "switched off", "small request", "acks=1"],
 )
 def test_other_requests_do_not_wait(setup, request_fields):
     shop = Shop(**setup)
@@ -128,7 +175,7 @@ def test_waiting_requests_keep_their_order_and_begin_no_further_pause():
 
     assert shop.response_delay_ms() == 150
     shop.cluster.run(0)
-    assert [produced(shop.producer.take()).base_offset for _ in range(3)] == [2, 3, 4]
+    assert [produced(shop.producer.take()).base_offset for _ in range(3)] == [3, 4, 5]
     shop.send()
     assert shop.response_delay_ms() == 0
 
@@ -142,7 +189,7 @@ def test_a_connection_that_closes_during_a_pause_leaves_nothing_behind():
     shop.cluster.run(200)
 
     broker = shop.cluster.labs[shop.leader].node.broker
-    assert broker.local_leader("t", 0).log.end == 2
+    assert broker.local_leader("t", 0).log.end == 3
     assert broker.scheduler.suspended == broker.scheduler.lanes == {}
 
 
