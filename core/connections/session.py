@@ -144,6 +144,8 @@ class Session:
         "decoded_produces",
         "expected_produce",
         "forwarding_id",
+        "frames",
+        "frames_at_last_wait",
         "handlers",
         "has_input_ended",
         "has_sent_node_traffic",
@@ -236,13 +238,20 @@ class Session:
         most one at a time."""
         self.last_fetch: LastFetch | None = None
         """Set once the connection has fetched as a consumer."""
-        self.bytes_in = 0
-        self.bytes_out = 0
-        """The bytes of the responses so far, and `bytes_in` those of the requests."""
         self.forwarding_id = b""
         """If this session serves one request that was forwarded to the controller: random bytes that are the same for
         each attempt to forward it (`requests/forward.py`)."""
+        self._begin_counts()
         self._begin_anonymous()
+
+    def _begin_counts(self) -> None:
+        self.bytes_in = 0
+        self.bytes_out = 0
+        """The bytes of the responses so far, and `bytes_in` those of the requests."""
+        self.frames = 0
+        """The number of requests so far, without those that took the fast path of Produce."""
+        self.frames_at_last_wait = 0
+        """`frames` when a fetch of a new consumer last began to wait for records (`requests/fetch/early_end.py`)."""
 
     def _begin_anonymous(self) -> None:
         """Set what is known of the client before its first request."""

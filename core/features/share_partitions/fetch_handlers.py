@@ -39,7 +39,7 @@ from odradek.core.features.share_partitions.partition import ShareDelivery, Shar
 from odradek.core.features.share_partitions.sessions import CLOSING, OPENING, ShareSession
 from odradek.core.kernel.broker import Broker
 from odradek.core.log.partition.log import Slice
-from odradek.core.requests.fetch.early_end import end_of_wait
+from odradek.core.requests.fetch.early_end import begin_wait
 from odradek.core.requests.new_leaders import name_leaders
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import MS, Instant, Now, Offset, TopicId, TopicPartition, made
@@ -170,7 +170,7 @@ class ShareCall:
         self.ending: Task | None = None
         """The task that releases the records of a session that this call has closed. The response waits for it, so that
         the next request of the connection finds them available."""
-        self.until: Instant = max(now.mono, end_of_wait(call, now)) if fetches else now.mono
+        self.until: Instant = max(now.mono, begin_wait(call, now)) if fetches else now.mono
         """When the wait for records is over."""
         self.limit: Instant = max(self.until, now.mono + STORE_MS * MS)
         """When the call also stops waiting for the share coordinator and for reads."""

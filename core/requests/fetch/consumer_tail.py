@@ -10,6 +10,7 @@ from odradek.core.connections.fetch_sessions import CachedPartition, FetchSessio
 from odradek.core.connections.session import Call, Session
 from odradek.core.kernel.broker import Broker
 from odradek.core.replica.leader import Leader
+from odradek.core.requests.fetch.early_end import begin_wait
 from odradek.core.requests.fetch.replica_view import FETCH_CONSUMER
 from odradek.core.requests.fetch.tail import TailFetch
 from odradek.core.requests.fetch.views import ANY_REPLICA_VIEW, ClientView, is_first_fetch, visible_end
@@ -62,6 +63,9 @@ class ConsumerTailFetch(TailFetch):
             else:
                 session.watch(slot.watched, key)
         self.respond_or_wait(has_records, now, out)
+
+    def begin_wait(self, now: Now) -> Instant:
+        return begin_wait(self.call, now)
 
     def shorten_wait(self, until: Instant) -> None:
         """End the wait at `until` (see `ConsumerFetch`)."""

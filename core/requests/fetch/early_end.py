@@ -1,7 +1,11 @@
-"""This module ends a consumer's wait for records when its client sends another request behind the fetch.
+"""This module ends a consumer's wait for records early where the wait would hold up its client. It has two rules.
 
-Responses leave in the order of their requests, so on Kafka that request waits for up to `fetch.max.wait.ms`. Consumers
-send one to look up offsets, to refresh metadata, and to close their fetch session. The rule covers ShareFetch too.
+A fetch ends when its client sends another request behind it. Responses leave in the order of their requests, so on
+Kafka that request waits for up to `fetch.max.wait.ms`. Consumers send one to look up offsets, to refresh metadata, and
+to close their fetch session. This rule covers ShareFetch too.
+
+A new consumer that has just caught up waits only briefly, once. Its application often seeks at that moment, above all
+in a test. Java's consumer and librdkafka then send nothing, and wait for their fetch at the old position.
 
 Invariant: a fetch gets the response that it would get at its timeout, only sooner. A follower's fetch, a fetch that
 collects `min_bytes`, and a wait for anything but records keep their deadlines.
@@ -19,6 +23,11 @@ FETCH_KEYS: Final = (int(ApiKey.FETCH), int(ApiKey.SHARE_FETCH))
 
 WAIT_MS_MIN: Final = 10
 """A fetch still waits this long, so that a client that sends a request after each fetch does not spin."""
+
+NEW_CONSUMER_MS: Final = 10_000
+"""For how long a connection counts as that of a new consumer. Later ones send no more fetches than they do to Kafka."""
+FIRST_WAIT_MS: Final = 50
+"""How long the fetch of a new consumer waits, unless its previous request was a fetch that waited too."""
 
 FINAL_EPOCH: Final = -1
 """The epoch of a fetch that closes its session (KIP-227, KIP-932)."""
@@ -42,16 +51,28 @@ def shorten_waits(parked: Mapping[Call, Parked], newest: Call, now: Now) -> None
             fetch.shorten_wait(_early_end(call, now))
 
 
-def end_of_wait(call: Call[Any], now: Now) -> Instant:
-    """Return until when a consumer's fetch may wait for records from now on. If it had to wait for something else
-    first, another request may be behind it already."""
-    calls = call.session.calls
-    if calls and calls[-1] is not call and _may_end_early(call):
-        behind = takewhile(lambda later: later is not call, reversed(calls))
+def begin_wait(call: Call[Any], now: Now) -> Instant:
+    """Record that a consumer's fetch begins to wait for records, and return until when it may."""
+    session = call.session
+    wait_ms: int = call.body.max_wait_ms
+    if session.calls and session.calls[-1] is not call and _may_end_early(call):
+        # The fetch had to wait for something else first, and other requests have arrived meanwhile.
+        behind = takewhile(lambda later: later is not call, reversed(session.calls))
         if not all(map(_is_next_fetch, behind)):
             return _early_end(call, now)
-    wait_ms: int = call.body.max_wait_ms
+    if now.mono - session.opened < NEW_CONSUMER_MS * MS and _may_seek(call):
+        if session.frames_at_last_wait + 1 < session.frames:
+            wait_ms = min(wait_ms, FIRST_WAIT_MS)
+        session.frames_at_last_wait = session.frames
     return now.mono + wait_ms * MS
+
+
+def _may_seek(call: Call[Any]) -> bool:
+    """Whether a fetch is that of an application's consumer. The libraries that need the rule send their names
+    (KIP-511)."""
+    session = call.session
+    is_library = bool(session.software[0]) and not session.is_own_client
+    return is_library and call.api_key == ApiKey.FETCH and _may_end_early(call)
 
 
 def _may_end_early(call: Call[Any]) -> bool:

@@ -32,6 +32,7 @@ from odradek.core.kernel.broker import Broker
 from odradek.core.limits import MIB
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.view import divergence
+from odradek.core.requests.fetch.early_end import begin_wait
 from odradek.core.requests.fetch.general import FetchCall
 from odradek.core.requests.fetch.replica_view import FETCH_CONSUMER
 from odradek.core.requests.fetch.tail import newest_batches
@@ -199,7 +200,7 @@ class SessionlessFetch:
             if self.positions.changed:
                 return False
         may_wait = self._body.min_bytes > 0 and self._body.max_wait_ms > 0
-        if may_wait and self.broker.park(self.call, self, now.mono + self._body.max_wait_ms * MS):
+        if may_wait and self.broker.park(self.call, self, begin_wait(self.call, now)):
             self.positions.waiter = self
         else:
             self._send_records([], out)

@@ -186,6 +186,10 @@ class TailFetch(ABC):
     def begin(self, now: Now, out: Out) -> None:
         """Begin the fetch `call`, whose positions the session already has."""
 
+    def begin_wait(self, now: Now) -> Instant:
+        """Return until when the fetch `call`, which begins to wait for records, may do so."""
+        return now.mono + self._body.max_wait_ms * MS
+
     # The request -------------------------------------------------------------------------------------------------
 
     def serve(self, connection: Session, frame: memoryview, now: Now, out: Out) -> bool:
@@ -268,7 +272,7 @@ class TailFetch(ABC):
         if has_records:
             if self.respond(out):
                 return
-        elif self.session.cached and self.broker.park(self.call, self, now.mono + self._body.max_wait_ms * MS):
+        elif self.session.cached and self.broker.park(self.call, self, self.begin_wait(now)):
             self.session.waiting[self] = None
             return
         self.general().begin(now, out)

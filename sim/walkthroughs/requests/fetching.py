@@ -14,6 +14,7 @@ from odradek.core.wire.fetch import (
     PartitionData,
 )
 from odradek.core.wire.metadata import MetadataRequest
+from odradek.core.wire.versions import ApiVersionsRequest
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients.contents import codes
 from odradek.sim.clients.messages import BY_NAME
@@ -36,6 +37,9 @@ PARTITIONS_MAX: Final = 14
 WAIT_MS: Final = 200
 WAIT_MS_MIN: Final = 10
 """A fetch waits this long even if another request is behind it."""
+NEW_CONSUMER_MS: Final = 10_000
+FIRST_WAIT_MS: Final = 50
+SOFTWARE_NAME_SINCE: Final = 3
 EVICTION_MS: Final = 120_000
 """A fetch session that has been idle for this time may be replaced."""
 SESSIONS_MAX: Final = 3
@@ -339,6 +343,34 @@ def empty_fetch_ends_for_a_request(sandbox: Sandbox) -> None:
     client.expect(ANY)
     sandbox.require(client.elapsed_ns < WAIT_MS * MS, "a fetch begins to wait although a request is behind it")
     client.expect(ANY)
+
+
+def new_consumer_may_seek_at_once(sandbox: Sandbox) -> None:
+    """In the first seconds of a library's connection, the first wait after it has caught up is short, on each path of
+    Fetch. Its other waits are not, and neither is any wait of an older connection."""
+    model = ModelledCluster(sandbox)
+    (partition,) = model.create_topic("orders")
+    model.produce(partition)
+    consumers = [ModelledConsumer(model, FETCH_HIGHEST, with_session=with_session) for with_session in (False, True)]
+    for consumer in consumers:
+        greeting = ApiVersionsRequest(client_software_name="librdkafka", client_software_version="2")
+        consumer.client.check(greeting, ANY, SOFTWARE_NAME_SINCE)
+
+    def catch_up_and_wait(min_bytes: int, first_wait_ms: int) -> None:
+        for consumer in consumers:
+            start = model.logs[partition].end
+            model.produce(partition)
+            consumer.send([position(partition, start)], WAIT_MS)
+            consumer.receive()
+            for promised_ms in (first_wait_ms, WAIT_MS):
+                consumer.send([position(partition, model.logs[partition].end)], WAIT_MS, min_bytes)
+                consumer.receive(promised_ms)
+
+    for _ in range(3):
+        catch_up_and_wait(1, FIRST_WAIT_MS)
+    catch_up_and_wait(2, WAIT_MS)
+    sandbox.sleep(NEW_CONSUMER_MS)
+    catch_up_and_wait(1, WAIT_MS)
 
 
 def _check_rotation(model: ModelledCluster, partitions: list[NamedPartition]) -> None:

@@ -34,6 +34,7 @@ SCRIPTS: Final[ScriptsByFeature] = {
         fetching.fetches_return_the_log,
         fetching.fetches_wait_for_their_bytes,
         fetching.empty_fetch_ends_for_a_request,
+        fetching.new_consumer_may_seek_at_once,
         fetching.fetch_sessions_are_bounded,
         long_requests.long_work_takes_turns,
         long_requests.long_lists_are_served_in_pieces,
