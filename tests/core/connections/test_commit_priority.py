@@ -156,7 +156,14 @@ def test_a_pause_ends_when_the_consumer_has_caught_up():
         ({}, {"data": batch(b"small")}),
         ({}, {"acks": 1}),
     ],
-    ids=["no consumer", "commits of another topic", "commits of another partition", "switched off", "small request", "acks=1"],
+    ids=[
+        "no consumer",
+        "commits of another topic",
+        "commits of another partition",
+        "switched off",
+        "small request",
+        "acks=1",
+    ],
 )
 def test_other_requests_do_not_wait(setup, request_fields):
     shop = Shop(**setup)
